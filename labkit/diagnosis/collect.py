@@ -165,6 +165,10 @@ class Facts:
             self.outbound,
         )
 
+    def forget_engines(self) -> None:
+        """Make the next use of `engines` read them again."""
+        del self._inventory, self.engines
+
     @property
     def blind_spots(self) -> list[str]:
         """What exists in the lab but could not be listed, each with the reason."""

@@ -45,7 +45,7 @@ def diagnose(
     return result
 
 
-def failure_of(source: str, destination: str, namespace: str = "") -> Hop | None:
+def failure_of(source: str, destination: str | Destination, namespace: str = "") -> Hop | None:
     """Return the first failing hop, if one is known and may be shown. Nothing is sent."""
     with contextlib.suppress(LabkitError, OSError):
         result = diagnose(source, destination, namespace=namespace, attempt=False)

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.environment import text_of
-from labkit.cluster.kube.kubelet.volume_files import mount_path, referenced_objects
+from labkit.cluster.kube.kubelet.volume_files import mount_sources, referenced_objects
 from labkit.cluster.kube.pods import is_ready
 from labkit.diagnosis.docker_facts import Container
 from labkit.diagnosis.file_facts import Files
@@ -150,13 +150,7 @@ def secrets_of(cluster: Cluster, namespace: str) -> Iterator[str]:
 
 def pod_filesystem(pod: Json, spec: Json, container: Container, files: Files) -> Filesystem:
     """Return a container's files, with the mounts named as in its Pod's manifest."""
-    titles = {}
-    for volume in pod["spec"].get("volumes") or ():
-        kind = next((key for key in volume if key != "name"), "emptyDir")
-        source = volume.get(kind) or {}
-        names = [source.get(key) for key in ("name", "secretName", "claimName", "path")]
-        titles[volume["name"]] = f"{kind} {next(filter(None, names), volume['name'])}"
-    sources = {mount_path(item): titles[item["name"]] for item in spec.get("volumeMounts") or ()}
+    sources = mount_sources(pod, spec)
     mounts = [
         mount._replace(kind="pod", source=sources[mount.target])
         for mount in files.mounts

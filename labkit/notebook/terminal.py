@@ -74,14 +74,16 @@ def lab(argv: Sequence[str]) -> int:
 
 def view(call: Call) -> None:
     """Run `labkit view`: print a view or write it to a file."""
-    from labkit.targets.views import view_source
+    from labkit.views.choice import choose_view
 
     name, *view_args = call.args
     if call.flags["namespace"]:
         view_args += ["-n", call.flags["namespace"]]
     if name not in VIEWS:
         raise CommandError(f"no view named '{name}'", hint=f"one of: {', '.join(VIEWS)}")
-    lab, view_args, note = view_source(name, view_args, lambda: cast("LabClient", call.client))
+    name, lab, view_args, note = choose_view(
+        name, view_args, lambda: cast("LabClient", call.client)
+    )
     if note:
         call.surface.out(f"{note}\n")
     output = call.flags["output"]

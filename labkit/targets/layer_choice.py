@@ -1,14 +1,12 @@
-"""The choice of the layers view's image or container, and of the engine that has it."""
+"""The image or container that the layers view shows if none is named."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from contextlib import closing, suppress
 from datetime import datetime
 
 from labkit.base.errors import NotFound
 from labkit.client import Client, LabClient
-from labkit.client.node_contexts import node_address
 from labkit.targets.selection import EngineTarget
 
 __all__ = ["choose_layers", "newest_name"]
@@ -16,36 +14,19 @@ __all__ = ["choose_layers", "newest_name"]
 _IMAGES_MAX = 50
 
 
-def choose_layers(
-    engine: EngineTarget, args: list[str], lab: Callable[[], LabClient]
-) -> tuple[EngineTarget, list[str]]:
-    """Return the lab's engine to read, and the view's arguments with the name that it knows.
+def choose_layers(engine: EngineTarget, args: list[str], lab: LabClient) -> list[str]:
+    """Return the view's arguments, with the newest container or image if they name none.
 
-    Without a name, that is the newest container or image. What the lab host lacks may be a task, a
-    pod or a container of a node. Raises NotFound if there is nothing at all.
+    If the lab host has none, that is a task or Pod. Raises NotFound if there is nothing at all.
     """
-    name = next((arg for arg in args if not arg.startswith(("-", "filter="))), "")
-    lab().request("GET", "/_ping")  # starts it
+    if any(not arg.startswith(("-", "filter=")) for arg in args):
+        return args
+    lab.request("GET", "/_ping")  # starts it
     with closing(engine.client) as client:
-        if name and _exists(client, name):
-            return engine, args
-        if not name and (newest := newest_name(client)):
-            return engine, [newest, *args]
-    if workload := _on_a_node(lab(), name):
-        node, container = workload
-        others = [arg for arg in args if arg != name]
-        return EngineTarget(Client(node_address(node), name=node), node), [container, *others]
-    if name:
-        return engine, args  # the view reports it
-    raise NotFound("there is no image or container yet", hint="docker pull busybox")
-
-
-def _exists(client: Client, name: str) -> bool:
-    for kind in ("containers", "images"):
-        with suppress(NotFound):
-            client.json("GET", f"/{kind}/{name}/json")
-            return True
-    return False
+        newest = newest_name(client) or _newest_on_a_node(lab)
+    if not newest:
+        raise NotFound("there is no image or container yet", hint="docker pull busybox")
+    return [newest, *args]
 
 
 def newest_name(client: Client) -> str:
@@ -64,14 +45,11 @@ def newest_name(client: Client) -> str:
     return max(times, key=lambda name: datetime.fromisoformat(times[name]), default="")
 
 
-def _on_a_node(lab: LabClient, name: str) -> tuple[str, str] | None:
-    """Return the node and ID of the newest container of `name`, or of any workload for ""."""
+def _newest_on_a_node(lab: LabClient) -> str:
     candidates = []
-    for node, workloads in lab.json("GET", "/v1/views/namespaces")["workloads"].items():
+    for workloads in lab.json("GET", "/v1/views/namespaces")["workloads"].values():
         for workload in workloads:
             if workload.get("container") == "POD" or workload.get("namespace") == "kube-system":
                 continue
-            owner = {"task": f"{name}.", "pod": f"{name}-"}.get(workload["kind"])
-            if name in ("", workload["name"]) or (owner and workload["name"].startswith(owner)):
-                candidates.append((workload["started_at_ns"], node, workload["id"]))
-    return max(candidates)[1:] if candidates else None
+            candidates.append((workload["started_at_ns"], workload["id"]))
+    return max(candidates)[1] if candidates else ""

@@ -16,6 +16,7 @@ from labkit.base.types import JsonDict
 from labkit.client import Client
 from labkit.dockerapi.digests import chain_ids
 from labkit.dockerapi.layer_rows import history_steps, layer_row
+from labkit.dockerapi.mount_rows import mount_facts
 from labkit.targets.image_archive import (
     FileEntry,
     LayerIndex,
@@ -69,6 +70,7 @@ class LayerReader:
                 "state": container["State"]["Status"],
                 "layers": [*view["layers"], *own_layers],
             }
+            view |= mount_facts(container, lambda path: image_stack.listing(path)["entries"])
         paths = query.get("path") or ()
         view["folders"] = {
             path: stack.listing(path) for path in ([paths] if isinstance(paths, str) else paths)

@@ -77,7 +77,7 @@ def view_source(name: str, words: Sequence[str], lab: Callable[[], LabClient]) -
     if name == "layers" and engine.node == DEFAULT_NODE:
         from labkit.targets.layer_choice import choose_layers
 
-        engine, args = choose_layers(engine, args, lab)
+        args = choose_layers(engine, args, lab())
     if engine.node == DEFAULT_NODE:
         return ViewSource(lab(), args)
     if name in ("cluster", "namespaces") and engine.node:

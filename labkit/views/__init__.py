@@ -102,9 +102,11 @@ VIEWS: dict[str, ViewEntry] = {
         3,
     ),
     "request": ViewEntry(
-        "a request's path through Ingress and Service to a pod, or where it breaks",
-        "[SERVICE] [-n NAMESPACE]",
+        "a request's path to a container, a service or a pod, or where it breaks",
+        "[NAME|PORT|CAPTURE] [-n NAMESPACE]",
         3,
+        "It sends one request to what you name, such as web, deployment/web, gateway/edge or "
+        "8080, and captures it. Without a name, it shows your last `capture pods`.",
     ),
     "rollout": ViewEntry(
         "a rolling update: replicas by version, and failed requests",
@@ -143,6 +145,7 @@ def view_help(words: Sequence[str], program: str) -> str:
         return (
             f"Usage:  {program} view NAME [WORDS] [OPTIONS]\n\nDraw the lab's state\n\n"
             f"Views:{listing}\n\n{options}\n\n"
+            "Every view takes the name of a container, service, task, Pod or Deployment.\n"
             f"Run '{program} view NAME --help' for more on a view.\n"
         )
     entry = VIEWS[name]

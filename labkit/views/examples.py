@@ -46,7 +46,6 @@ EXAMPLES: dict[str, tuple[str, ...]] = {
         *_DEPLOYMENT,
         "%kubectl expose deployment example --port 80",
         "%lab until example- -- kubectl exec deploy/example -- wget -T 2 -qO- example/hostname",
-        "%lab capture pods -- kubectl exec deploy/example -- wget -qO- example/hostname",
     ),
     "rollout": (
         _SERVICE.replace("-d --init --name example", "-q --init --name rolling"),

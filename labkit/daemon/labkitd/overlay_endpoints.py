@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
+from labkit.base.port_argument import port_in
 from labkit.base.types import JsonDict
 from labkit.host.engine.networks.addresses import labels_of
 
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["Endpoint", "endpoints_named", "list_endpoints", "overlay_tables", "port_in"]
-
-_PORT = re.compile(r"(?:(?:https?://)?[\w.-]*:)?(\d{1,5})(?:/(?:tcp|udp)?)?")
+__all__ = ["Endpoint", "endpoints_named", "list_endpoints", "overlay_tables"]
 
 
 class Endpoint(NamedTuple):
@@ -71,12 +69,6 @@ def list_endpoints(lab: Lab, tables: Sequence[JsonDict]) -> list[Endpoint]:
             )
             endpoints.append(endpoint)
     return sorted(endpoints, key=lambda endpoint: endpoint.started_ns)
-
-
-def port_in(query: str) -> int:
-    """Return the port of `8080`, `:8080/tcp` or `http://localhost:8080/`, or 0."""
-    match = _PORT.fullmatch(query)
-    return int(match[1]) if match else 0
 
 
 def endpoints_named(endpoints: Sequence[Endpoint], query: str) -> tuple[str, list[Endpoint]]:

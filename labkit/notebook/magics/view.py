@@ -11,7 +11,7 @@ from labkit.base.ids import new_id
 from labkit.client.ownership import current
 from labkit.commands.advice.exam_mode import is_advice_paused
 from labkit.targets.selection import DEFAULT_NODE, selected_cluster, selected_engine
-from labkit.targets.views import view_source
+from labkit.views.choice import choose_view
 from labkit.views.common.display import has_frontend
 from labkit.views.common.output import show
 from labkit.views.common.style import note_html, with_style
@@ -26,14 +26,14 @@ __all__ = ["run_view", "view_arguments"]
 
 
 def view_arguments(notebook: Notebook, words: list[str]) -> tuple[str, LabClient, list[str]]:
-    """Return a view's name, data source and arguments, and name any target but the lab."""
+    """Return a view's name, data source and arguments, and show any note on that choice."""
     if not words or words[0] not in views.VIEWS:
         problem = f"'{words[0]}' is not a view" if words else "%lab view needs a name"
         raise InvalidParameter(problem, hint=f"one of: {', '.join(views.VIEWS)}")
-    source = view_source(words[0], words[1:], notebook.session.lab)
+    source = choose_view(words[0], words[1:], notebook.session.lab)
     if source.note:
         show(source.note, note_html(escape(source.note)))
-    return words[0], source.client, source.words
+    return source.name, source.client, source.words
 
 
 def run_view(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from labkit.views.cluster.state import Moment, Row, Rows, of_kind, task_name, tasks_of
 from labkit.views.common.frames import WIDTH
 from labkit.views.common.style import OKABE_ITO
-from labkit.views.common.svg import Shapes, fit
+from labkit.views.common.svg import Shapes, fit, fit_name
 
 __all__ = ["Piece", "describe", "draw"]
 
@@ -263,7 +263,7 @@ def _task(task: Row, rows: Rows, stripe: str) -> Shapes:
     drawing = Shapes()
     drawing.rect(8, 2, 4, _task_height(task) - 4, fill=stripe, radius=2)
     _mark(drawing, task["state"], 23, 10.5)
-    name = fit(task_name(task, rows), 185, 12.5)
+    name = fit_name(task_name(task, rows), 185, 12.5)
     drawing.text(34, 15, name, size=12.5, classes="b" if task["state"] != "running" else "")
     text_width = _CARD_W - 50 - (7.4 if task["state"] == "running" else 8.4) * len(name)
     drawing.text(

@@ -7,10 +7,11 @@ names what it holds and where. frames.js moves between frames; `still` draws one
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from textwrap import wrap
 from typing import Any, NamedTuple
 
 from labkit.views.common.base import LiveView, View, view_module
-from labkit.views.common.svg import Drawing, Shapes, fit
+from labkit.views.common.svg import Drawing, Shapes
 
 __all__ = [
     "WIDTH",
@@ -105,8 +106,7 @@ def still(state: Mapping[str, Any], lines: int = 0) -> str:
     """Return the frame `start` as an SVG document, with the last `lines` captions."""
     title, facts = state["title"], " · ".join(state["facts"])
     drawing = Drawing(WIDTH, title, facts)
-    drawing.text(_PAD, 26, title, size=16, classes="b")
-    drawing.text(WIDTH - _PAD, 26, fit(facts, 520), size=12, classes="s", anchor="end")
+    drawing.heading(_PAD, 26, title, facts, 16)
     frame = Frame(*state["frames"][state["start"]])
     for _, part, x, y in frame.things:
         drawing.raw(f'<g transform="translate({x:g} {y + 44:g})">{state["parts"][part]}</g>')
@@ -114,8 +114,9 @@ def still(state: Mapping[str, Any], lines: int = 0) -> str:
     before = state["frames"][max(0, state["start"] + 1 - lines) : state["start"] + 1]
     for _, time, say, *_ in before if lines else [frame]:
         drawing.text(_PAD, y, time, size=11.5, classes="m s")
-        drawing.text(_PAD + 96, y, fit(say, WIDTH - 130, 12), size=12)
-        y += 18
+        for line in wrap(say, 124, max_lines=3, break_on_hyphens=False) or [""]:
+            drawing.text(_PAD + 96, y, line, size=12)
+            y += 18
     return drawing.document(y)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from html import escape
 
-__all__ = ["Drawing", "Shapes", "fit", "text_on", "without_details"]
+__all__ = ["Drawing", "Shapes", "fit", "fit_name", "text_on", "without_details"]
 
 _STYLE = """
 svg{--fg:#1f2328;--soft:#656d76;--line:#d0d7de;--back:#ffffff;--panel:#f6f8fa}
@@ -45,6 +45,15 @@ def fit(text: str, width: float, size: float = 12, *, mono: bool = False) -> str
     return (
         text if len(text) <= max_characters else text[: max(1, max_characters - 1)].rstrip() + "…"
     )
+
+
+def fit_name(name: str, width: float, size: float = 12) -> str:
+    """Shorten a name in the middle, even in bold type. Replicas differ only at their ends."""
+    length = max(3, int(width / (size * 0.66)))
+    if len(name) <= length:
+        return name
+    tail = min(length - 2, max(5, length // 2))
+    return f"{name[: length - tail - 1]}…{name[-tail:]}"
 
 
 class Shapes:
@@ -114,6 +123,16 @@ class Drawing(Shapes):
         self.width = width
         self._title = title
         self._description = description
+
+    def heading(self, x: float, y: float, title: str, facts: str, size: float = 17) -> None:
+        """Write a title, and at the right as much of `facts` as the title leaves room for."""
+        room = self.width - 2 * x
+        title_room = room - min(6.4 * len(facts), room / 3)
+        size = max(13, min(size, int(title_room / (0.61 * len(title)))))
+        title = fit_name(title, 1.1 * title_room, size)
+        self.text(x, y, title, size=size, classes="b")
+        facts = fit(facts, room - 0.6 * size * len(title))
+        self.text(self.width - x, y, facts, classes="s", anchor="end")
 
     def begin_details(self, y: float) -> None:
         """Mark what follows, from `y` down, as what the live view folds away."""

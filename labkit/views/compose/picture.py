@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.views.common import diagram
 from labkit.views.common.style import OKABE_ITO
-from labkit.views.common.svg import Drawing, fit
+from labkit.views.common.svg import Drawing, fit, fit_name
 from labkit.views.compose.layout import Layout, lay_out
 from labkit.views.compose.sources import ApplicationSource
 from labkit.views.compose.state import OUTSIDE, compose_state
@@ -395,7 +395,7 @@ def _service(
     marks = service["marks"][:_MARKS_MAX]
     for number, mark in enumerate(reversed(marks)):
         _mark(drawing, mark, x + width - 15 - 14 * number, y + 16)
-    name = fit(service["name"], width - 22 - 14 * len(marks), 15)
+    name = fit_name(service["name"], width - 22 - 14 * len(marks), 15)
     drawing.text(x + 10, y + 21, name, size=15, classes="b")
     drawing.text(x + 10, y + 38, fit(service["summary"], width - 16), size=12)
     is_absent = not service["containers"] and project["kind"] == "Compose project"

@@ -9,7 +9,7 @@ import time
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from labkit.views.common.svg import Drawing, fit, text_on
+from labkit.views.common.svg import Drawing, fit_name, text_on
 from labkit.views.events.state import EventFeed
 
 if TYPE_CHECKING:
@@ -61,7 +61,7 @@ def draw(state: Mapping[str, Any]) -> str:
     span = max(1.0, state["until"] - state["since"])
     for number, lane in enumerate(state["lanes"]):
         y = _TOP + number * _LANE_PX
-        drawing.text(16, y + 3, fit(lane["name"], 160, 12.5), size=12.5, classes="b")
+        drawing.text(16, y + 3, fit_name(lane["name"], 160, 12.5), size=12.5, classes="b")
         drawing.text(16, y + 16, lane["kind"], size=10.5, classes="s")
         drawing.raw(
             f'<line x1="{_LEFT}" x2="{_WIDTH - _RIGHT}" y1="{y}" y2="{y}" stroke="var(--line)"/>'

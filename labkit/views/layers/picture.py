@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import InvalidParameter
 from labkit.views.common.frames import WIDTH
 from labkit.views.common.svg import Drawing, fit
+from labkit.views.layers.mounts import mount_sentence
 from labkit.views.layers.space import space_lines
 from labkit.views.layers.state import directories_to_expand, layers_state
 
@@ -67,6 +68,7 @@ def _notable(state: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
 def describe(state: Mapping[str, Any]) -> str:
     """Return the view as text, for screen readers and terminals."""
     lines = [f"{state['title']}: {'; '.join(state['facts'])}.", *space_lines(state["space"])]
+    lines += map(mount_sentence, state["mounts"])
     lines += ["", "From the top down:"]
     for layer in state["layers"]:
         lines.append(f"  {layer['number']}  {layer['size']:>8}  {layer['instruction']}")
@@ -103,7 +105,7 @@ def _text_row(row: Mapping[str, Any]) -> str:
     if row["kind"] == "note":
         return f"      {name}"
     tail = "  ".join(column for column in (row["size"], row["words"]) if column)
-    gone = "(gone) " if row["gone"] else ""
+    gone = "(gone) " if row["gone"] and not row.get("is_covered") else ""
     return f"  {row['layer']:>2}  {gone}{name}" + (f"   {tail}" if tail else "")
 
 
@@ -126,8 +128,7 @@ def _text_other(other: Mapping[str, Any]) -> list[str]:
 def draw(state: Mapping[str, Any]) -> str:
     """Return the view as an SVG document."""
     drawing = Drawing(_WIDTH, state["title"], describe(state))
-    drawing.text(_PAD, 32, fit(state["title"], 480, 17), size=17, classes="b")
-    drawing.text(_WIDTH - _PAD, 32, "   ·   ".join(state["facts"]), classes="s", anchor="end")
+    drawing.heading(_PAD, 32, state["title"], " · ".join(state["facts"]))
     y = 48.0
     for name, _, say, height, placements in state["frames"]:
         if name not in ("sharing", "overview", "space"):

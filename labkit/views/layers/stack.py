@@ -27,7 +27,7 @@ def size_of(count: int) -> str:
 
 
 def draw_stack(
-    layers: Sequence[Layer], needed: Collection[int]
+    layers: Sequence[Layer], needed: Collection[int], *, is_read_only: bool = False
 ) -> tuple[Shapes, dict[int, float], float]:
     """Draw the merged view above `layers`, which are ordered from the top down.
 
@@ -56,7 +56,7 @@ def draw_stack(
         members = list(run)
         height = _BAND_H if number else _THIN_H
         if number:
-            _band(shapes, members[0], y)
+            _band(shapes, members[0], y, is_read_only=is_read_only)
         else:
             diagram.box(shapes, 1, y, WIDTH - 2, height, _colour(members[0]), tint=0.08)
             shapes.text(12, y + 16, _folded_label(members), classes="s")
@@ -77,10 +77,15 @@ def _folded_label(layers: Sequence[Layer]) -> str:
     return f"{name} · {size_of(sum(layer['bytes'] for layer in layers))}"
 
 
-def _band(shapes: Shapes, layer: Layer, y: float) -> None:
+def _band(shapes: Shapes, layer: Layer, y: float, *, is_read_only: bool) -> None:
     colour, right = _colour(layer), LABEL_W - 14
     diagram.box(shapes, 1, y, WIDTH - 2, _BAND_H, colour)
     role = {"image": "read-only"}.get(layer["kind"], layer["kind"])
+    if is_read_only and role == "writable":
+        role, layer = (
+            "read-only",
+            {**layer, "instruction": "the container’s own, mounted read-only"},
+        )
     shapes.text(12, y + 20, f"Layer {layer['number']} · {role}", size=13.5, classes="b")
     is_code = layer["kind"] == "image"
     instruction = fit(layer["instruction"], right - 12, 11.5, mono=is_code)

@@ -13,6 +13,7 @@ from typing import Any
 from labkit.base.quantities import format_size
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import text_on
+from labkit.views.layers.mounts import mount_at, own_mounts
 from labkit.views.layers.space import space_state
 from labkit.views.layers.steps import read_steps
 from labkit.views.layers.story import layers_story
@@ -43,6 +44,7 @@ def layers_state(data: Mapping[str, Any], seen: Collection[str] = (), followed: 
     written_paths = sorted(change["path"] for change in writable["deeds"]) if writable else []
     matches = data.get("matches")
     rows = _rows({"/": matches} if matches else data["folders"], colours)
+    _mark_mounted(rows, data)
     state = {
         "name": data["name"],
         "kind": data["kind"],
@@ -53,6 +55,8 @@ def layers_state(data: Mapping[str, Any], seen: Collection[str] = (), followed: 
         "metadata": [_brief(step["instruction"]) for step in data["steps"] if not step["layer"]],
         "wasted": wasted,
         "rows": rows,
+        "mounts": own_mounts(data),
+        "is_read_only": bool(data.get("is_read_only")),
         "filter": matches["pattern"] if matches else "",
         "space": space_state(data, rows),
         "reading": read_steps(data, followed),
@@ -103,7 +107,9 @@ def _facts(data: Mapping[str, Any], wasted: int) -> list[str]:
     count = f"{len(images)} image layer{'' if len(images) == 1 else 's'}"
     facts = [f"{count}, {format_size(data['image']['bytes'], digits=3)}"]
     writable = next((layer for layer in data["layers"] if layer["kind"] == "writable"), None)
-    if writable is not None:
+    if data.get("is_read_only"):
+        facts.append("read-only root")
+    elif writable is not None:
         facts.append(f"writable layer: {format_size(writable['bytes'], digits=3)}")
     facts.append(f"{format_size(wasted, digits=3)} wasted" if wasted else "nothing wasted")
     if data["image"]["stand_in"]:
@@ -191,6 +197,23 @@ def _rows(folders: Mapping[str, Any], colours: Mapping[int, str]) -> list[State]
     if "/" in folders:
         add("/", 0)
     return rows
+
+
+def _mark_mounted(rows: Sequence[State], data: Mapping[str, Any]) -> None:
+    """Mark the mount points, and strike out the layers' files below them."""
+    for row in rows:
+        mount = mount_at(data, row["path"])
+        if mount is None or row["kind"] == "note" or row["gone"]:
+            continue
+        point, source = mount
+        if row["path"] == point:
+            row |= {"words": f"mounted here: {source}", "size": ""}
+        else:
+            row |= {
+                "words": f"the mount at {point} hides this layer’s",
+                "gone": True,
+                "is_covered": True,
+            }
 
 
 def _blank(path: str, depth: int, text: str) -> State:

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from labkit.base.quantities import format_size
+from labkit.views.layers.mounts import mount_at
 
 __all__ = ["changed_file", "is_full_copy", "read_steps", "visible_files"]
 
@@ -49,7 +50,7 @@ def visible_files(data: Mapping[str, Any]) -> dict[str, Entry]:
     for entry in (data.get("matches") or {}).get("entries", ()):
         if entry["kind"] == "file":
             files[entry["name"]] = entry
-    return files
+    return {path: entry for path, entry in files.items() if not mount_at(data, path)}
 
 
 def _lineage(path: str) -> Iterator[str]:

@@ -13,6 +13,7 @@ from typing import Any
 from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH, Frame, Placed, ShapePool
 from labkit.views.common.svg import Shapes, fit
+from labkit.views.layers.mounts import draw_mounts, mount_sentence
 from labkit.views.layers.space import draw_space
 from labkit.views.layers.stack import (
     LABEL_W,
@@ -25,7 +26,7 @@ from labkit.views.layers.steps import changed_file, is_full_copy, visible_files
 
 __all__ = ["layers_story"]
 
-_CARD_H = 36
+_CARD_H, _COLUMNS_MAX = 36, 4
 _WASTEFUL_BYTES = 1_000_000
 _NO_FILE = ("no such file", "", diagram.BAD)
 
@@ -107,10 +108,13 @@ def layers_story(data: Mapping[str, Any], state: Mapping[str, Any]) -> dict[str,
 def _stack_frames(
     data: Mapping[str, Any], state: Mapping[str, Any], pool: ShapePool
 ) -> Iterator[Frame]:
-    columns = list(_columns(data, state))
+    columns = [*_columns(data, state), *_mount_column(state)]
+    if len(columns) > _COLUMNS_MAX:
+        columns = [column for column in columns if column.is_real or column.topic != "Delete"]
     needed = {column.upper for column in columns}
     needed |= {column.hidden[0]["layer"] for column in columns if column.hidden}
-    bands, middles, height = draw_stack(state["layers"], needed)
+    bands, middles, height = draw_stack(state["layers"], needed, is_read_only=state["is_read_only"])
+    height = draw_mounts(bands, state["mounts"], height)
     pitch = (WIDTH - LABEL_W - 4) / max(1, len(columns))
     scripts = []
     for column in columns:
@@ -128,11 +132,14 @@ def _stack_frames(
                 placements.append(Placed(f"{column.topic}:{key}", pool.add(shapes), x, y))
         return Frame(name, topic, caption, height, placements)
 
-    overview = "The topmost layer that has a path decides what a process sees. " + (
-        "Only the writable layer ever changes."
-        if state["kind"] == "container"
-        else "A layer can hide a file of a lower layer, but never removes it."
-    )
+    overview = "Outside the mounts, the" if state["mounts"] else "The"
+    overview += " topmost layer that has a path decides what a process sees. "
+    if state["is_read_only"]:
+        overview += "The root is read-only: no layer changes."
+    elif state["kind"] == "container":
+        overview += "Only the writable layer ever changes."
+    else:
+        overview += "A layer can hide a file of a lower layer, but never removes it."
     if is_full_copy(data):
         overview = (
             "The lab cannot use overlayfs here, so the container has a full copy of the image. "
@@ -153,6 +160,9 @@ def _columns(data: Mapping[str, Any], state: Mapping[str, Any]) -> Iterator[_Col
     if is_full_copy(data):
         return
     top, is_container = state["layers"][0]["number"], state["kind"] == "container"
+    if state["is_read_only"]:
+        yield _Column("Write", path, top, 0, [], is_real=False)
+        return
     images = {layer["number"] for layer in state["layers"] if layer["kind"] == "image"}
     for topic, how, layers in (
         ("Write", "replaced", {top}) if is_container else ("Replace", "replaced", images),
@@ -165,6 +175,13 @@ def _columns(data: Mapping[str, Any], state: Mapping[str, Any]) -> Iterator[_Col
             yield _Column(topic, changed, upper, entry["bytes"], entry["hidden"])
         elif is_container and how != "added" and 0 < read["layer"] < top:
             yield _Column(topic, path, top, read["bytes"], [read], is_real=False)
+
+
+def _mount_column(state: Mapping[str, Any]) -> Iterator[_Column]:
+    """Yield the column of one file that a mount hides, if there is any."""
+    if state["mounts"] and (hidden := state["mounts"][0]["hidden"]):
+        entry = min(hidden, key=lambda entry: entry["kind"] != "file")
+        yield _Column("Mount", entry["path"], entry["layer"], entry["bytes"], [])
 
 
 def _heading(column: _Column) -> Shapes:
@@ -219,7 +236,22 @@ def _read(column: _Column, state: Mapping[str, Any]) -> Script:
     )
 
 
-def _write(column: _Column, _state: Mapping[str, Any]) -> Script:
+def _mount(column: _Column, state: Mapping[str, Any]) -> Script:
+    mount = state["mounts"][0]
+    merged = column.card("the mount", "not the layers", diagram.NET)
+    lower = column.card(column.name, "hidden by the mount", diagram.DATA)
+    yield (
+        mount_sentence(mount),
+        {"merged": (merged, MERGED_Y), "lower": (lower, column.middles[column.upper])},
+    )
+
+
+def _write(column: _Column, state: Mapping[str, Any]) -> Script:
+    if state["is_read_only"]:
+        refusal = column.card("✕ refused", "read-only root", diagram.BAD, dashed=True)
+        caption = f"A write to {column.path} fails with “Read-only file system”. Nothing is copied."
+        yield caption, {"merged": (refusal, MERGED_Y)}
+        return
     source, size = column.hidden[0]["layer"], size_of(column.hidden[0]["bytes"])
     below, above = column.middles[source], column.middles[column.upper]
     copy = column.card(column.name, f"{size} · copy", diagram.WORK, dashed=not column.is_real)
@@ -316,4 +348,5 @@ _SCRIPTS = {
     "Replace": _replace,
     "Delete": _delete,
     "Create": _create,
+    "Mount": _mount,
 }

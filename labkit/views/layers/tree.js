@@ -6,6 +6,8 @@ import { badge, colourStyle } from "./stack.js";
 
 const LIT_MS = 3600; // a little longer than the animation
 
+const absence = (row) => (row.is_covered ? "hidden" : "deleted");
+
 export class FileTree {
   constructor(model, { id, redraw, onFollow }) {
     this.model = model;
@@ -54,7 +56,7 @@ export class FileTree {
       isInLayer && "same",
       this.lit.has(row.path) && "lit",
     ];
-    const facts = [row.name, row.gone && "deleted", `layer ${row.layer}`, row.size, row.words];
+    const facts = [row.name, row.gone && absence(row), `layer ${row.layer}`, row.size, row.words];
     return h(
       "div",
       {
@@ -125,6 +127,6 @@ export class FileTree {
     if (!row)
       return "Click a layer to see its digests and changes. In the tree, use the arrow keys; the number is the layer that a file comes from. Click a file, or press Enter, to trace its read in the picture above.";
     const where = row.layer ? `layer ${row.layer}` : "";
-    return `${row.path} · ${row.gone ? "deleted" : where}${row.size ? ` · ${row.size}` : ""}${row.words ? ` · ${row.words}` : ""}`;
+    return `${row.path} · ${row.gone ? absence(row) : where}${row.size ? ` · ${row.size}` : ""}${row.words ? ` · ${row.words}` : ""}`;
   }
 }

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.quantities import format_duration
 from labkit.views.common.style import OKABE_ITO
-from labkit.views.common.svg import Drawing, fit, text_on
+from labkit.views.common.svg import Drawing, fit, fit_name, text_on
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -232,7 +232,7 @@ def draw(state: Mapping[str, Any]) -> str:
     drawing.raw("</g>")
     y = state["height"] + 44.0
     for container in state["containers"][:40]:
-        drawing.text(18, y, fit(container["name"], 170), classes="b")
+        drawing.text(18, y, fit_name(container["name"], 170), classes="b")
         drawing.text(200, y, fit(container["status"] or container["state"], 210), classes="s")
         path = " · ".join(_step_text(step) for step in container["steps"][-4:])
         drawing.text(420, y, fit(path, 520, 11.5), size=11.5)

@@ -11,7 +11,7 @@ from html import escape
 from typing import TYPE_CHECKING, Any
 
 from labkit.views.common.style import OKABE_ITO
-from labkit.views.common.svg import Drawing, fit
+from labkit.views.common.svg import Drawing, fit, fit_name
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -21,9 +21,10 @@ __all__ = ["describe", "draw", "mounts_state", "picture"]
 _COLOURS = {
     "volume": OKABE_ITO["blue"],
     "bind": OKABE_ITO["orange"],
+    "image": OKABE_ITO["green"],
     "tmpfs": OKABE_ITO["purple"],
 }
-_KIND_LABELS = {"volume": "volume", "bind": "host directory", "tmpfs": "memory"}
+_KIND_LABELS = {"volume": "volume", "bind": "host directory", "image": "image", "tmpfs": "memory"}
 _UNITS = (("GB", 10**9), ("MB", 10**6), ("kB", 10**3))
 _BARE_MAX = 3  # containers without a mount that are drawn one by one
 _WIDTH, _PAD, _LEFT, _RIGHT, _PLACE_H, _ROW = 920, 18, 330, 400, 46, 22
@@ -49,6 +50,8 @@ def mounts_state(data: Mapping[str, Any]) -> dict[str, Any]:
                     "name": mount["source"] or f"tmpfs of {container['name']}",
                     "detail": _KIND_LABELS[mount["kind"]],
                 }
+            if mount.get("managed"):
+                sources[key] |= {"name": mount["managed"], "detail": "bind mount from the node"}
             mount_points.append(
                 {"target": mount["target"], "place": key, "writable": mount["writable"]}
             )
@@ -124,7 +127,7 @@ def draw(state: Mapping[str, Any]) -> str:
     drawing.text(
         _WIDTH - _PAD,
         32,
-        "persistent storage   ·   mounts in containers",
+        "sources   ·   mounts in containers",
         classes="s",
         anchor="end",
     )
@@ -170,7 +173,7 @@ def _draw_source(drawing: Drawing, key: str, source: Mapping[str, Any], y: float
     drawing.open_item(key, f"{source['name']}, {source['detail']}")
     drawing.rect(_PAD, y, _LEFT, _PLACE_H, fill="var(--back)", stroke="var(--line)", radius=8)
     drawing.rect(_PAD, y + 6, 5, _PLACE_H - 12, fill=colour, radius=2)
-    drawing.text(_PAD + 16, y + 20, fit(source["name"], _LEFT - 26, 13), size=13, classes="b")
+    drawing.text(_PAD + 16, y + 20, fit_name(source["name"], _LEFT - 26, 13), size=13, classes="b")
     drawing.text(_PAD + 16, y + 36, source["detail"], size=11, classes="s")
     drawing.raw("</g>")
 
@@ -187,7 +190,7 @@ def _container(
     name = f"container:{container['name']}"
     drawing.open_item(name, f"container {container['name']}, {container['state']}")
     drawing.rect(x, y, _RIGHT, height, fill="var(--panel)", stroke="var(--line)", radius=10)
-    drawing.text(x + 14, y + 23, fit(container["name"], 190, 14), size=14, classes="b")
+    drawing.text(x + 14, y + 23, fit_name(container["name"], 190, 14), size=14, classes="b")
     subtitle = fit(f"{container['image']}, {container['state']}", 180)
     drawing.text(x + _RIGHT - 14, y + 23, subtitle, classes="s", anchor="end")
     for number, mount_point in enumerate(container["folders"]):

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH
-from labkit.views.common.svg import Shapes, fit
+from labkit.views.common.svg import Shapes, fit, fit_name
 from labkit.views.namespaces.regions import KIND_COLOURS
 
 __all__ = ["Aspect", "Entry", "aspects_of", "comparison_lines", "draw_comparison"]
@@ -178,7 +178,7 @@ def draw_comparison(
     right = _LEFT + _COLUMN + _GAP
     place = "your container" if group.get("testbed") else group["name"]
     title = f"What {process['name']} in {place} sees"
-    shapes.text(_LEFT + 2, 18, fit(title, _COLUMN, 14), size=14, classes="b")
+    shapes.text(_LEFT + 2, 18, fit_name(title, _COLUMN, 14), size=14, classes="b")
     shapes.text(right + 2, 18, f"What the {_host_word(state)} sees", size=14, classes="b")
     y = 27.0
     for kind, inside, host in aspects_of(state, process):
@@ -220,7 +220,7 @@ def _draw_listing(shapes: Shapes, kind: str, listing: Listing, x: float, y: floa
         if entry.is_chosen:
             diagram.box(shapes, x + 4, top, _COLUMN - 76, _LINE, diagram.WORK, tint=0.3, radius=4)
         classes = "m b" if entry.is_chosen else "m"
-        shapes.text(x + 10, top + 13, fit(entry.name, split - 14, mono=True), classes=classes)
+        shapes.text(x + 10, top + 13, fit_name(entry.name, split - 14), classes=classes)
         value = fit(entry.value, _COLUMN - split - 76, mono=True)
         shapes.text(x + split, top + 13, value, classes=classes)
 

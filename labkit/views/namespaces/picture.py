@@ -137,9 +137,11 @@ def scene(state: Mapping[str, Any], wanted: str = "") -> dict[str, Any]:
                     "label": " ".join([label, *comparison_lines(compared, process)]),
                 }
     named = [case for case in cases if wanted in case["names"]]
+    named += [case for case in cases if f"container:{wanted}" in case["ids"]]
     named += [case for case in cases if any(is_named(name, wanted) for name in case["names"])]
     for group in state["groups"]:
-        if named and group["name"] == wanted and f"pid:{group['main']}" in comparisons:
+        is_wanted = group["name"] == wanted or group["id"] == f"container:{wanted}"
+        if named and is_wanted and f"pid:{group['main']}" in comparisons:
             named[0]["first"] = f"pid:{group['main']}"
     recent = started_last(cases_of(state))
     started = [
@@ -176,6 +178,7 @@ def _case(
         "key": _key(groups),
         "title": title_of(groups),
         "names": [group["pod"] or group["name"] for group in groups],
+        "ids": [group["id"] for group in groups],
         "map": placements,
         "height": height,
         "first": _first(groups, placements),

@@ -13,7 +13,7 @@ from typing import Any
 
 from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH, Placed, ShapePool
-from labkit.views.common.svg import Shapes, fit
+from labkit.views.common.svg import Shapes, fit, fit_name
 from labkit.views.namespaces.state import KINDS
 
 __all__ = ["KIND_COLOURS", "ROOMY_MAX", "Region", "draw_map", "draw_tiles", "nest", "title_of"]
@@ -167,7 +167,7 @@ def _rows(blocks: Sequence[_Block], width: float) -> _Block:
 def _region(region: Region, width_max: float, pool: ShapePool) -> _Block:
     content = _contents(region, width_max - 2 * _PAD, pool)
     pills_width = sum(diagram.pill_width(kind) + 3 for kind in region.kinds) - 3
-    title_width = min(8.0 * len(region.title) + 10, 300) if region.title else 0
+    title_width = min(8.6 * len(region.title) + 4, 400) if region.title else 0
     inner = max(content.width, pills_width, title_width)
     is_one_line = title_width + pills_width <= inner
     top = 32 if is_one_line else 52
@@ -176,7 +176,7 @@ def _region(region: Region, width_max: float, pool: ShapePool) -> _Block:
     colour = diagram.NET if region.is_shared else diagram.PLAIN
     shapes.rect(0, 0, width, height, fill="var(--back)", radius=10)
     diagram.box(shapes, 0, 0, width, height, colour, tint=0.16 * region.is_shared, radius=10)
-    shapes.text(_PAD, 20, fit(region.title, title_width, 13), size=13, classes="b")
+    shapes.text(_PAD, 20, fit_name(region.title, title_width, 13), size=13, classes="b")
     _pills(shapes, region.kinds, _PAD + (title_width if is_one_line else 0), top - 25)
     outline = Placed(region.key, pool.add(shapes), 0, 0)
     return _Block(width, height, [outline, *content.at(_PAD, top)])
@@ -243,7 +243,7 @@ def _shared_tiles(region: Region, width_max: float, pool: ShapePool) -> _Block:
     width, height = max(content.width, pills_width) + 2 * _TILE_PAD, content.height + 25 + _TILE_PAD
     diagram.box(shapes, 0, 0, width, height, diagram.NET, radius=10)
     x = _pills(shapes, region.kinds, _TILE_PAD, 4)
-    shapes.text(x + 3, 17, fit(region.title, width - x - 18), classes="b")
+    shapes.text(x + 3, 17, fit_name(region.title, width - x - 18), classes="b")
     outline = Placed(region.key, pool.add(shapes), 0, 0)
     return _Block(width, height, [outline, *content.at(_TILE_PAD, 25)])
 
@@ -260,9 +260,7 @@ def _tile(process: Process, pool: ShapePool) -> _Block:
     )
     shapes.raw(f"<title>{escape(owner['name'])}: {escape(process['command'])}, {note}</title>")
     diagram.box(shapes, 0, 0, _TILE_W, _TILE_H, diagram.NET if hosts else diagram.WORK)
-    name = owner["name"]
-    if len(name) > 16:  # replicas differ only at the end
-        name = f"{name[:6]}…{name[-9:]}"
+    name = fit_name(owner["name"], _TILE_W - 5, 12.5)
     shapes.text(7, 15, name, size=12.5, classes="b")
     shapes.text(7, 30, fit(process["command"], _TILE_W - 10, 11, mono=True), size=11, classes="m")
     shapes.text(7, 44, fit(note, _TILE_W - 8, 11), size=11)

@@ -51,7 +51,7 @@ def locate(client: LabClient, wanted: str) -> JsonDict:
         hosts.append(lab_host)
     else:
         hosts = [wanted] if wanted in workloads else []
-        hosts += [host for host, entry in running if entry["name"] == wanted]
+        hosts += [host for host, entry in running if wanted in (entry["name"], entry.get("id"))]
         hosts += [host for host, entry in running if is_named(entry["name"], wanted)]
     if not hosts:
         names = list(dict.fromkeys([*workloads, *(entry["name"] for _, entry in running)]))

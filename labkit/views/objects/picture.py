@@ -13,7 +13,7 @@ from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.types import JsonDict
 from labkit.views.common.frames import WIDTH, Frame, Placed, ShapePool, describe, still
 from labkit.views.common.style import OKABE_ITO
-from labkit.views.common.svg import Shapes, fit
+from labkit.views.common.svg import Shapes, fit, fit_name
 from labkit.views.objects.related import draw_related, links_of
 from labkit.views.objects.state import Moment, kind_of, moments, pod_status_label
 
@@ -235,7 +235,7 @@ def _owner(owner: JsonDict, width: float, height: float) -> Shapes:
         return box
     revision = f" · revision {facts['rollout']}" if facts["rollout"] else ""
     box.text(10, 17, f"{kind_of(owner)}{revision}", size=11, classes="s")
-    box.text(10, 34, fit(name, width - 18, 12.5, mono=True), size=12.5, classes="m b")
+    box.text(10, 34, fit_name(name, width - 18, 12.5), size=12.5, classes="m b")
     counted = f"{facts['wanted']} wanted, {facts['ready'] or 0} ready"
     box.text(10, 52, counted + (" · paused" if facts["is_paused"] else ""), size=12)
     if height > 70 and facts["images"]:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from labkit.base.types import JsonDict
 from labkit.views.common.frames import Placed, ShapePool
 from labkit.views.common.style import OKABE_ITO
-from labkit.views.common.svg import Shapes, fit
+from labkit.views.common.svg import Shapes, fit, fit_name
 from labkit.views.objects.state import Moment, kind_of, name_of
 
 __all__ = ["RelatedObject", "draw_related", "links_of"]
@@ -137,7 +137,7 @@ def _box(link: RelatedObject) -> Shapes:
     box.rect(0, 0, _WIDTH, _HEIGHT, fill="var(--panel)", stroke=stroke, radius=9,
              dash="5 4" if is_absent else "")  # fmt: skip
     box.text(10, 15, link.kind, size=11, classes="s")
-    name = fit(name_of({"key": link.key}), _WIDTH - 18, 12.5, mono=True)
+    name = fit_name(name_of({"key": link.key}), _WIDTH - 18, 12.5)
     box.text(10, 32, name, size=12.5, classes="m b")
     return box
 

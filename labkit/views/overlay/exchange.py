@@ -7,7 +7,7 @@ from typing import Any
 
 from labkit.base.types import JsonDict
 
-__all__ = ["best_flow", "ends", "exchange_of", "prepare_flows"]
+__all__ = ["best_flow", "ends", "exchange_of", "prepare_flows", "reply_ends"]
 
 
 def ends(hop: Mapping[str, Any]) -> tuple[Any, ...]:
@@ -16,7 +16,8 @@ def ends(hop: Mapping[str, Any]) -> tuple[Any, ...]:
     return ip["src"], ports.get("src_port"), ip["dst"], ports.get("dst_port")
 
 
-def _opposite(hop: Mapping[str, Any]) -> tuple[Any, ...]:
+def reply_ends(hop: Mapping[str, Any]) -> tuple[Any, ...]:
+    """Return the `ends` of a reply to the packet at one hop."""
     return ends(hop)[2:] + ends(hop)[:2]
 
 
@@ -32,8 +33,8 @@ def prepare_flows(data: Mapping[str, Any]) -> list[JsonDict]:
             is_reply = flow["answer_to"] is not None
         else:
             is_response = flow["payload"]["opening"].startswith("HTTP/")
-            is_reply = is_response or _opposite(hops[0]) in requests
-        requests.update(map(_opposite if is_reply else ends, hops))
+            is_reply = is_response or reply_ends(hops[0]) in requests
+        requests.update(map(reply_ends if is_reply else ends, hops))
         flows.append({**flow, "hops": _with_local_client(hops, origins), "is_reply": is_reply})
     return flows
 
@@ -46,7 +47,7 @@ def _with_local_client(hops: list[JsonDict], origins: Mapping[Any, list[Any]]) -
     first, last = hops[0], hops[-1]
     if first["kind"] == "bridge" and (origin := origins.get(ends(first))):
         return [_local_hop(first, origin, "in"), *hops]
-    if last["kind"] == "bridge" and (origin := origins.get(_opposite(last))):
+    if last["kind"] == "bridge" and (origin := origins.get(reply_ends(last))):
         return [*hops, _local_hop(last, origin[2:] + origin[:2], "out")]
     return hops
 
@@ -90,4 +91,4 @@ def exchange_of(flows: Sequence[JsonDict], flow: JsonDict) -> tuple[JsonDict, Js
 
 def _answers(reply: JsonDict, request: JsonDict) -> bool:
     is_later: bool = reply["id"] > request["id"]
-    return is_later and ends(reply["hops"][0]) == _opposite(request["hops"][-1])
+    return is_later and ends(reply["hops"][0]) == reply_ends(request["hops"][-1])

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from textwrap import wrap
 from typing import TYPE_CHECKING, Any
 
-from labkit.views.common.svg import Drawing, fit, text_on
+from labkit.views.common.svg import Drawing, fit, fit_name, text_on
 from labkit.views.overlay.scene import SCENE_HEIGHT, overlay_scene
 from labkit.views.overlay.selection import choose_capture, newest
 from labkit.views.overlay.state import overlay_state
@@ -82,9 +82,7 @@ def _table_rows(table: Mapping[str, Any]) -> list[tuple[str, bool]]:
 def draw(state: Mapping[str, Any]) -> str:
     """Return the view as an SVG document: the encapsulated packet, then every step."""
     drawing = Drawing(_WIDTH, state["title"], describe(state))
-    drawing.text(_PAD, 32, fit(state["title"], 620, 17), size=17, classes="b")
-    facts = "   ·   ".join(state["facts"])
-    drawing.text(_WIDTH - _PAD, 32, fit(facts, 270), classes="s", anchor="end")
+    drawing.heading(_PAD, 32, state["title"], " · ".join(state["facts"]))
     journey = state["journey"]
     if journey is None:
         drawing.text(_PAD, 66, "No packets were captured.", size=13)
@@ -96,7 +94,8 @@ def draw(state: Mapping[str, Any]) -> str:
     )  # fmt: skip
     scene = overlay_scene(journey)
     is_wrapped = [any(layer["outer"] for layer in step["layers"]) for step in journey["steps"]]
-    for _, part, x, y in scene["steps"][is_wrapped.index(True) if any(is_wrapped) else -1]:
+    arrival = sum(step["way"] == "there" for step in journey["steps"]) - 1
+    for _, part, x, y in scene["steps"][is_wrapped.index(True) if any(is_wrapped) else arrival]:
         drawing.raw(f'<g transform="translate({x:g} {y + 96:g})">{scene["parts"][part]}</g>')
     bottom = 96 + SCENE_HEIGHT + 14
     for line in wrap(state["note"], 130):
@@ -135,7 +134,7 @@ def _rung(
     drawing.rect(_PAD, y, _WIDTH - 2 * _PAD, _ROW, fill="var(--panel)", stroke=edge, radius=6)
     mark = "✗" if step["lost"] else str(number + 1)
     drawing.text(_PAD + 7, y + 18, mark, classes="b", fill=_LOST if step["lost"] else "")
-    drawing.text(_PAD + 30, y + 18, fit(station["owner"], 100, 11.5), size=11.5, classes="b")
+    drawing.text(_PAD + 30, y + 18, fit_name(station["owner"], 100, 11.5), size=11.5, classes="b")
     drawing.text(_PAD + 30, y + 34, fit(station["name"], 100, 10.5), size=10.5, classes="s")
     for layer in step["layers"]:
         _header(drawing, layer, y + 3)

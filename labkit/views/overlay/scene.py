@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from labkit.base.types import JsonDict
 from labkit.views.common.diagram import BAD, CONTROL, DATA, NET, PLAIN, WORK, region
 from labkit.views.common.frames import Placed, ShapePool
-from labkit.views.common.svg import Shapes, fit
+from labkit.views.common.svg import Shapes, fit, fit_name
 
 __all__ = ["SCENE_HEIGHT", "overlay_scene"]
 
@@ -20,7 +20,7 @@ _ROW_Y, _PORT_Y, _UNDERLAY_Y, _PACKET_Y = 86, 152, 208, 262
 _NODE_HEIGHT = _PORT_Y - _MARGIN
 _PORT_KINDS = ("underlay", "seal")
 _STATION_STYLES = {
-    "host": (DATA, "load balancer"),
+    "host": (DATA, "translation"),
     "vtep": (NET, "tunnel end"),
     "port": (CONTROL, "published"),
 }
@@ -59,7 +59,9 @@ def _tinted(shapes: Shapes, box: _Box, colour: str) -> None:
 
 def _label(shapes: Shapes, box: _Box, name: str, note: str) -> None:
     name_y = box.y - 2 if note else box.y + 5
-    shapes.text(box.x, name_y, fit(name, box.width - 4, 13), size=13, classes="b", anchor="middle")
+    shapes.text(
+        box.x, name_y, fit_name(name, box.width - 4, 13), size=13, classes="b", anchor="middle"
+    )
     note = fit(note, box.width + 6, 11.5)
     shapes.text(box.x, box.y + 14, note, size=11.5, classes="s", anchor="middle")
 
@@ -97,6 +99,10 @@ def _topology(journey: Mapping[str, Any]) -> tuple[Shapes, list[_Box]]:
         if bystanders and not number:
             _bystander(shapes, bystanders, nodes[bystanders[0]], x)
             x += _BYSTANDER_WIDTH + _NODE_GAP
+    if not bystanders and not any(station["kind"] in _PORT_KINDS for station in stations):
+        note = "The packet was seen in no tunnel."
+        shapes.text(_WIDTH / 2, _UNDERLAY_Y + 5, note, size=13, classes="s", anchor="middle")
+        return shapes, boxes
     _tinted(shapes, _Box(_WIDTH / 2, _UNDERLAY_Y, _WIDTH - 2 * _MARGIN, 36), CONTROL)
     shapes.text(16, _UNDERLAY_Y + 5, "Underlay network", size=14, classes="b")
     is_encrypted = any(station["kind"] == "seal" for station in stations)
@@ -210,6 +216,8 @@ def _step_parts(
     yield Placed("heading", pool.add(heading), _MARGIN, _PACKET_Y - 9)
     is_outside = station["kind"] in ("client", "port")
     title = "Packet: client and node" if is_outside else "Inner frame: overlay addresses"
+    if not any(other["kind"] == "vtep" for other in journey["stations"]):
+        title = "Packet"
     frame, width = _inner_frame(inner, journey["names"], title)
     if outer:
         envelope = _envelope(outer, journey["names"], width)
@@ -291,7 +299,9 @@ def _header(
             text = fit(f"was {before}", width + 8, 10.5)
             shapes.text(x + 7, y + 33, text, size=10.5, classes="s")
         name = names.get(value, "") if layer["name"] == "IP" else ""
-        shapes.text(x + 7, y - 1, fit(f"{label} {name}", width - 4, 11.5), size=11.5, classes="s")
+        shapes.text(
+            x + 7, y - 1, f"{label} {fit_name(name, width - 16, 11.5)}", size=11.5, classes="s"
+        )
         shapes.text(
             x + 7, y + 17, fit(value, width - 6, size, mono=True), size=size, classes="m",
             fill="#111111" if before != value else "",

@@ -11,7 +11,7 @@ from labkit.base.types import JsonDict
 from labkit.client import Client, LabClient
 from labkit.commands.docker.swarm.routing import list_on_manager
 
-__all__ = ["choose_capture", "newest", "send_request"]
+__all__ = ["choose_capture", "newest", "send_request", "wait_for_tasks"]
 
 _STARTING_S = 30
 
@@ -23,7 +23,7 @@ def _newest_capture(client: LabClient, word: str) -> JsonDict | None:
         # An earlier request of the view could show a success that no longer happens.
         if not capture.get("request") or capture["running"]:
             names += ["", capture["target"], capture["target"].rpartition("/")[2]]
-        if capture["nodes"] and word in names:
+        if capture["nodes"] and capture["kind"] != "pods" and word in names:
             return capture
     return None
 
@@ -59,15 +59,7 @@ def send_request(client: LabClient, word: str, *, is_live: bool = False) -> str:
 
     With `is_live`, the capture of a standalone container goes on, for the user's own traffic.
     """
-    deadline = time.monotonic() + _STARTING_S
-    while True:
-        services = _services()
-        service = _service(services, word)
-        # Another word may name a stack or a network, and so any of them.
-        awaited = [service] if service else services
-        if not any(map(_is_starting, awaited)) or time.monotonic() > deadline:
-            break
-        time.sleep(0.3)
+    service = wait_for_tasks(word)
     try:
         return str(
             client.json("POST", "/v1/captures/request", {"target": word, "live": is_live})["id"]
@@ -86,6 +78,19 @@ def send_request(client: LabClient, word: str, *, is_live: bool = False) -> str:
         f"view overlay: no task of {word} is running",
         hint=f"%swarm service ps --no-trunc {quote(name)}",
     )
+
+
+def wait_for_tasks(word: str) -> JsonDict | None:
+    """Give the tasks of a new service time to start, and return the service that `word` names."""
+    deadline = time.monotonic() + _STARTING_S
+    while True:
+        services = _services()
+        service = _service(services, word)
+        # Another word may name a stack or a network, and so any of them.
+        awaited = [service] if service else list(filter(_has_overlay, services))
+        if not any(map(_is_starting, awaited)) or time.monotonic() > deadline:
+            return service
+        time.sleep(0.3)
 
 
 def _services() -> list[JsonDict]:
@@ -116,4 +121,4 @@ def _has_overlay(service: JsonDict) -> bool:
 def _is_starting(service: JsonDict) -> bool:
     status = service["ServiceStatus"]
     is_recent = time.time() - _seconds(service["UpdatedAt"]) < _STARTING_S
-    return is_recent and _has_overlay(service) and status["RunningTasks"] < status["DesiredTasks"]
+    return is_recent and status["RunningTasks"] < status["DesiredTasks"]

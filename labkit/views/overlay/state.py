@@ -6,7 +6,7 @@ headers there, outermost first, and which of them are new.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from labkit.base.types import JsonDict
@@ -34,7 +34,7 @@ def overlay_state(data: Mapping[str, Any], chosen: int | None = None) -> JsonDic
     first = flows[0]["started_ns"] if flows else 0
     journey = None
     if chosen is not None:
-        journey = _journey(*exchange_of(flows, by_id[chosen]), names)
+        journey = _journey(*exchange_of(flows, by_id[chosen]), names, data["tables"])
         journey |= _topology(data["tables"], names)
         ways = [step["way"] for step in journey["steps"]]
         journey["start"] = ways.index("back") if by_id[chosen]["is_reply"] else 0
@@ -80,6 +80,8 @@ def _title(journey: JsonDict | None, target: str) -> str:
     for station in journey["stations"]:
         if station["kind"] == "port":
             return f"Routing mesh: from {station['name']} of {station['node']}{goal}"
+    if not journey["is_on_overlay"]:
+        return f"Outside the overlay networks: a packet from {first['owner']}{goal}"
     return f"Overlay network: a packet from {first['owner']}{goal}"
 
 
@@ -87,10 +89,12 @@ def _from_published_port(flow: JsonDict, tables: Sequence[JsonDict]) -> JsonDict
     """Make a request through the mesh begin at its published port, and a reply end there."""
     hops, is_reply = flow["hops"], flow["is_reply"]
     hosts = {table["node"]: table["host"] for table in tables}
+    published = {port["port"] for table in tables for port in table.get("ports", ())}
     for number, hop in enumerate(hops):
-        address = ends(hop)[0 if is_reply else 2]
-        is_at_node = hop["kind"] == "underlay" and address == hosts.get(hop["place"]["name"])
-        if (is_at_node or hop["kind"] == "local") and ends(hop)[1] is not None:
+        address, port_number = ends(hop)[:2] if is_reply else ends(hop)[2:]
+        is_own = address == hosts.get(hop["place"]["name"]) or address.startswith("127.")
+        is_at_node = hop["kind"] == "underlay"
+        if (is_at_node or hop["kind"] == "local") and is_own and port_number in published:
             port = {**hop, "kind": "port", "is_local": not is_at_node}
             return {
                 **flow,
@@ -102,8 +106,12 @@ def _from_published_port(flow: JsonDict, tables: Sequence[JsonDict]) -> JsonDict
 # -- the path -------------------------------------------------------------------------------------
 
 
-def _journey(flow: JsonDict, answer: JsonDict | None, names: Mapping[str, str]) -> JsonDict:
-    steps = list(_steps(flow, names))
+def _journey(
+    flow: JsonDict, answer: JsonDict | None, names: Mapping[str, str], tables: Sequence[JsonDict]
+) -> JsonDict:
+    virtual = {address for table in tables for address in table["services"]}
+    networks = {table["network"] for table in tables}
+    steps = list(_steps(flow, names, virtual))
     stations = [step.pop("station") for step in steps]
     for number, step in enumerate(steps):
         step |= {"at": number, "way": "there"}
@@ -113,7 +121,7 @@ def _journey(flow: JsonDict, answer: JsonDict | None, names: Mapping[str, str]) 
             step |= {"at": number, "way": "back"}
     if answer is not None:
         at = len(stations) - 1
-        for step in _steps(answer, names):
+        for step in _steps(answer, names, virtual):
             station = step.pop("station")
             # Within one node, a reply passes NAT and then the bridge, as its request did.
             order = [*range(at, -1, -1), *range(at + 1, len(stations))]
@@ -126,6 +134,9 @@ def _journey(flow: JsonDict, answer: JsonDict | None, names: Mapping[str, str]) 
         "outcome": _outcome(flow, answer),
         "lost": not flow["arrived"],
         "has_caveat": bool(flow["why"]),
+        "is_on_overlay": any(
+            hop["kind"] == "vtep" or hop["network"] in networks for hop in flow["hops"]
+        ),
         "stations": stations,
         "steps": steps,
     }
@@ -168,7 +179,9 @@ def _outcome(flow: Mapping[str, Any], answer: JsonDict | None) -> str:
     )
 
 
-def _steps(flow: JsonDict, names: Mapping[str, str]) -> Iterator[JsonDict]:
+def _steps(
+    flow: JsonDict, names: Mapping[str, str], virtual: Collection[str]
+) -> Iterator[JsonDict]:
     """Yield the packet's step at each station."""
     hops: list[JsonDict] = flow["hops"]
     bridged = ""
@@ -189,14 +202,34 @@ def _steps(flow: JsonDict, names: Mapping[str, str]) -> Iterator[JsonDict]:
                 else f"The container {container} receives an ordinary Ethernet frame. It never "
                 "sees any outer headers."
             )
+            if not any(entry["outer"] for entry in hops):
+                action = f"sends the packet to {target}" if out else "receives the packet"
+                say = f"The container {container} {action}."
             yield _step(station, hop, say, flow, lost=lost)
             continue
         if number and ends(hops[number - 1]) != ends(hop):
             gate = {"owner": node, "node": node, "name": "NAT", "kind": "host"}
-            say = _rewriting(hops[number - 1], hop, names, is_reply=flow["is_reply"])
+            say = _rewriting(hops[number - 1], hop, names, virtual, is_reply=flow["is_reply"])
             yield _step(gate, hop, say, flow)
         if kind == "port":
             yield from _port_steps(hop, flow, names, lost=lost)
+            continue
+        if kind == "local":
+            address = hop["headers"]["ip"]["dst" if out else "src"]
+            client = {
+                "owner": node,
+                "node": node,
+                "name": "client",
+                "kind": "client",
+                "address": address,
+            }
+            action = "receives the reply" if out else f"sends to {ends(hop)[2]}"
+            yield _step(
+                client,
+                hop,
+                f"A client on {node} itself {action}, as its connection tracking has recorded.",
+                flow,
+            )
             continue
         station = {"owner": node, "node": node, "name": _NODES[kind], "kind": kind}
         if kind in ("cable", "bridge"):
@@ -230,7 +263,8 @@ def _steps(flow: JsonDict, names: Mapping[str, str]) -> Iterator[JsonDict]:
                 # Encryption happens inside the kernel, so no interface sees the plaintext packet.
                 origin = before["place"]["name"]
                 sender = {**station, "owner": origin, "node": origin, "name": "IPsec"}
-                yield _step(sender, hop, _encrypting(hop, "by the kernel"), flow)
+                say = f"{_encrypting(hop, 'by the kernel')} No capture can see this step."
+                yield _step(sender, hop, say, flow)
             if hop["interface"] != _SEAL:
                 station["name"] = "IPsec"
             say = (
@@ -239,7 +273,7 @@ def _steps(flow: JsonDict, names: Mapping[str, str]) -> Iterator[JsonDict]:
                 else f"{node} has decrypted it and verified its integrity."
             )
         elif hop["outer"] is None:
-            continue
+            say = f"The packet {'leaves' if out else 'reaches'} {node} as it is, in no tunnel."
         else:
             outer = hop["outer"]
             say = (
@@ -296,7 +330,12 @@ def _address_name(address: str, names: Mapping[str, str]) -> str:
 
 
 def _rewriting(
-    before: JsonDict, after: JsonDict, names: Mapping[str, str], *, is_reply: bool
+    before: JsonDict,
+    after: JsonDict,
+    names: Mapping[str, str],
+    virtual: Collection[str],
+    *,
+    is_reply: bool,
 ) -> str:
     """Describe the address translation between two hops."""
     old_source, _, old_target, old_port = ends(before)
@@ -310,6 +349,8 @@ def _rewriting(
             f"DNAT replaces the published {old_target}:{old_port} with {target}:{port}, "
             f"of the task {task}."
         )
+    elif target != old_target and old_target not in virtual:
+        sentences.append(f"DNAT replaces the destination {old_target} with {target}.")
     elif target != old_target:
         sentences.append(
             f"DNAT replaces the virtual IP of {_address_name(old_target, names)}, {old_target}, "

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from labkit.views.common.svg import Drawing, fit
+from labkit.views.common.svg import Drawing, fit, fit_name
+from labkit.views.packets.selection import is_request_target, send_request
 from labkit.views.packets.state import FIELDS, newest, no_capture_error, packets_state
 
 if TYPE_CHECKING:
@@ -92,7 +93,7 @@ def draw_path(drawing: Drawing, journey: Mapping[str, Any], top: float) -> None:
             stroke_width=1.6 if group == "container" else 1, dash="5 4" if group == "ghost" else "",
         )  # fmt: skip
         drawing.text(
-            x + 10, top + 21, fit(stations[first]["owner"], width - 16), size=12, classes="b"
+            x + 10, top + 21, fit_name(stations[first]["owner"], width - 16), size=12, classes="b"
         )
     lost = next((step["at"] for step in journey["steps"] if step["lost"]), None)
     changed = {
@@ -162,9 +163,7 @@ def path_svg(journey: Mapping[str, Any]) -> str:
 def draw(state: Mapping[str, Any]) -> str:
     """Return the view as an SVG document."""
     drawing = Drawing(_WIDTH, state["title"], describe(state))
-    drawing.text(_PAD, 32, fit(state["title"], 420, 17), size=17, classes="b")
-    facts = "   ·   ".join(state["facts"])
-    drawing.text(_WIDTH - _PAD, 32, fit(facts, 470), classes="s", anchor="end")
+    drawing.heading(_PAD, 32, state["title"], " · ".join(state["facts"]))
     journey = state["journey"]
     if journey is None:
         drawing.text(_PAD, 66, "Nothing was seen.", size=13)
@@ -213,7 +212,7 @@ def _rung(
     )  # fmt: skip
     mark = "✗" if step["lost"] else str(number)
     drawing.text(_PAD + 8, y + 17, mark, classes="b", fill=_LOST if step["lost"] else "")
-    drawing.text(_PAD + 34, y + 17, fit(station["owner"], 78, 11.5), size=11.5, classes="b")
+    drawing.text(_PAD + 34, y + 17, fit_name(station["owner"], 78, 11.5), size=11.5, classes="b")
     drawing.text(
         _PAD + 114, y + 17, fit(station["name"], 126, 10.5, mono=True), size=10.5, classes="m"
     )
@@ -272,6 +271,8 @@ def picture(client: LabClient, words: list[str]) -> tuple[str, str]:
     """Return the SVG and text of the requested capture, or of the newest."""
     selector = words[0] if words else ""
     identifier = newest(client.json("GET", "/v1/captures"), selector)
+    if is_request_target(selector):
+        identifier = send_request(client, selector)
     if identifier is None:
         raise no_capture_error(selector)
     state = packets_state(client.json("GET", f"/v1/captures/{identifier}/flows"))

@@ -16,6 +16,7 @@ from labkit.base.types import JsonDict
 __all__ = ["default_flow_id", "packets_state"]
 
 
+_LAB_HOST = "lab host"
 _LISTED_MAX = 300
 FIELDS = (("mac", "Ethernet"), ("source", "from"), ("target", "to"), ("ttl", "TTL"))
 """The columns of headers: key and title."""
@@ -24,16 +25,22 @@ FIELDS = (("mac", "Ethernet"), ("source", "from"), ("target", "to"), ("ttl", "TT
 def packets_state(data: Mapping[str, Any], chosen: int | None = None) -> JsonDict:
     """Build the view state from the response of GET /v1/captures/ID/flows."""
     flows = data["flows"]
-    names = {**_names(data["places"]), **data["names"]}
+    host, request = data.get("host", _LAB_HOST), data.get("request")
+    names = {**_names(data["places"], host), **data["names"]}
     by_id = {flow["id"]: flow for flow in flows}
+    own = _own_flows(flows, request) if request else []
     if chosen not in by_id:
-        chosen = default_flow_id(flows)
+        chosen = own[0]["id"] if own else default_flow_id(flows)
     total = flows[-1]["id"] + 1 if flows else 0
     first = flows[0]["started_ns"] if flows else 0
     facts = [f"{total} packet{'' if total == 1 else 's'}"]
     if data["filter"]:
         facts.append(f"filter: {data['filter']}")
-    facts.append("recording" if data["running"] else f"ended: {data['why_ended']}")
+    if request:
+        openings = [flow["payload"]["opening"] for flow in own]
+        facts += ["request sent by this view", *(text for text in openings if text[:5] == "HTTP/")]
+    else:
+        facts.append("recording" if data["running"] else f"ended: {data['why_ended']}")
     if data["dropped"]:
         facts.append(f"{data['dropped']} were dropped by the capture")
     listed = flows[-_LISTED_MAX:]
@@ -45,19 +52,31 @@ def packets_state(data: Mapping[str, Any], chosen: int | None = None) -> JsonDic
         "target": data["target"],
         "title": f"Packets of {whose}",
         "facts": facts,
+        "is_sent": bool(request),
         "running": data["running"],
         "packets": [_listed(flow, first) for flow in listed],
         "more": total - len(listed),
         "chosen": chosen,
-        "journey": None if chosen is None else _journey(by_id, by_id[chosen], names),
+        "journey": None if chosen is None else _journey(by_id, by_id[chosen], names, host),
         "error": "",
     }
 
 
-def _names(places: Sequence[Mapping[str, Any]]) -> dict[str, str]:
+def _own_flows(flows: Sequence[JsonDict], request: Mapping[str, Any]) -> list[JsonDict]:
+    """Return the packets of the view's own connection or ping, in both directions."""
+    if request["port"] is None:
+        return [flow for flow in flows if flow["protocol"] == "ICMP"]
+    return [
+        flow
+        for flow in flows
+        if request["port"] in flow["hops"][0]["headers"].get("l4", {}).values()
+    ]
+
+
+def _names(places: Sequence[Mapping[str, Any]], host: str) -> dict[str, str]:
     """Return display names for the lab host's addresses."""
     hosts = (place for place in places if place["kind"] == "host")
-    return {address: "lab host" for place in hosts for address in place["addresses"]}
+    return {address: host for place in hosts for address in place["addresses"]}
 
 
 def default_flow_id(flows: Sequence[Mapping[str, Any]]) -> int | None:
@@ -99,7 +118,10 @@ def _listed(flow: Mapping[str, Any], first_ns: int) -> JsonDict:
 
 
 def _journey(
-    by_id: Mapping[int, Mapping[str, Any]], flow: Mapping[str, Any], names: Mapping[str, str]
+    by_id: Mapping[int, Mapping[str, Any]],
+    flow: Mapping[str, Any],
+    names: Mapping[str, str],
+    host: str,
 ) -> JsonDict:
     answer = by_id.get(flow["answer"])
     steps = _steps(_trim_arp_broadcast(flow, answer), names)
@@ -110,6 +132,11 @@ def _journey(
     if answer is not None:
         steps += _way_back(_steps(answer, names), stations)
     _mark_changes(steps)
+    if host != _LAB_HOST:
+        for station in stations:
+            station["owner"] = host if station["group"] == "host" else station["owner"]
+        for step in steps:
+            step["say"] = step["say"].replace(_LAB_HOST, f"node {host}")
     return {
         "id": flow["id"],
         "summary": flow["summary"],
@@ -186,14 +213,13 @@ def _steps(flow: Mapping[str, Any], names: Mapping[str, str]) -> list[JsonDict]:
         if before is not None and before["kind"] == hop["kind"] == "cable":
             steps.append(_switch(before, hop, names))
         is_host = hop["place"]["kind"] == "host"
-        if hop["kind"] == "made":
-            steps.append(_host(flow, hop, hops[number + 1], names))
-            is_decided = True
-            continue
-        if before is None and is_host and hop["direction"] == "out":
+        if before is None and is_host and hop["direction"] in ("out", "made"):
             station = {"owner": "lab host", "group": "host", "name": "itself", "kind": "host"}
             steps.append(_step(station, hop, "The lab host itself sends it.", names))
             is_decided = True
+        if hop["kind"] == "made":
+            steps.append(_host(flow, hop, hops[number + 1], names))
+            continue
         if (
             is_host and not is_decided and hop["direction"] == "out" and hop["kind"] != "cable"
             and before is not None
@@ -384,11 +410,12 @@ def _mark_changes(steps: Sequence[JsonDict]) -> None:
 
 def newest(captures: Sequence[Mapping[str, Any]], word: str) -> str | None:
     """Return the newest single-host capture whose ID or target is `word` (any, if empty)."""
-    capture_ids = [
-        capture["id"]
-        for capture in captures
-        if not capture["nodes"] and (not word or word in (capture["id"], capture["target"]))
-    ]
+    capture_ids = []
+    for capture in captures:
+        # An earlier request of a view could show a success that no longer happens.
+        names = () if capture.get("request") else ("", capture["target"])
+        if not capture["nodes"] and word in (capture["id"], *names):
+            capture_ids.append(capture["id"])
     return capture_ids[-1] if capture_ids else None
 
 

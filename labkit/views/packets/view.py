@@ -10,6 +10,7 @@ from labkit.base.errors import LabkitError
 from labkit.base.types import JsonDict
 from labkit.views.common.base import LiveView, view_module
 from labkit.views.packets.picture import describe, draw, path_svg, station_positions
+from labkit.views.packets.selection import is_request_target, send_request
 from labkit.views.packets.state import newest, packets_state
 
 if TYPE_CHECKING:
@@ -86,6 +87,8 @@ class PacketsView(LiveView):
         self.refresh()
 
     def _begin_again(self) -> str:
+        if self.state["is_sent"]:
+            return send_request(self._client, self._target)
         return self.begin(self._client, self._target)
 
     def _record(self) -> None:
@@ -106,6 +109,8 @@ class PacketsView(LiveView):
 def make(client: LabClient, words: list[str]) -> PacketsView:
     """Return the widget of the newest matching capture, or start a new capture."""
     selector = words[0] if words else ""
+    if is_request_target(selector):
+        return PacketsView(client, send_request(client, selector), selector)
     captures = client.json("GET", "/v1/captures")
     identifier = newest(captures, selector) or PacketsView.begin(client, selector or "host")
     target = next(

@@ -2,20 +2,29 @@
 
 from __future__ import annotations
 
+import re
+import time
 from collections.abc import Mapping, Sequence
 from textwrap import wrap
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.errors import NotFound
+from labkit.base.errors import Conflict, NotFound
+from labkit.base.port_argument import port_in
 from labkit.base.types import JsonDict
+from labkit.diagnosis.collect import Facts
 from labkit.diagnosis.diagnose import failure_of
+from labkit.diagnosis.findings import unix_time
+from labkit.diagnosis.kube_facts import address_of, name_of, namespace_of
+from labkit.diagnosis.model import BROWSER, Destination
 from labkit.kubeapi.endpoint_slices import SLICES, endpoints_in, group_by_service
 from labkit.kubeapi.gateway_api import HTTP_ROUTES
 from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH, Frame, Placed, ShapePool, describe, still
-from labkit.views.common.svg import Shapes, fit
+from labkit.views.common.svg import Shapes, fit, fit_name
 from labkit.views.objects.picture import parse_workload_args
+from labkit.views.overlay.exchange import ends
 from labkit.views.request.routes import gateways_at, routes_between
+from labkit.views.request.sending import plan_request, service_of
 from labkit.views.request.state import (
     Endpoint,
     Outcome,
@@ -24,11 +33,13 @@ from labkit.views.request.state import (
     legs_of,
     missing_link,
     outcome_of,
+    own_legs,
     receiver_of,
     services_at,
     steps_of,
     title_of,
 )
+from labkit.views.subjects import kube_subjects
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -39,8 +50,14 @@ __all__ = ["picture", "read", "request_story"]
 _BOX_H, _TOP, _ENDPOINT_W, _ENDPOINT_H, _CARD_W = 96, 92, 250, 52, 230
 _NODE_W, _GAP = 62, 22
 _ENDPOINTS_MAX = 5
-_COLOURS = {"pod": diagram.WORK, "node": diagram.PLAIN, "rule": diagram.NET, "route": diagram.NET}
-_RECORD = "%lab capture pods -- kubectl exec deploy/NAME -- curl -s SERVICE"
+_COLOURS = {
+    "client": diagram.PLAIN,
+    "pod": diagram.WORK,
+    "node": diagram.PLAIN,
+    "rule": diagram.NET,
+    "route": diagram.NET,
+}
+_SETTLING_S, _RECENT_S = 2, 120
 
 
 def picture(client: LabClient, words: list[str]) -> tuple[str, str]:
@@ -50,74 +67,128 @@ def picture(client: LabClient, words: list[str]) -> tuple[str, str]:
 
 
 def read(client: LabClient, words: list[str]) -> JsonDict:
-    """Build the view of the newest request to the named Service, or any. Raises NotFound."""
-    name, namespace = parse_workload_args(words)
-    name, target_namespace = name.rpartition("/")[2], namespace or "default"
+    """Build the view of a captured request, or of one that it sends now. Raises LabkitError."""
+    word, namespace = parse_workload_args(words)
+    captures = [row for row in client.json("GET", "/v1/captures") if row["kind"] == "pods"]
+    # An older capture could show a success that no longer happens.
+    newest = [row for row in captures if not row.get("request")][-1:]
+    chosen = [row for row in captures if row["id"] == word] if word else newest
+    if word and not chosen:
+        return _of_subject(client, word, namespace, newest)
+    if not chosen:
+        raise NotFound("no request was recorded", hint="%lab view request SERVICE")
+    if story := _of_capture(client, chosen[0]["id"], set()):
+        return story
+    raise NotFound(
+        "the capture has no request to a pod; a client that cannot resolve the name sends none, "
+        "and a pod that starts during a capture is not captured",
+        hint="%lab view request SERVICE",
+    )
+
+
+def _of_subject(
+    client: LabClient, word: str, namespace: str, captures: Sequence[JsonDict]
+) -> JsonDict:
+    """Build the view of the user's recent request to an object, or else of a new one."""
+    with Facts(lab=client) as facts:
+        subjects, cluster = kube_subjects(facts, word, namespace), facts.cluster
+        if cluster is None or not subjects:
+            raise NotFound(
+                f"view request: no Service, workload, route or container is named '{word}'",
+                hint="kubectl get services -A" if cluster else "docker ps",
+            )
+        subject = subjects[0]
+        addresses = set(map(address_of, subject.pods))
+        service = service_of(cluster, subject)
+        # Endpoints and rules follow a new object within moments.
+        age_s = time.time() - unix_time((service or subject.obj)["metadata"]["creationTimestamp"])
+        time.sleep(min(max(_SETTLING_S - age_s, 0), _SETTLING_S))
+        if service:
+            home, name = namespace_of(service), name_of(service)
+            slices = group_by_service(facts.objects(SLICES)).get(f"{home}/{name}", [])
+            if missing := missing_link(service, slices, facts.objects("pods")):
+                return _broken(name, home, missing)
+            addresses |= {endpoint.address for endpoint in endpoints_in(slices)}
+            addresses |= services_at([service]).keys()
+        for capture in captures if addresses else ():
+            is_recent = capture["running"] or time.time() - capture["ended_ns"] / 1e9 < _RECENT_S
+            if is_recent and (story := _of_capture(client, capture["id"], addresses)):
+                return story
+        body = plan_request(cluster, subject, port_in(word))
+    sent = client.json("POST", "/v1/captures/request/pods", body)
+    if story := _of_capture(client, sent["id"], set()):
+        return story
+    raise Conflict(
+        f"view request: no node captured the request to {body['address']}:{body['port']}",
+        hint=f"%explain {subject.word} {' '.join(subject.scope)}",
+    )
+
+
+def _of_capture(client: LabClient, identifier: str, addresses: set[str]) -> JsonDict | None:
+    """Build the view of a capture's request to one of `addresses`, or to any. None without one."""
     services, pods, endpoints = (
         client.json("GET", f"/v1/kube/objects/{kind}") for kind in ("services", "pods", SLICES)
     )
-    addresses: set[str] = set()
-    by_service = group_by_service(endpoints)
+    by_service, by_address = group_by_service(endpoints), services_at(services)
     gateways = gateways_at(services, by_service)
-    if name:
-        service = _named(services, target_namespace, name)
-        slices = by_service.get(f"{target_namespace}/{name}", [])
-        if service is None:
-            raise NotFound(f'service "{name}" not found in namespace {target_namespace}',
-                           hint=f"kubectl get services -n {target_namespace}")  # fmt: skip
-        missing = missing_link(service, slices, pods)
-        if missing is not None:
-            return _broken(name, target_namespace, missing)
-        addresses = {endpoint.address for endpoint in endpoints_in(slices)}
-        addresses |= services_at([service]).keys()
-    recorded = [
-        capture["id"] for capture in client.json("GET", "/v1/captures") if capture["kind"] == "pods"
-    ]
-    if not recorded:
-        raise NotFound("no such request was recorded", hint=_RECORD)
-    # An older capture could show a success that no longer happens.
-    response = client.json("GET", f"/v1/captures/{recorded[-1]}/flows")
-    legs = legs_of(response["flows"], addresses, gateways)
+    response = client.json("GET", f"/v1/captures/{identifier}/flows")
+    flows, sent = response["flows"], response.get("request") or {}
+    legs = own_legs(flows, sent) if sent else legs_of(flows, addresses, gateways)
     if not legs:
-        raise NotFound(
-            f"the newest capture has no request to {name or 'a pod'}; a client that cannot resolve "
-            "the name sends none, and a pod that starts during a capture is not captured",
-            hint=_RECORD,
-        )
-    by_address = services_at(services)
+        return None
     gateway = gateways.get(receiver_of(legs[-2]), "") if len(legs) > 1 else ""
     listed = client.json("GET", f"/v1/kube/objects/{HTTP_ROUTES}") if gateway else ()
     address = receiver_of(legs[-1]).rpartition(":")[0]
     routes = routes_between(gateway, address, listed, by_service)
-    routed = by_service[routes[0][1]] if routes else endpoints
-    backends = endpoints_of(legs, response["flows"], routed, by_address)
-    outcome = outcome_of(legs[-1], response["flows"])
+    if routes:
+        endpoints = by_service[routes[0][1]]
+    elif len(legs) == 1:
+        endpoints = by_service.get(_addressed_service(legs[0], services), [])
+    backends = endpoints_of(legs, flows, endpoints, by_address)
+    outcome = outcome_of(legs[-1], flows)
+    is_at_backend = len(legs) > 1 or not sent.get("host")
+    if sent and is_at_backend and re.search(r"HTTP/\S+ 4", outcome.text):
+        outcome = outcome._replace(has_failed=False)  # the view has only guessed the path
     if outcome.has_failed:
-        outcome = outcome._replace(cause=_current_cause(legs[-1], pods))
-    return request_story(legs, by_address, response["names"], backends, gateway, routes, outcome)
+        outcome = outcome._replace(
+            cause=_current_cause(legs[-1], pods, {} if is_at_backend else sent)
+        )
+    story = request_story(legs, by_address, response["names"], backends, gateway, routes, outcome)
+    story["facts"].append("sent by this view" if sent else "from your capture")
+    if sent.get("note"):
+        first = story["frames"][0]
+        story["frames"][0] = first._replace(say=f"{sent['note']} {first.say}")
+    return story
 
 
-def _current_cause(request: JsonDict, pods: Sequence[JsonDict]) -> str:
-    """Return why a pod's request would fail in the cluster as it is now, or ""."""
-    headers = request["hops"][0]["headers"]
-    sender = request["hops"][0]["place"]["name"].partition("/")[2], headers["ip"]["src"]
-    protocol = "/udp" if request["protocol"] == "UDP" else ""
-    destination = f"{headers['ip']['dst']}:{headers['l4']['dst_port']}{protocol}"
-    for pod in pods:
-        name, address = pod["metadata"]["name"], (pod.get("status") or {}).get("podIP")
-        # A pod that began after the capture is known only by its address.
-        if sender in ((name, address), ("", address)) and not pod["spec"].get("hostNetwork"):
-            hop = failure_of(f"pod/{name}", destination, pod["metadata"]["namespace"])
-            return f"The cluster now: {hop.finding}. Check with: {hop.command}" if hop else ""
+def _addressed_service(request: JsonDict, services: Sequence[JsonDict]) -> str:
+    """Return the Service at whose address or node port a request was aimed, or ""."""
+    address, port = ends(request["hops"][0])[2:]
+    for service in services:
+        node_ports = [row.get("nodePort") for row in service["spec"].get("ports") or ()]
+        if address in services_at([service]) or port in node_ports:
+            return f"{namespace_of(service)}/{name_of(service)}"
     return ""
 
 
-def _named(objects: Sequence[JsonDict], namespace: str, name: str) -> JsonDict | None:
-    key = namespace, name
-    return next(
-        (obj for obj in objects
-         if (obj["metadata"]["namespace"], obj["metadata"]["name"]) == key), None,
-    )  # fmt: skip
+def _current_cause(request: JsonDict, pods: Sequence[JsonDict], sent: JsonDict) -> str:
+    """Return why a request would fail in the cluster as it is now, or ""."""
+    first = request["hops"][0]
+    source, _, address, port = ends(first)
+    to = Destination(address, port, "udp" if request["protocol"] == "UDP" else "tcp")
+    if sent:
+        to = to._replace(scheme="http", path=sent["path"], host_header=sent["host"])
+    sender, hop = first["place"]["name"].partition("/")[2], None
+    for pod in pods:
+        # A pod that began after the capture is known only by its address.
+        is_sender = sender in (name_of(pod), "") and address_of(pod) == source
+        if is_sender and not pod["spec"].get("hostNetwork"):
+            hop = failure_of(f"pod/{name_of(pod)}", to, namespace_of(pod))
+            break
+    else:
+        if not sender and first["direction"] == "in" and address not in map(address_of, pods):
+            hop = failure_of(BROWSER, to)
+    return f"The cluster now: {hop.finding}. Check with: {hop.command}" if hop else ""
 
 
 # -- the path ---------------------------------------------------------------------------------
@@ -162,6 +233,7 @@ def request_story(
     middle = _TOP + height / 2
     nodes = sum(step.kind == "node" for step in stations)
     available = right - 80 - 64 * min(2, len(forwarders)) - _NODE_W * nodes
+    available -= 0 if is_seen else 48
     wide = min(210.0, (available - _GAP * chooser) / max(1, len(stations) - nodes))
     x, stops = 2.0, []
     for number, step in enumerate(stations):
@@ -182,7 +254,7 @@ def request_story(
     for number, endpoint in enumerate(shown):
         y = middle + (number - (len(shown) - 1) / 2) * (_ENDPOINT_H + 8)
         is_chosen = endpoint.address == destination
-        _endpoint(shapes, endpoint, right, y, is_chosen=is_chosen)
+        _endpoint(shapes, endpoint, right, y, is_chosen=is_chosen, is_direct=via == "direct")
         if is_chosen:
             chosen_y = y
         elif endpoint.is_ready and destination not in services:
@@ -196,7 +268,7 @@ def request_story(
         mark_x = right + _ENDPOINT_W - 18 if is_seen else right - 29
         shapes.text(mark_x, chosen_y + 8, mark, size=24, classes="b", fill=colour, anchor="middle")
     bottom = _TOP + height + 34
-    for line in wrap(outcome.cause, 120):
+    for line in wrap(outcome.cause, 120, break_on_hyphens=False):
         shapes.text(4, bottom + 14, line, size=13.5, fill=diagram.BAD)
         bottom += 20
     for number, step in enumerate(forwarders):
@@ -219,8 +291,8 @@ def request_story(
             Placed("packet", pool.add(_packet(step, steps[max(0, number - 1)])), card_x, 2),
             Placed("marker", pool.add(marker), x, y),
         ]
-        time = f"{(step.at_ns - steps[0].at_ns) / 1e6:.3f} ms"
-        frames.append(Frame(str(number), time, step.said, bottom, placements))
+        elapsed = f"{(step.at_ns - steps[0].at_ns) / 1e6:.3f} ms"
+        frames.append(Frame(str(number), elapsed, step.said, bottom, placements))
     return _story(
         f"The path of {title_of(legs[0])}",
         [via,
@@ -233,7 +305,9 @@ def request_story(
 def _route_caption(
     legs: Sequence[JsonDict], gateway: str, routes: Sequence[tuple[str, str]]
 ) -> str:
-    sent, proxied = (leg["payload"]["opening"].split(" ")[1] for leg in legs[-2:])
+    # A connection that the backend has refused carries no path.
+    paths = [word for leg in legs[-2:] for word in leg["payload"]["opening"].split(" ")[1:2]]
+    sent, proxied = paths[0], paths[-1]
     choices = " or ".join(f"HTTPRoute {route} to Service {service}" for route, service in routes)
     rewrite = f", and rewrites the path to {proxied}" if sent != proxied else ""
     return (
@@ -257,8 +331,11 @@ def _station(
 ) -> None:
     x, y = corner
     diagram.box(shapes, x, y, width, _BOX_H, _COLOURS[step.kind])
-    kind = {"pod": "Pod", "node": "Node", "rule": "Service", "route": "HTTPRoute"}[step.kind]
-    lines = wrap(f"{kind} {step.owner}", max(6, int(width / 8.4)), max_lines=3, placeholder="…")
+    kinds = {"rule": "Node" if step.owner.startswith("port ") else "Service", "route": "HTTPRoute"}
+    kind = kinds.get(step.kind, step.kind.capitalize())
+    lines = [f"{kind} {step.owner}"]
+    if fit_name(lines[0], width - 4, 13.5) != lines[0]:
+        lines = [kind, fit_name(step.owner.rpartition("/")[2], width - 4, 13.5)]
     top = y + 41 - 8 * len(lines)
     for number, line in enumerate(lines):
         shapes.text(
@@ -268,18 +345,23 @@ def _station(
         return
     at = top + 16 * len(lines) + 6
     note = f"{'DNAT ' if step.kind == 'rule' else ''}on {step.node}"
-    shapes.text(x + width / 2, at, fit(address, width, 11.5), size=11.5, anchor="middle")
-    shapes.text(x + width / 2, at + 15, fit(note, width), classes="s", anchor="middle")
+    shapes.text(
+        x + width / 2, at, address, size=min(11.5, 1.6 * width / len(address)), anchor="middle"
+    )
+    if step.node:
+        shapes.text(x + width / 2, at + 15, fit(note, width), classes="s", anchor="middle")
 
 
-def _endpoint(shapes: Shapes, endpoint: Endpoint, x: float, y: float, *, is_chosen: bool) -> None:
+def _endpoint(
+    shapes: Shapes, endpoint: Endpoint, x: float, y: float, *, is_chosen: bool, is_direct: bool
+) -> None:
     colour = diagram.WORK if endpoint.is_ready else diagram.BAD
     top, tint = y - _ENDPOINT_H / 2, 0.3 if is_chosen else 0.05
     diagram.box(shapes, x, top, _ENDPOINT_W, _ENDPOINT_H, colour, tint=tint)
-    shapes.text(x + 14, y - 10, fit(endpoint.name, _ENDPOINT_W - 28, 13), size=13, classes="b")
+    shapes.text(x + 14, y - 10, fit_name(endpoint.name, _ENDPOINT_W - 28, 13), size=13, classes="b")
     place = f"{endpoint.address} on {endpoint.node}" if endpoint.node else endpoint.address
     shapes.text(x + 14, y + 5, fit(place, _ENDPOINT_W - 20, 11.5), size=11.5)
-    notes = ["chosen"] if is_chosen else []
+    notes = ["chosen"] if is_chosen and not is_direct else []
     notes += [] if endpoint.is_ready else ["not ready"]
     if endpoint.requests or not is_chosen:
         notes.append(f"{endpoint.requests} captured request{'' if endpoint.requests == 1 else 's'}")
@@ -323,7 +405,7 @@ def _broken(name: str, namespace: str, missing: Mapping[str, Any]) -> JsonDict:
     pool, shapes = ShapePool(), Shapes()
     lost = diagram.BAD
     diagram.box(shapes, 4, 14, 246, 84, diagram.NET)
-    shapes.text(12, 36, fit(f"Service {namespace}/{name}", 232, 14), size=14, classes="b")
+    shapes.text(12, 36, fit_name(f"Service {namespace}/{name}", 232, 14), size=14, classes="b")
     shapes.text(12, 58, "selects pods with", size=13.5, classes="s")
     selector = fit(missing["selector"] or "nothing", 232, 14, mono=True)
     shapes.text(12, 80, selector, size=14, classes="m")
@@ -331,7 +413,11 @@ def _broken(name: str, namespace: str, missing: Mapping[str, Any]) -> JsonDict:
                'stroke-dasharray="7 6" fill="none"/>')  # fmt: skip
     shapes.text(375, 50, "✗ no endpoints", size=15, classes="b", fill=lost, anchor="middle")
     diagram.region(shapes, 500, 14, 420, 84)
-    head = "these pods, and none is ready" if missing["chosen"] else f"the pods of {namespace} have"
+    head = (
+        "these pods, and none is a ready endpoint"
+        if missing["chosen"]
+        else f"the pods of {namespace} have"
+    )
     shapes.text(510, 34, head, size=13.5, classes="s")
     entries = missing["pods"] if missing["chosen"] else missing["near"] or ["no such label"]
     for line, text in enumerate(entries[:3]):

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from labkit.base.types import Json, JsonDict
 from labkit.kubeapi.endpoint_slices import endpoints_in, group_by_service
+from labkit.views.overlay.exchange import ends, reply_ends
 
 __all__ = [
     "Endpoint",
@@ -20,6 +21,7 @@ __all__ = [
     "endpoints_of",
     "legs_of",
     "missing_link",
+    "own_legs",
     "receiver_of",
     "services_at",
     "steps_of",
@@ -38,7 +40,7 @@ class Step(NamedTuple):
     """A pod or a node."""
     kind: str
     """`pod`, `node`, `rule` (where the destination is rewritten) or `route` (a Gateway's proxy).
-    `unseen` is a destination at which the packet was not captured.
+    `client` is a sender, and `unseen` a destination, at which the packet was not captured.
     """
     node: str
     source: str
@@ -77,7 +79,7 @@ def endpoints_of(
     then it is the first that has this pod.
     """
     addressed = services.get(legs[-1]["hops"][0]["headers"]["ip"]["dst"])
-    received = Counter(_ends(request)[1] for request in _requests(flows) if _is_received(request))
+    received = Counter(_hosts(request)[1] for request in _requests(flows) if _is_received(request))
     candidates = {}
     for key, slices in group_by_service(endpoints).items():
         members = {
@@ -90,12 +92,12 @@ def endpoints_of(
             )
             for member in endpoints_in(slices)
         }
-        if key == addressed or (addressed is None and _ends(legs[-1])[1] in members):
+        if key == addressed or (addressed is None and _hosts(legs[-1])[1] in members):
             candidates[key] = sorted(members.values())
     return next(iter(candidates.values()), [])
 
 
-def services_at(services: Sequence[JsonDict]) -> dict[str, str]:
+def services_at(services: Sequence[Json]) -> dict[str, str]:
     """Return the `namespace/name` of each Service, by its addresses."""
     by_address = {}
     for service in services:
@@ -122,7 +124,7 @@ def legs_of(
     legs = [
         request
         for request in requests
-        if not pods or _ends(request)[1] in pods or _addresses(request["hops"][0])[2] in pods
+        if not pods or _hosts(request)[1] in pods or ends(request["hops"][0])[2] in pods
     ][-1:]
     if not legs or not _is_http(legs[0]):
         return legs
@@ -133,7 +135,7 @@ def legs_of(
             request
             for request in requests
             if request["started_ns"] < first["started_ns"]
-            and _ends(request)[1] == _ends(first)[0]
+            and _hosts(request)[1] == _hosts(first)[0]
             and (
                 request["payload"]["opening"] == first["payload"]["opening"]
                 or receiver_of(request) in gateways
@@ -144,16 +146,27 @@ def legs_of(
         legs.insert(0, earlier[-1])
 
 
-def _requests(flows: Sequence[JsonDict]) -> list[JsonDict]:
+def own_legs(flows: Sequence[JsonDict], sent: Json) -> list[JsonDict]:
+    """Return the request that the view has sent, followed by what a proxy made of it."""
+    requests = _requests(flows, sent["port"])
+    legs = [flow for flow in requests if ends(flow["hops"][0])[1] == sent["port"]][-1:]
+    for flow in requests if legs and sent["host"] else ():
+        is_later = flow["started_ns"] > legs[0]["started_ns"]
+        if is_later and _hosts(flow)[0] == _hosts(legs[0])[1]:
+            return [*legs, flow]
+    return legs
+
+
+def _requests(flows: Sequence[JsonDict], own_port: int = 0) -> list[JsonDict]:
     """Return the HTTP requests, and the opening packet of every other connection apart from DNS."""
     requests = []
     openings: dict[_Addresses, JsonDict] = {}
     replies = set()
     for flow in filter(_has_ports, flows):
-        key = _addresses(flow["hops"][0])
+        key = ends(flow["hops"][0])
         is_datagram = flow["protocol"] == "UDP" and key not in replies
-        replies.add(_reply_addresses(flow["hops"][-1]))
-        if _is_probe(flow):
+        replies.add(reply_ends(flow["hops"][-1]))
+        if _is_probe(flow) and key[1] != own_port:
             continue
         if _is_http(flow):
             openings.pop(key, None)
@@ -171,31 +184,21 @@ def _has_ports(flow: Json) -> bool:
     return "dst_port" in flow["hops"][0]["headers"].get("l4", {})
 
 
-def _addresses(hop: Json) -> _Addresses:
-    ip, ports = hop["headers"]["ip"], hop["headers"]["l4"]
-    return ip["src"], ports["src_port"], ip["dst"], ports["dst_port"]
-
-
-def _reply_addresses(hop: Json) -> _Addresses:
-    addresses = _addresses(hop)
-    return addresses[2:] + addresses[:2]
-
-
 def title_of(request: Json) -> str:
     """Return an HTTP request's first line, or the protocol and port of any other."""
     if _is_http(request):
         return str(request["payload"]["opening"])
     kind = "a UDP datagram" if request["protocol"] == "UDP" else "a TCP connection"
-    return f"{kind} to port {_addresses(request['hops'][0])[3]}"
+    return f"{kind} to port {ends(request['hops'][0])[3]}"
 
 
 def outcome_of(request: Json, flows: Sequence[JsonDict]) -> Outcome:
     """Return how the captured packets answered a request."""
-    expected = set(map(_reply_addresses, request["hops"]))
+    expected = set(map(reply_ends, request["hops"]))
     replies = [
         flow
         for flow in filter(_has_ports, flows)
-        if flow["started_ns"] > request["started_ns"] and _addresses(flow["hops"][0]) in expected
+        if flow["started_ns"] > request["started_ns"] and ends(flow["hops"][0]) in expected
     ]
     for reply in replies:
         if "RST" in reply.get("tcp_flags", ()):
@@ -209,6 +212,10 @@ def outcome_of(request: Json, flows: Sequence[JsonDict]) -> Outcome:
             return Outcome("It was answered." if is_datagram else "The connection was accepted.")
         if status := re.match(r"HTTP/\S+ (\d).*", reply["payload"]["opening"]):
             return Outcome(f"The reply is {status[0]}.", status[1] in "45")
+        if reply["payload"].get("bytes"):
+            return Outcome("It was answered, in another protocol than HTTP.")
+        if "FIN" in reply.get("tcp_flags", ()):
+            return Outcome("The server accepted the connection, and closed it without a reply.")
     if not replies and request["answer"] is not None:  # by an ICMP error
         return Outcome(f"It was rejected. {request['why']}.", True)
     # A datagram needs no reply, and a response may follow the end of the capture.
@@ -221,7 +228,7 @@ def _is_received(request: Json) -> bool:
     return bool(last["place"]["kind"] != "host" and last["direction"] == "in")
 
 
-def _ends(flow: Mapping[str, Any]) -> tuple[str, str]:
+def _hosts(flow: Mapping[str, Any]) -> tuple[str, str]:
     """Return a flow's source address and final destination address."""
     hops = flow["hops"]
     return hops[0]["headers"]["ip"]["src"], hops[-1]["headers"]["ip"]["dst"]
@@ -229,7 +236,7 @@ def _ends(flow: Mapping[str, Any]) -> tuple[str, str]:
 
 def receiver_of(flow: Mapping[str, Any]) -> str:
     """Return the `address:port` at which a flow arrived."""
-    return f"{_ends(flow)[1]}:{flow['hops'][-1]['headers']['l4']['dst_port']}"
+    return f"{_hosts(flow)[1]}:{flow['hops'][-1]['headers']['l4']['dst_port']}"
 
 
 def _is_probe(flow: Mapping[str, Any]) -> bool:
@@ -265,7 +272,7 @@ def steps_of(
                     continue
             steps.append(step)
     if not _is_received(legs[-1]):
-        end, address = steps[-1], _ends(legs[-1])[1]
+        end, address = steps[-1], _hosts(legs[-1])[1]
         if end.kind == _NODE and legs[-1]["hops"][-1]["direction"] == "in":
             steps[-1] = end._replace(said=f"{end.node} receives the packet.")
         caption = f"It was last seen on {end.node}."
@@ -289,6 +296,8 @@ def _leg(
             service = services.get(before.rpartition(":")[0], "")
             what = f"is Service {service}" if service else "is a port of this node"
             caption = f"{before} {what}. DNAT on {node} picks the endpoint {destination}."
+            if ip["src"] != _hosts(leg)[0]:
+                caption += f" SNAT makes {ip['src']} the source."
             yield Step(
                 service or f"port {before.rpartition(':')[2]}",
                 _RULE,
@@ -300,7 +309,12 @@ def _leg(
             )
         if hop["place"]["kind"] == "host":
             caption = f"{node} forwards the packet to {destination}."
-            if not before:
+            if not before and hop["direction"] == "out":
+                caption = f"{node} sends to {destination}: {opening}"
+            elif not before:
+                client = names.get(ip["src"], ip["src"])
+                caption = f"A client ({client}) sends to {target}: {opening}"
+                yield Step(client, "client", "", source, target, caption, hop["at_ns"])
                 caption = f"It enters at {node}, addressed to {destination}: {opening}"
             yield Step(node, _NODE, node, source, target, caption, hop["at_ns"])
         elif hop["direction"] == "in":
@@ -323,7 +337,7 @@ def _leg(
 
 
 def missing_link(
-    service: JsonDict, endpoints: Sequence[Json] | None, pods: Sequence[JsonDict]
+    service: Json, endpoints: Sequence[Json] | None, pods: Sequence[Json]
 ) -> JsonDict | None:
     """Explain why a Service has no endpoints as {selector, said, near}; None if it has some.
 
@@ -340,6 +354,8 @@ def missing_link(
     selector_text = ",".join(f"{key}={value}" for key, value in selector.items())
     if not selector:
         reason = "It has no selector, and no EndpointSlice lists an address for it."
+    elif any(map(_is_ready, selected)):
+        reason = f"Ready pods have {selector_text}, but none is listed for its targetPort."
     elif selected:
         reason = f"{len(selected)} pods have {selector_text}, and none of them is ready."
     else:
@@ -362,5 +378,11 @@ def missing_link(
     }
 
 
-def _labels(pod: JsonDict) -> Mapping[str, str]:
+def _is_ready(pod: Json) -> bool:
+    conditions = pod.get("status", {}).get("conditions") or ()
+    is_ready = any((row["type"], row["status"]) == ("Ready", "True") for row in conditions)
+    return is_ready and "deletionTimestamp" not in pod["metadata"]
+
+
+def _labels(pod: Json) -> Mapping[str, str]:
     return pod["metadata"].get("labels") or {}

@@ -11,7 +11,7 @@ from labkit.kubeapi.pod_resources import format_amount, pod_totals
 from labkit.kubeapi.quantity import exact
 from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH, Frame, Placed, ShapePool
-from labkit.views.common.svg import Shapes, fit
+from labkit.views.common.svg import Shapes, fit, fit_name
 
 _ACROSS = 3
 _PITCH = (WIDTH - 2) // _ACROSS
@@ -119,7 +119,7 @@ def _pod(step: PlacementStep, key: str) -> Shapes:
     tint = 0.3 if key == step.pod else 0.12
     diagram.box(shapes, 0, 0, _POD_W, _POD_H, colour, dashed=not is_bound, tint=tint)
     name = ("✗ " if is_wrong else "") + pod["metadata"]["name"]
-    shapes.text(8, 17, fit(name, 175, 13), size=13, classes="b")
+    shapes.text(8, 17, fit_name(name, 175, 13), size=13, classes="b")
     requests = pod_totals(pod["spec"], "requests")
     cpu, memory = (_amount(requests.get(kind, Fraction()), kind) for kind in _RESOURCES)
     shapes.text(_POD_W - 8, 17, f"{cpu} CPU, {memory}" if requests else "", size=11, anchor="end")

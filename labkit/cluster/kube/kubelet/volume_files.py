@@ -21,6 +21,7 @@ __all__ = [
     "File",
     "files_of",
     "mount_path",
+    "mount_sources",
     "nested_mount_points",
     "referenced_objects",
     "shows_changed_metadata",
@@ -148,6 +149,17 @@ def shows_changed_metadata(before: Json, pod: Json) -> bool:
 def mount_path(mount: Json) -> str:
     """Return a volume mount's absolute path. A relative `mountPath` starts at the root."""
     return posixpath.normpath("/" + str(mount["mountPath"]).lstrip("/"))
+
+
+def mount_sources(pod: Json, container: Json) -> dict[str, str]:
+    """Return the volume at each mount point of a container, such as `configMap site`."""
+    titles = {}
+    for volume in pod["spec"].get("volumes") or ():
+        kind = next((key for key in volume if key != "name"), "emptyDir")
+        source = volume.get(kind) or {}
+        names = [source.get(key) for key in ("name", "secretName", "claimName", "path")]
+        titles[volume["name"]] = f"{kind} {next(filter(None, names), volume['name'])}"
+    return {mount_path(item): titles[item["name"]] for item in container.get("volumeMounts") or ()}
 
 
 def nested_mount_points(pod: Json, volume: str) -> set[str]:

@@ -29,6 +29,7 @@ from labkit.cluster.kube.kubelet.actions import (
 )
 from labkit.cluster.kube.kubelet.allocation import lack_of_room, with_allocation
 from labkit.cluster.kube.kubelet.environment import command_line, environment
+from labkit.cluster.kube.kubelet.volume_files import mount_sources
 from labkit.daemon.kube.kubelet import container_config
 from labkit.daemon.kube.kubelet.action_log import ActionLog
 from labkit.daemon.kube.kubelet.images import PodImages
@@ -42,6 +43,7 @@ from labkit.daemon.kube.kubelet.volumes import Volumes
 from labkit.daemon.workloads.containers import Containers
 from labkit.daemon.workloads.images import Images
 from labkit.daemon.workloads.memory_reserve import InsufficientMemory
+from labkit.dockerapi.mount_rows import POD_MOUNT_LABEL
 from labkit.host.network.pod_network import POD_ADDRESS
 from labkit.kubeapi.timestamps import seconds_of
 
@@ -350,6 +352,8 @@ class PodRuntime:
             names=self._node.names,
         )
         body["HostConfig"]["Mounts"] = mounts
+        for path, source in mount_sources(pod, container).items():
+            body["Labels"][POD_MOUNT_LABEL + path] = source
         body["HostConfig"]["SecurityOpt"] += [f"seccomp={profile}"] if profile else []
         body["HostConfig"]["UsernsMode"] = self._sandboxes.userns_mode(pod, self.address_of(uid))
         try:

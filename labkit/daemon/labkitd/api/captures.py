@@ -4,21 +4,24 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from aiohttp import web
 
 from labkit.base.errors import NotFound
 from labkit.base.listing import abbreviate
+from labkit.base.port_argument import port_in
 from labkit.base.types import JsonDict
 from labkit.daemon.http.call import Call, json_response, run_shielded
 from labkit.daemon.http.routing import Route, delete, get, post
+from labkit.daemon.labkitd import view_request
+from labkit.daemon.labkitd.api.views import engine_with
 from labkit.daemon.labkitd.overlay_endpoints import (
     Endpoint,
     endpoints_named,
     list_endpoints,
     overlay_tables,
-    port_in,
 )
 from labkit.host.engine.networks.captures import PODS
 from labkit.host.network.overlay.underlay import GATEWAY
@@ -101,7 +104,7 @@ async def request(call: Call[Lab]) -> web.Response:
 
     `endpoints_named` reads the target. With `live`, the capture of a container goes on.
     """
-    from labkit.daemon.labkitd.overlay_request import is_starting, plan_routes, send_along
+    from labkit.daemon.labkitd.overlay_request import is_starting, plan_routes
 
     lab, body = call.state, await call.body()
     query = str(body.get("target") or "")
@@ -130,12 +133,56 @@ async def request(call: Call[Lab]) -> web.Response:
     capture = await run_shielded(
         _capture_all(call, name, targets, {"seconds": 600 if is_live else 60})
     )
+    return await _send(call, routes, capture, is_live=is_live)
+
+
+async def request_container(call: Call[Lab]) -> web.Response:
+    """POST /v1/captures/request/container {id, port}: capture a request to it on its own host.
+
+    `port` selects one of the container's published ports.
+    """
+    from labkit.daemon.labkitd.bridge_request import plan_route
+
+    body = await call.body()
+    identifier = str(body.get("id") or "")
+    engine = engine_with(call.state, identifier)
+    container = engine.table.find(identifier)
+    route = await plan_route(engine, container, port_in(str(body.get("port"))))
+    capture = await run_shielded(engine.captures.start({"target": container.name}))
+    return await _send(call, [route], capture)
+
+
+async def request_pods(call: Call[Lab]) -> web.Response:
+    """POST /v1/captures/request/pods {address, port, protocol}: capture a request in the cluster.
+
+    The sender is the Pod with the address `source` on `node`, or `node`, or else the lab host.
+    `host` and `path` are those of the HTTP request, and `note` is stored with the capture.
+    """
+    from labkit.daemon.labkitd.pod_request import read_route
+
+    hosts = _hosts(call)
+    route = read_route(await call.body(), hosts, call.state.node)
+    starting = hosts[call.state.node].start({"target": PODS}, list(hosts.values()))
+    return await _send(call, [route], await run_shielded(starting))
+
+
+async def _send(
+    call: Call[Lab],
+    routes: Sequence[view_request.Route],
+    capture: Capture,
+    *,
+    is_live: bool = False,
+) -> web.Response:
+    """Send a view's request during its capture, which then ends unless it `is_live`."""
     capture.destinations = {(route.address, route.port) for route in routes}
     try:
-        capture.request = await send_along(lab, routes, capture) | {"goes_on": is_live}
+        sent = await view_request.send_along(call.state, routes, capture)
     except BaseException:
-        _hosts(call)[targets[0].node].remove(capture.id)
+        for captures in _hosts(call).values():
+            if capture.id in captures:
+                captures.remove(capture.id)
         raise
+    capture.request = sent | {"goes_on": is_live}
     if not is_live:
         capture.stop("the request is complete")
     return json_response(capture.describe(), status=201)
@@ -179,6 +226,8 @@ async def flow(call: Call[Lab]) -> web.Response:
     For a capture that spans nodes, the response includes their forwarding tables.
     """
     report = await _captures(call).flows(call.params["id"])
+    if not report["nodes"] and report["places"][0]["name"] != call.state.node:
+        report["host"] = report["places"][0]["name"]
     if report["nodes"]:
         names_per_host = [captures.names() for captures in _hosts(call).values()]
         for host_names in names_per_host:
@@ -203,6 +252,8 @@ ROUTES: tuple[Route, ...] = (
     get("/v1/captures", list_all),
     post("/v1/captures", start),
     post("/v1/captures/request", request),
+    post("/v1/captures/request/container", request_container),
+    post("/v1/captures/request/pods", request_pods),
     get("/v1/captures/{id}", show),
     get("/v1/captures/{id}/pcap", pcap),
     get("/v1/captures/{id}/flows", flow),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
@@ -11,9 +12,12 @@ from aiohttp import web
 from labkit.base.errors import InvalidParameter, NotFound
 from labkit.daemon.http.call import Call, json_response
 from labkit.daemon.http.routing import Route, get
+from labkit.daemon.labkitd.api.views import engine_with
+from labkit.dockerapi.mount_rows import container_title, mount_facts
 
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
+    from labkit.host.engine.engine import Engine
     from labkit.host.image.store.layer_views import LayerViews
 
 __all__ = ["ROUTES"]
@@ -22,12 +26,12 @@ _DIRECTORIES_MAX = 200
 _views: WeakKeyDictionary[Any, LayerViews] = WeakKeyDictionary()
 
 
-def _layer_views(lab: Lab) -> LayerViews:
+def _layer_views(engine: Engine) -> LayerViews:
     from labkit.host.image.store.layer_views import LayerViews
 
-    views = _views.get(lab.images)
+    views = _views.get(engine)
     if views is None:
-        views = _views[lab.images] = LayerViews(lab.images, lab.engine.ports.snapshots)
+        views = _views[engine] = LayerViews(engine.ports.images, engine.ports.snapshots)
     return views
 
 
@@ -36,7 +40,7 @@ async def layers(call: Call[Lab]) -> web.Response:
 
     Each `path` is a directory to list. `other` is an image to compare with image X, or with the
     image of container X. As in `docker inspect`, a container name takes precedence over an image
-    name. `filter` adds the files whose paths match it.
+    name. `filter` adds the files whose paths match it. A full ID also finds a node's container.
     """
     reference = call.text("of")
     if reference is None:
@@ -44,9 +48,10 @@ async def layers(call: Call[Lab]) -> web.Response:
             "no image or container was specified", hint="name one, for example busybox"
         )
     paths = list(dict.fromkeys(call.texts("path")))[:_DIRECTORIES_MAX]
-    views, pattern = _layer_views(call.state), call.text("filter") or ""
+    engine = engine_with(call.state, reference)
+    views, pattern = _layer_views(engine), call.text("filter") or ""
     try:
-        container = call.state.engine.table.find(reference)
+        container = engine.table.find(reference)
     except NotFound:
         container = None
     if container is None:
@@ -54,9 +59,13 @@ async def layers(call: Call[Lab]) -> web.Response:
         image_reference = reference
     else:
         image_reference = container.definition.image_id
+        details = await engine.containers.inspect(container.id)
+        title = container_title(container.name, container.config.labels or {})
         view = await asyncio.to_thread(
-            views.of_container, container.id, container.name, image_reference, paths, pattern
+            views.of_container, container.id, title, image_reference, paths, pattern
         )
+        entries_of = cache(partial(views.entries, image_reference))
+        view |= await asyncio.to_thread(mount_facts, details, entries_of)
         view["state"] = container.state.status
     other = call.text("other")
     if other is not None:

@@ -19,8 +19,9 @@ from labkit.daemon.labkitd.testbed_processes import owners_on_testbeds
 
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
+    from labkit.host.engine.engine import Engine
 
-__all__ = ["ROUTES", "owners_of"]
+__all__ = ["ROUTES", "engine_with", "owners_of"]
 
 
 def owners_of(lab: Lab, node: str = "") -> dict[int, ProcessOwner]:
@@ -47,6 +48,14 @@ def owners_of(lab: Lab, node: str = "") -> dict[int, ProcessOwner]:
 
 def _engines(lab: Lab) -> dict[str, Any]:
     return {lab.node: lab.engine, **lab.engines}
+
+
+def engine_with(lab: Lab, container_id: str) -> Engine:
+    """Return the engine of the node that has this container, or else the lab host's."""
+    engines: list[Engine] = [
+        each for each in lab.engines.values() if container_id in each.table.by_id
+    ]
+    return engines[0] if engines else lab.engine
 
 
 def _anchor_pid(lab: Lab, node: str) -> int:

@@ -14,13 +14,13 @@ from labkit.base.errors import InvalidParameter, NotFound, Unsupported
 from labkit.base.extraction import Extractor
 from labkit.cluster.swarm.objects import EMPTY, Assignment
 from labkit.daemon.workloads.node_mounts import ensure_tmpfs, path_on_node
+from labkit.dockerapi.mount_rows import TASK_FILES
 from labkit.host.image.confined_fs import ConfinedRoot
 from labkit.host.isolation.single_id import set_owner
 from labkit.host.isolation.spec import HostNamespaces
 
 __all__ = ["TaskFiles", "Template", "render_template"]
 
-_HOME = "/var/lib/docker/swarm/files"
 _MODE = 0o444
 
 
@@ -60,7 +60,7 @@ class TaskFiles:
             for file in files
             if isinstance(content := data.get(file.key), Template)
         }
-        await ensure_tmpfs(self._host, _HOME, 0o700)
+        await ensure_tmpfs(self._host, TASK_FILES, 0o700)
         return await asyncio.to_thread(
             self._write, self._host, task.id, files, {**data, **rendered}
         )
@@ -69,7 +69,7 @@ class TaskFiles:
     def _write(
         host: HostNamespaces, task_id: str, files: list[_File], data: Mapping[str, bytes]
     ) -> list[dict[str, Any]]:
-        source = f"{_HOME}/{task_id}"
+        source = f"{TASK_FILES}/{task_id}"
         node = ConfinedRoot(path_on_node(host, "/"))
         mounts = []
         for number, file in enumerate(files):
@@ -99,7 +99,7 @@ class TaskFiles:
         """Remove a task's files, if it has any."""
         if self._host is not None:
             node = ConfinedRoot(path_on_node(self._host, "/"))
-            await asyncio.to_thread(node.discard, f"{_HOME}/{task_id}")
+            await asyncio.to_thread(node.discard, f"{TASK_FILES}/{task_id}")
 
 
 def render_template(

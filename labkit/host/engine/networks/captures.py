@@ -165,7 +165,9 @@ class CaptureListener:
             if candidate.driver == "overlay"
         ]
         pods = self._addresses.pods()
-        if plumbing is None or not (overlays or pods):
+        # A node without a Pod still translates the requests to its node ports.
+        is_node = capture.kind == PODS and node != "default"
+        if plumbing is None or not (overlays or pods or is_node):
             return
         try:
             uplinks = await plumbing.worker.run(plumbing.namespace, _default_interfaces)
@@ -353,7 +355,9 @@ class Captures:
             raise
         self._captures[capture.id] = capture
         while len(self._captures) > _MAX_CAPTURES:
-            self.remove(next(iter(self._captures)))
+            # A view can send its request again, so the user's captures are kept longer.
+            sent = [item.id for item in self._captures.values() if item.request]
+            self.remove(sent[0] if sent[1:] else next(iter(self._captures)))
         return capture
 
     def _resolve_target(self, target: str) -> tuple[str, str, list[Container]]:

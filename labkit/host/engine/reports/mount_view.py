@@ -6,6 +6,7 @@ import asyncio
 from typing import TYPE_CHECKING
 
 from labkit.base.types import JsonDict
+from labkit.dockerapi.mount_rows import container_title, managed_source
 
 if TYPE_CHECKING:
     from labkit.host.engine.core.container_table import ContainerTable
@@ -52,21 +53,23 @@ async def mount_view(
 
 
 def _container_json(container: Container) -> JsonDict:
+    labels = container.config.labels or {}
     return {
         "id": container.id,
-        "name": container.name,
+        "name": container_title(container.name, labels),
         "state": container.state.status,
         "image": container.definition.image,
         "read_only": container.definition.host.readonly_rootfs,
-        "mounts": [_mount_json(mount) for mount in container.definition.mounts],
+        "mounts": [_mount_json(mount, labels) for mount in container.definition.mounts],
     }
 
 
-def _mount_json(mount: MountRecord) -> JsonDict:
+def _mount_json(mount: MountRecord, labels: dict[str, str]) -> JsonDict:
     return {
         "kind": mount.kind,
         "name": mount.name,
         "source": "" if mount.kind == "tmpfs" else mount.source,
+        "managed": managed_source(mount.source, mount.target, labels),
         "target": mount.target,
         "writable": mount.writable,
     }

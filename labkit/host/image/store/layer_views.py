@@ -108,6 +108,11 @@ class LayerViews:
             "matches": self._matches([writable, *sources], len(image.diff_ids), pattern),
         }
 
+    def entries(self, reference: str, directory: str) -> list[JsonDict]:
+        """Return the entries of one of an image's directories, or none if it has no such one."""
+        listings = _list_directories(self._sources(self._store.get(reference)), [directory], [])
+        return list(listings[directory]["entries"])
+
     def compare(self, one: str, other: str) -> JsonDict:
         """Return how many base layers two images share, and which files differ."""
         from labkit.host.image.layers.compare import compare

@@ -67,6 +67,15 @@ def _meaning(step: Step, text: str) -> str:
     )
 
 
+def _key_before_snat(packet: Packet) -> tuple[Any, ...] | None:
+    """Return a packet's `header_key` without its source address."""
+    key = header_key(packet)
+    if key is None:
+        return None
+    identification, (protocol, _, *rest), *sequence = key
+    return identification, protocol, *rest, *sequence
+
+
 class Traces:
     """The nftables traces, indexed by packet headers."""
 
@@ -77,13 +86,18 @@ class Traces:
         )
         for trace in traces:
             packets = trace.packets()
-            for key in {header_key(packet) for _, packet in packets}:
+            keys = {header_key(packet) for _, packet in packets}
+            keys.update(
+                _key_before_snat(packet) for chain, packet in packets if chain == "postrouting"
+            )
+            for key in keys:
                 self._by_headers[key].append((trace, packets))
 
     def decisions_for(self, packets: Sequence[Packet]) -> list[RuleDecision]:
         """Return the rule decisions for a packet, given its headers at each hop."""
-        for packet in packets:
-            candidates = self._by_headers.get(header_key(packet))
+        # The host's own packet is first captured after SNAT, which no chain sees.
+        for key in (*map(header_key, packets), _key_before_snat(packets[0])):
+            candidates = self._by_headers.get(key)
             if candidates:
                 trace, traced_packets = candidates[0]
                 if len(candidates) > 1:

@@ -30,7 +30,7 @@ def listening_ports(pid: int) -> list[int]:
     return sorted(ports)
 
 
-def open_socket(protocol: str) -> socket.socket:
+def open_socket(protocol: str, source: str = "", *, is_routed: bool = False) -> socket.socket:
     """Open a socket for `tcp`, `udp` or `icmp` in this thread's namespace. Raises OSError."""
     kind, number = {
         "tcp": (socket.SOCK_STREAM, socket.IPPROTO_TCP),
@@ -39,7 +39,12 @@ def open_socket(protocol: str) -> socket.socket:
     }[protocol]
     handle = socket.socket(socket.AF_INET, kind | socket.SOCK_NONBLOCK, number)
     # Nodes and tasks are on a link of the sender. No request may leave the lab by a gateway.
-    handle.setsockopt(socket.SOL_SOCKET, socket.SO_DONTROUTE, 1)
+    handle.setsockopt(socket.SOL_SOCKET, socket.SO_DONTROUTE, not is_routed)
+    try:
+        handle.bind((source, 0))
+    except OSError:
+        handle.close()
+        raise
     return handle
 
 
@@ -52,10 +57,13 @@ async def connect(handle: socket.socket, address: str, port: int) -> None:
         await asyncio.get_running_loop().sock_connect(handle, (address, port))
 
 
-async def send_request(handle: socket.socket) -> None:
+async def send_request(handle: socket.socket, host: str = "", path: str = "/") -> None:
     """Send the request of a connected socket, and wait for a reply. The capture shows a failure."""
     loop = asyncio.get_running_loop()
     requests = {socket.IPPROTO_TCP: _GET, socket.IPPROTO_ICMP: _ECHO_REQUEST}
+    if host:
+        text = f"GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n"
+        requests[socket.IPPROTO_TCP] = text.encode()
     with contextlib.suppress(OSError):
         async with asyncio.timeout(_TIMEOUT_S):
             await loop.sock_sendall(handle, requests.get(handle.proto, b"hello\n"))

@@ -1,0 +1,25 @@
+"""Names as long as real ones stay apart, and inside their space."""
+
+from xml.etree import ElementTree
+
+import pytest
+
+from labkit.views.common.svg import Drawing, fit_name
+
+POD = "kubernetes-bootcamp-frontend-7d9c5b8f64-x2k9q"
+
+
+@pytest.mark.parametrize("width", [70, 130, 220])
+def test_a_shortened_name_keeps_the_end_that_tells_pods_apart(width):
+    name = fit_name(POD, width, 13)
+    assert name.startswith("k")
+    assert name.endswith("x2k9q")
+    assert 8 * len(name) < width
+
+
+def test_a_long_title_ends_before_the_facts():
+    drawing = Drawing(940, "", "")
+    drawing.heading(14, 26, f"Layers of container nginx-sidecar of Pod {POD}", "a fact · " * 12)
+    texts = list(ElementTree.fromstring(f"<g>{drawing.markup()}</g>"))
+    assert texts[0].text.endswith("x2k9q")
+    assert sum(0.56 * float(text.get("font-size")) * len(text.text) for text in texts) < 912
