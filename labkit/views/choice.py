@@ -17,7 +17,7 @@ from labkit.base.types import Json
 from labkit.client import Client, LabClient
 from labkit.client.node_contexts import node_address
 from labkit.diagnosis.collect import Facts
-from labkit.diagnosis.docker_facts import PROJECT, SWARM_SERVICE, Container
+from labkit.diagnosis.docker_facts import PROJECT, STACK, SWARM_SERVICE, Container
 from labkit.diagnosis.kube_kinds import resource_of
 from labkit.dockerapi.mount_rows import container_title
 from labkit.targets.selection import DEFAULT_NODE, EngineTarget, selected_cluster, selected_engine
@@ -277,6 +277,10 @@ class _Chooser:
             return self._overview(
                 subject, f"{subject} is only a DNS alias of {target}, with no path"
             )
+        if subject.word in ("svc/kubernetes", "svc/kube-dns"):
+            return self._overview(
+                subject, f"the lab itself serves {subject}, outside the Pods’ network"
+            )
         if subject.kind in WORKLOAD_KINDS and not subject.is_live:
             return self._overview(subject, self._absence(subject))
         if subject.is_live and subject.pods[0]["spec"].get("hostNetwork"):
@@ -379,6 +383,8 @@ class _Chooser:
             return self._show("compose", [stack], f"{subject} is part of stack {stack}")
         if subject.containers and (project := subject.containers[0].label(PROJECT)):
             return self._overview(subject, f"{subject} is part of project {project}")
+        if subject.containers and subject.containers[0].label(STACK):
+            return self._overview(subject, f"no manager has listed the stack of {subject}")
         return self._overview(subject, f"{subject} is part of no project or stack")
 
     def _workload(self, subject: Subject) -> ViewChoice:

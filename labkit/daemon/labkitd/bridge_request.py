@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from shlex import quote
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict
@@ -45,7 +46,7 @@ async def plan_route(engine: Engine, target: Container, port: int) -> Route:
     if not routes:
         raise Conflict(
             f"cannot send a request to {target.name}: it has no IPv4 address",
-            hint=f"docker inspect {target.name}",
+            hint=f"docker inspect {quote(target.name)}",
         )
     return max(routes, key=lambda route: bool(route.sender.container))
 
