@@ -97,9 +97,11 @@ def delete(call: Call) -> int:
             uid = call.client.get(path)["metadata"]["uid"]
             call.write("DELETE", path, options)
         except KubeError as error:
-            if error.code != 404 or flags["ignore-not-found"]:
-                if error.code != 404:
-                    raise
+            if error.code != 404:
+                raise
+            # A listed object may have gone with its owner, which was deleted before it.
+            is_listed = flags["all"] or flags["selector"] or flags["field-selector"]
+            if flags["ignore-not-found"] or is_listed:
                 continue
             call.warn(error.message)
             failed = 1
