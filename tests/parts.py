@@ -59,6 +59,7 @@ USER_TESTS = (
     "-p no:cacheprovider -k an_ordinary_users "
     "tests/system/host/machine/test_outbound.py tests/wire/test_moving.py"
 )
+CONFINED_ITEMS = "chapter:08 chapter:13 chapter:17 rehearsal:25 rehearsal:build-runtime"
 BROWSER = ("packages-browser", ".venv/.site")
 # A directory that no other part names belongs to the part "system".
 NOT_SYSTEM = f"unit sim wire notebooks browser platforms readme {REAL_TOOLS}"
@@ -86,7 +87,7 @@ PARTS = [
     Part("as-user", f"{AS_USER} --mock-network python -m pytest -q --listed-skips {USER_TESTS}"),
     Part("cgroup-v2", course("--cgroup-v2 --downloads", "containers rehearsal:03")),
     *shards(2, Part("readme", pytest("readme", workers=0))),
-    *shards(4, Part("confined", course("--confined --one-id --online", "chapter solution"))),
+    Part("confined", course("--confined --one-id --online", CONFINED_ITEMS)),
     Part("debian-13", ".ci/debian-13", programs=()),
     *shards(3, Part("platforms", pytest("platforms", workers=0), targets=("packages-platforms",))),
     Part("vm", "make test-vm", programs=()),

@@ -8,12 +8,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, InvalidParameter, NotFound
-from labkit.commands.advice.unapplied import unapplied_manifests
 from labkit.commands.explain.subjects import is_kind
 from labkit.commands.explain.survey import explain_connection, explain_lab, explain_name
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface, resume_lesson
+from labkit.commands.unapplied.files import unapplied_manifests
 from labkit.diagnosis.findings import Report
 from labkit.diagnosis.model import BROWSER, HOST_NAME, parse_destination
 from labkit.diagnosis.practice import concerns_drill, is_advice_paused, names_drill

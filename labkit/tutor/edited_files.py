@@ -50,7 +50,7 @@ def answer_from_file(step: Step) -> str:
 
 def unapplied_files(step: Step, *, since_s: float = 0) -> list[Finding]:
     """Return how the lab lags behind the files that the chapter's own answer applies."""
-    from labkit.commands.advice.unapplied import unapplied_by
+    from labkit.commands.unapplied.files import unapplied_by
 
     if BLANK in answer_from_file(step):  # the Editor button has written it, not the learner
         return []

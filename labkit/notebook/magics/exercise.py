@@ -83,7 +83,7 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
 
 
 def _show_unapplied(notebook: Notebook) -> None:
-    from labkit.commands.advice.unapplied import unapplied_in
+    from labkit.commands.unapplied.files import unapplied_in
     from labkit.tutor.feedback import unapplied_card
 
     if findings := unapplied_in(_setup(notebook).directory()):

@@ -366,6 +366,7 @@ export class Actions {
     await queueSave(panel.context);
     const { run } = await this.#runner(panel, true);
     const future = run(panelRequest("publish_terminal_cells", panel.context.path.split("/").at(-1)));
+    /** @type {{cells: [string, string][], gaps: string[]}} */
     const offer = { cells: [], gaps: [] };
     future.onIOPub = ({ content }) => Object.assign(offer, content.data?.["application/json"]);
     await future.done;

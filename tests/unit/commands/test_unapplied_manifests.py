@@ -3,8 +3,8 @@
 import pytest
 import yaml
 
-from labkit.commands.advice.stale_manifests import unapplied_fields
 from labkit.commands.kubectl.three_way_merge import last_applied
+from labkit.commands.unapplied.manifests import unapplied_fields
 
 
 def obj(fields):

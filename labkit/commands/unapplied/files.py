@@ -15,9 +15,9 @@ from labkit.client import Client
 from labkit.commands.advice import NO_EVIDENCE
 from labkit.commands.advice.evidence import EngineEvidence
 from labkit.commands.advice.stale_images import changed_since_build
-from labkit.commands.advice.stale_manifests import Manifests, changed_at
 from labkit.commands.advice.stale_settings import ComposeFiles
 from labkit.commands.compose import labels
+from labkit.commands.unapplied.manifests import Manifests, changed_at
 from labkit.diagnosis.docker_facts import Container
 from labkit.diagnosis.findings import Finding, Section, unix_time
 from labkit.diagnosis.model import listed

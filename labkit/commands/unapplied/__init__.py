@@ -1,0 +1,1 @@
+"""The comparison of manifests, Compose files and Dockerfiles with what runs."""
