@@ -3,9 +3,11 @@
 import os
 import signal
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 
+from labkit.base.shared_packages import shared_package_directory
 from labkit.base.uml_installation import installed_kernel
 from labkit.coursefiles.notebook_file import parse_notebook
 from labkit.grading.runner import Grader
@@ -51,6 +53,15 @@ def test_another_submission_cannot_be_read(labs, answers_exercise, tmp_path):
     result = grade(Grader(answers_exercise, labs, answers_exercise.limits), f"open('{other}')")
     assert (result.status, result.score) == ("forbidden", None)
     assert "FileNotFoundError" in result.troubles[0]["error"]
+
+
+def test_a_sandbox_has_the_stores_packages_and_may_have_the_index(labs, answers_exercise):
+    (shared_package_directory(labs.taken.parent) / "late").write_text("shared")
+    with closing(labs.open(replace(answers_exercise, needs=("packages",)))) as lab:
+        assert run(lab, "print(open('/var/lib/labkit-images/packages/late').read())") == "shared"
+        run(lab, "import socket; index = socket.socket(socket.AF_UNIX)")
+        run(lab, "index.connect('/opt/packages.sock'); index.send(b'GET / HTTP/1.0\\r\\n\\r\\n')")
+        assert run(lab, "print(index.recv(5).decode())") == "HTTP/"
 
 
 @pytest.mark.slow
