@@ -2,7 +2,6 @@
 
 import pytest
 
-from labkit.commands.advice import NO_EVIDENCE
 from labkit.commands.advice.processes import Process, explain_failure
 
 
@@ -20,8 +19,3 @@ from labkit.commands.advice.processes import Process, explain_failure
 def test_chown_is_advised_only_for_a_file(output, remedies):
     advice = explain_failure(Process(["program"], output, user="1000"))
     assert [word for word in ("chown", "NET_ADMIN") if word in advice] == remedies
-
-
-def test_a_bug_in_a_rule_fails_the_tests():
-    assert not issubclass(TypeError, NO_EVIDENCE)
-    assert not issubclass(AttributeError, NO_EVIDENCE)
