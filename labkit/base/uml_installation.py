@@ -36,8 +36,7 @@ KERNEL_PACKAGES = ("user-mode-linux", "kmod", "e2fsprogs", "slirp4netns")
 OTHER_MACHINE = "use a Linux computer or virtual machine, or a privileged container without gVisor"
 """The only advice that helps where neither the machine's kernel nor User-Mode Linux will do."""
 WITHOUT_CONTAINERS = (
-    "You can still read the chapters, pull and inspect images, step through `%lab view raft`, and "
-    "try `%swarm` and `%kubectl` on nodes that run no processes."
+    "You can still read the chapters, pull and inspect images, and step through `%lab view raft`."
 )
 _PACKAGED_KERNELS = (Path("/usr/bin/linux.uml"), UNPACKED / LAUNCHERS / "linux.uml")
 _CLONE = Path(__file__).resolve().parents[2]

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import errno
 import json
 import logging
 import os
@@ -15,12 +16,20 @@ import shutil
 import time
 from typing import IO, TYPE_CHECKING, Any
 
-from labkit.base.errors import Conflict, LabkitError, NotFound, SystemFailure, Unavailable
+from labkit.base.errors import (
+    Conflict,
+    LabkitError,
+    NotFound,
+    SystemFailure,
+    Unavailable,
+    Unsupported,
+)
 from labkit.base.paths import LabPaths
 from labkit.base.source_identity import lab_identity
 from labkit.base.syscalls import pidfd_open
 from labkit.base.tasks import TaskFailure, supervise
 from labkit.base.types import JsonDict
+from labkit.base.uml_installation import OTHER_MACHINE
 from labkit.daemon.controlplane.client import ask
 from labkit.daemon.controlplane.context import PULSE_S
 from labkit.daemon.controlplane.directory import ClusterDirectory
@@ -99,6 +108,7 @@ class ControlProcess:
 
         Raises its startup error.
         """
+        _require_pidfd()
         await asyncio.to_thread(self.folder.prepare)
         holder = await asyncio.to_thread(self.folder.holder)
         if holder is not None and (
@@ -344,3 +354,15 @@ class ControlProcesses:
             await self.cool_down(name)
         for control in self.all.values():
             await control.detach()
+
+
+def _require_pidfd() -> None:
+    """Raise Unsupported on a kernel such as gVisor, which could not report the process's end."""
+    try:
+        os.close(pidfd_open(os.getpid()))
+    except OSError as error:
+        if error.errno != errno.ENOSYS:
+            raise
+        raise Unsupported(
+            "cannot start a cluster: this kernel lacks pidfd_open(2)", hint=OTHER_MACHINE
+        ) from error
