@@ -10,6 +10,7 @@ import json
 from contextlib import suppress
 from pathlib import Path
 
+from labkit.base.course_directory import builtin_course
 from labkit.base.listing import abbreviate
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
@@ -70,6 +71,8 @@ def solution_leftovers(exercise: Exercise) -> list[str]:
 
 def describe_unwatched(exercise: Exercise) -> str:
     """Return a warning if no run of today's solution has watched some given files, or else ""."""
+    if exercise.folder.is_relative_to(builtin_course() / "exercises"):  # its files come with labkit
+        return ""
     names = sorted({*_undeclared(exercise)} - {*_watched(exercise)})
     if not names or not _answers(exercise):
         return ""
