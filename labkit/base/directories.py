@@ -1,4 +1,4 @@
-"""Opening a directory whose name somebody else may have replaced with a symbolic link."""
+"""Opening a directory whose name another process may have replaced with a symbolic link."""
 
 from __future__ import annotations
 
