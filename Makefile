@@ -3,8 +3,8 @@
 PYTHON ?= python3
 VENV   := .venv
 BIN    := $(VENV)/bin
-# The quick tier keeps a core busy with each worker; more workers only wait for each other.
-WORKERS ?= 2
+# tests/workers.py derives the number from the cores.
+WORKERS ?= auto
 SEEDS ?= 1000
 TIERS ?= quick long
 # Python and the C compiler are the machine's, and each version has new warnings, so only CI fails on them.
@@ -45,7 +45,7 @@ IS_CONFINED := $(PYTHON) -B -c 'import sys; from labkit.base.uml_installation im
 
 .DEFAULT_GOAL := help
 .PHONY: coverage setup test-online test-readme test-rootless test-rootless-uml dist site screenshots test-platforms packages-platforms
-.PHONY: help lab test test-long test-full test-all diff-docker test-unit test-host test-browser test-vm sim check format bench lock packages packages-test packages-long packages-browser packages-vm packages-kernel modules kernel kernel-wheel clean
+.PHONY: help lab test test-long test-full test-release test-all diff-docker test-unit test-host test-browser test-vm sim check format bench lock packages packages-test packages-long packages-browser packages-vm packages-kernel modules kernel kernel-wheel clean
 
 help: # list the main targets, whose comments start with two number signs
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-9s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -122,14 +122,15 @@ kernel-wheel: kernel # the same as a wheel in dist/, for machines that cannot bu
 test: packages-test $(VENV)/.dev ## a few minutes: most unit tests, and each main feature once with real containers
 	@$(PARALLEL) --tier quick $(if $(filter ON,$(WERROR)),,-W default); status=$$?; \
 	echo 'Not run: linters and types (make check), the longer tests and the browser (.ci/run),'; \
-	echo 'and every lesson, the real Docker and other platforms (make test-all). See docs/testing.md.'; \
+	echo 'every lesson (make test-release), the real Docker and other platforms (make test-all). See docs/testing.md.'; \
 	exit $$status
 
-# Chapters and clusters wait for timers about half of the time, so more workers pay.
-test-long: WORKERS = 4
 test-long: packages-long $(VENV)/.dev # what CI runs after the quick tier, apart from the browser
 	$(PARALLEL) --cache-clear --tier long -m "not online" --ignore=tests/browser $(RETRY)
 	$(ONLINE) sh -c '$(PARALLEL) --cache-clear --tier long -m online tests/notebooks $(RETRY)'
+
+test-release: packages-long $(VENV)/.peers ## as root: the parts of test-all that a release must pass
+	@$(BIN)/python -m tests.run_parts --release $(PARTS)
 
 test-all: packages-long $(VENV)/.peers ## hours, as root: every test, in parts that resume; PARTS="wire drills-2" selects, PARTS=--list lists
 	@$(BIN)/python -m tests.run_parts $(PARTS)
@@ -139,7 +140,6 @@ $(VENV)/.peers: $(VENV)/.dev
 	@touch $@
 
 # The learner's brief walk through each chapter is contained in the thorough one.
-test-full: WORKERS = 5
 test-full: packages-long packages-browser check # all tiers in one run, skipping what the machine lacks
 	$(PARALLEL) --ignore=tests/platforms \
 		--deselect tests/notebooks/test_learners_copy.py::test_a_learner_works_through_a_chapter
@@ -204,9 +204,10 @@ sim: $(VENV)/.dev # live through SEEDS simulated clusters (default 1000) on ever
 diff-docker: $(VENV)/.dev # the same commands against Docker Engine (as root); prints what differs and why
 	$(BIN)/python -m tests.differential --verbose
 
-check: $(VENV)/.dev ## ruff, mypy strict, clang-format, the C compiler's warnings; with npm, the JavaScript's lint, types and tests
+check: $(VENV)/.dev ## ruff, the layers, mypy strict, clang-format, the C compiler's warnings; with npm, the JavaScript's lint, types and tests
 	$(BIN)/ruff format --check $(LINTED)
 	$(BIN)/ruff check $(LINTED)
+	$(PYTEST) -q -p no:cacheprovider tests/unit/test_architecture.py
 	$(BIN)/mypy
 	@# One run of mypy takes no two modules of one name, so each exercise's checks.py gets a link.
 	@rm -rf build/checks && mkdir -p build/checks && for path in exercises/*/checks.py; do \
@@ -215,7 +216,7 @@ check: $(VENV)/.dev ## ruff, mypy strict, clang-format, the C compiler's warning
 	@if command -v npm >/dev/null; then $(BIOME) ci --error-on-warnings && $(TSC) && $(NODE_TESTS); else $(BIOME_SKIPPED); fi
 	@export PATH="$(abspath $(BIN)):$$PATH"; \
 	cmake -S native -B build/werror --log-level=WARNING -DLABKIT_WERROR=$(WERROR) -DCMAKE_C_FLAGS="-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3" \
-		-DPython_EXECUTABLE="$(abspath $(BIN))/python" >/dev/null && cmake --build build/werror --parallel $(WORKERS) >/dev/null
+		-DPython_EXECUTABLE="$(abspath $(BIN))/python" >/dev/null && cmake --build build/werror --parallel $$(nproc) >/dev/null
 	$(BIN)/clang-format --dry-run -Werror native/*.[ch]
 
 format: $(VENV)/.dev ## let ruff, Biome and clang-format lay out the code

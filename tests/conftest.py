@@ -30,6 +30,7 @@ pytest_plugins = [
     "tests.uplink",
     "tests.used_home",
     "tests.watchdog",
+    "tests.workers",
 ]
 
 # Every tier makes the same random choices on every run. To look for new failures, set

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests import durations, skips, tiers
+from tests import durations, skips, tiers, workers
 
 ROOT = Path(__file__).resolve().parents[2]
 MODULE = """
@@ -52,6 +52,17 @@ def lab():
 def test_ctrl_c(lab):
     os.kill(os.getppid(), signal.SIGINT)
     os.kill(os.getpid(), signal.SIGINT)
+"""
+NEIGHBOUR = """
+import pathlib, time, pytest
+@pytest.mark.parametrize("number", [1, 2, pytest.param(3, marks=pytest.mark.alone), 4])
+def test_neighbours(number):
+    own = pathlib.Path(f"running-{__name__}")
+    own.touch()
+    time.sleep(0.3)
+    running = list(pathlib.Path().glob("running-*"))
+    own.unlink()
+    assert number != 3 or running == [own]
 """
 FILES = {
     "pytest.ini": "[pytest]\nmarkers =\n quick\n long\n slow\n",
@@ -142,6 +153,20 @@ def test_a_file_is_charged_with_the_work_of_a_detached_daemon(project: Path) -> 
     rows = {row["file"]: row for row in durations.read_table(project)}
     assert rows["tests/wire/test_wire.py"]["tests"] == "2"
     assert float(rows["tests/test_daemon.py"]["cpu_s"]) >= 0.4  # it counts its own half second
+
+
+def test_a_test_that_runs_alone_has_no_neighbour(project: Path) -> None:
+    files = ["tests/test_left.py", "tests/test_right.py"]
+    for name in files:
+        (project / name).write_text(NEIGHBOUR)
+    assert len(passed(project, "-p", "tests.workers", "-n2", "--dist=loadfile", *files)) == 8
+
+
+@pytest.mark.parametrize(("quota", "cores"), [("max", 16), ("250000", 2), ("50000", 1)])
+def test_a_containers_quota_limits_the_cores(quota, cores, tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr("os.sched_getaffinity", lambda _: set(range(16)))
+    (tmp_path / "cpu.max").write_text(f"{quota} 100000\n")
+    assert workers.usable_cores(tmp_path) == cores
 
 
 def test_skips_are_summarized_by_reason() -> None:

@@ -46,6 +46,7 @@ def test_a_manager_and_a_worker_behind_a_partition_lose_their_tasks(swarm: LabSw
 
 
 @pytest.mark.slow
+@pytest.mark.alone
 @pytest.mark.timeout(1800)
 def test_every_difference_from_the_recording_has_a_reason() -> None:
     expected = recording.read(RECORDED)
