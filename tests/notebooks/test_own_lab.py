@@ -12,6 +12,7 @@ from labkit.notebook.jupyter.workloads import lesson_workloads
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.learner_copy import copy_course
 from labkit.tutor.lesson import BLANK, source_of
+from tests.releases import RELEASES
 
 from .conftest import objects, remove_everything, temporary_lab
 from .imperfect_learner import Route, open_notebook
@@ -174,7 +175,7 @@ def unused_lab():
 
 @pytest.mark.clean_home
 def test_an_upgrade_in_mid_chapter_loses_nothing(unused_lab, tmp_path):
-    last_cell = run_release("25150eff", HALF_OF_CHAPTER_02, tmp_path, unused_lab.home)
+    last_cell = run_release(RELEASES["0.4.0"], HALF_OF_CHAPTER_02, tmp_path, unused_lab.home)
     assert last_cell == "%lab leave 02"
     [old] = tmp_path.glob("course/notebooks/08-*.ipynb")
     with closing(Tab(old)) as tab:  # the copy has not been updated yet
@@ -192,7 +193,7 @@ def test_an_upgrade_in_mid_chapter_loses_nothing(unused_lab, tmp_path):
 @pytest.mark.slow
 @pytest.mark.clean_home
 def test_a_chapter_that_gained_a_sample_goes_on_after_an_upgrade(unused_lab, tmp_path):
-    run_release("25150eff", PART_2_OF_CHAPTER_07, tmp_path, unused_lab.home)
+    run_release(RELEASES["0.4.0"], PART_2_OF_CHAPTER_07, tmp_path, unused_lab.home)
     [path] = copy_course(tmp_path / "course").folder.glob("notebooks/07-*.ipynb")
     steps = {step.name: step.id for step in load_lesson("07").steps}
     with closing(Tab(path)) as tab:

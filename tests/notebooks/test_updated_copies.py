@@ -23,6 +23,7 @@ from labkit.tutor.predictions import stored_predictions
 from labkit.tutor.progress import parts_done, steps_done
 from labkit.tutor.released import earlier_steps
 from labkit.tutor.review import cards
+from tests.releases import RELEASES, since
 
 from .conftest import ROOT, clients, over_unix_sockets
 from .writes import restore_all
@@ -123,7 +124,7 @@ print(json.dumps(labkit.__file__))
 """
 
 
-@pytest.fixture(params=["774c4c38", "205f6bbe", "3f2cb6b0"])
+@pytest.fixture(params=[RELEASES[version] for version in ("0.1.0", "0.2.0", "0.3.0")])
 def finished(request, tmp_path):
     """The IDs of each chapter's questions and parts, after a release finished `course`."""
     return run_release(request.param, FINISH_COURSE, tmp_path)
@@ -191,10 +192,10 @@ def test_an_update_keeps_every_answer_output_prediction_and_tick(finished, tmp_p
     assert copy_course(folder).kept == {}
 
 
-@pytest.mark.parametrize(("commit", "count"), [("25150eff", 26), ("94ad93c5", 29)])
-def test_own_answers_stay_in_their_gaps_or_become_notes(commit, count, tmp_path, monkeypatch):
+@pytest.mark.parametrize("commit", since("0.4.0"))
+def test_own_answers_stay_in_their_gaps_or_become_notes(commit, tmp_path, monkeypatch):
     chapters = run_release(commit, ANSWER_EVERY_GAP, tmp_path)
-    assert len(chapters) == count
+    assert len(chapters) == (26 if commit == RELEASES["0.4.0"] else 29)
     before = {name: read_cells(tmp_path / "course/notebooks" / name) for name in chapters}
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
     monkeypatch.chdir(tmp_path / "course")
@@ -204,11 +205,11 @@ def test_own_answers_stay_in_their_gaps_or_become_notes(commit, count, tmp_path,
         steps = {step.id: step for step in lesson.steps}
         assert set(steps_done(lesson.number)) == set(step_ids) <= steps.keys() | lesson.retired
         assert parts_done(lesson.number) == set(part_ids) <= {part.id for part in lesson.parts}
-        if commit == "94ad93c5":  # parts were split since, but none was added
+        if commit in since("0.5.0"):  # parts were split since, but none was added
             assert all(progress.finished(lesson, part, step_ids) for part in lesson.parts)
         for step_id, answer in answers.items():
             [cell] = [cell for cell in cells if answer in source_of(cell)]
-            replaces_a_given_file = step_id == "530d809c"  # task 26.2
+            replaces_a_given_file = step_id == "530d809c" and commit not in since("0.6.0")  # 26.2
             if step_id in lesson.retired or steps[step_id].gap is None or replaces_a_given_file:
                 assert cell["cell_type"] == "markdown"
             else:
@@ -216,14 +217,15 @@ def test_own_answers_stay_in_their_gaps_or_become_notes(commit, count, tmp_path,
                 assert source_of(cell) == updated_cell(steps[step_id], answer, before[name])
 
 
-def test_catching_up_replaces_the_solutions_that_the_last_release_wrote(tmp_path):
-    assert "k8s/web.yaml" in run_release("94ad93c5", CATCH_UP, tmp_path)
+@pytest.mark.parametrize("commit", since("0.5.0"))
+def test_catching_up_replaces_the_solutions_that_a_release_wrote(commit, tmp_path):
+    assert "k8s/web.yaml" in run_release(commit, CATCH_UP, tmp_path)
     assert "k8s/web.yaml" in catch_up(tmp_path / "course", 7)[1]  # it is of a later milestone
     assert catch_up(tmp_path / "course", 12)[1] == []
 
 
 def test_a_home_and_a_copy_from_before_the_trash_open_whole(tmp_path, monkeypatch):
-    assert run_release("3f2cb6b0", STOP_IN_A_CHAPTER, tmp_path).startswith(str(tmp_path))
+    assert run_release(RELEASES["0.3.0"], STOP_IN_A_CHAPTER, tmp_path).startswith(str(tmp_path))
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
     folder = copy_course(tmp_path / "course").folder
     assert (folder / "start.earlier.md").read_text().endswith("my note")

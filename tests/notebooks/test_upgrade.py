@@ -1,4 +1,4 @@
-"""An installation of the last release is upgraded as docs/upgrading.md says, in mid-chapter.
+"""An installation of the last release is upgraded as docs/upgrading.md says, in mid-lesson.
 
 LABKIT_TEST_CHAPTERS="05 17" selects other chapters to stop in.
 """
@@ -18,17 +18,19 @@ import pytest
 from nbformat.v4 import new_code_cell, new_markdown_cell, new_notebook
 
 from labkit.authoring.course.walkthrough import Walkthrough
+from labkit.base.polling import wait_until
 from labkit.sandbox.temporary_lab import temporary_lab
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.lesson import source_of
 from labkit.tutor.progress import chosen_route, parts_done, steps_done
+from tests.releases import LAST_RELEASE, RELEASES
 
 from .conftest import ROOT
 from .kernel import Kernel
+from .terminal_student import TerminalStudent
 
 pytestmark = [pytest.mark.slow, pytest.mark.namespaces, pytest.mark.clean_home]
 
-LAST_RELEASE = "94ad93c5"
 CHAPTERS = os.environ.get("LABKIT_TEST_CHAPTERS", "07 16").split()
 NOTE = "A note of my own"
 COURSE = """
@@ -200,6 +202,57 @@ def test_a_student_upgrades_first_and_then_the_instructor(released, tmp_path, mo
     assert_full_marks(course, sys.executable)
 
 
+def work_on(student, cells, *, types_last=False):
+    """Run cells of a solution, and return the points that Check then gives."""
+    for cell in cells:
+        if types_last and cell is cells[-1]:
+            student.answer(cell.id, cell.source)
+        else:
+            student.run(cell.id, cell.source)
+    return student.check()["score"]
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize(
+    ("name", "is_published"), [("07-volumes", True), ("16-deployments", False)]
+)
+def test_a_student_finishes_the_exercise_that_they_began(
+    name, is_published, released, tmp_path, monkeypatch
+):
+    monkeypatch.setenv("LABKIT_LESSON_LABS", "on")
+    if is_published:
+        labkit("course new cs340", released)
+        labkit("course publish ../published --until all", released, "cs340")
+    labkit("course copy copy" + " --from published --trust" * is_published, released)
+    path = tmp_path / "copy/exercises" / name / f"{name}.ipynb"
+    solution = nbformat.read(released.parents[2] / "exercises" / name / "solution.ipynb", 4)
+    cells = [cell for cell in solution.cells if cell.cell_type == "code"]
+    cells = [cell for cell in cells if not cell.source.startswith(("%check", "%handin"))]
+    opening, begun, remaining = cells[:2], cells[2:-2], cells[-2:]
+    with monkeypatch.context() as patch:
+        patch.setattr(sys, "executable", str(released))
+        student = TerminalStudent(path, is_real=False)
+        with closing(student.kernel):
+            where = student.kernel.run("import labkit; labkit.__file__").text
+            assert str(released.parents[2]) in where
+            points = work_on(student, opening + begun, types_last=is_published)
+    work = path.read_bytes()
+
+    labkit("down")
+    if is_published:
+        labkit("course publish ../published --until all", cwd="cs340")
+    labkit("course copy copy")
+    assert path.read_bytes() == work
+    with closing(TerminalStudent(path, is_real=False)) as student:
+        # A new kernel lacks the variables, so the student repeats the cells that set them.
+        work_on(student, opening + [cell for cell in begun if " = %" in cell.source])
+        assert wait_until(lambda: student.check()["score"] >= points > 0, 60, every_s=3)
+        work_on(student, remaining)
+        assert student.include()["gaps"] == []
+    receipt = student.hand_in()
+    assert receipt["score"] == receipt["max"] > points, str(receipt)
+
+
 def assert_full_marks(folder, python):
     labkit("grade 25 --submissions submissions --out grades", python, folder)
     [row] = csv.DictReader((folder / "grades/grades.csv").read_text("utf-8-sig").splitlines())
@@ -232,10 +285,10 @@ def list_chapters(course_file, names):
         file.write(f'\n[[sections]]\ntitle = "Ours"\nchapters = {names}\n')
 
 
-@pytest.mark.parametrize("commit", ["3f2cb6b0", "25150eff"], ids=["0.3.0", "0.4.0"])
-def test_chapters_25_to_27_of_a_clone_take_precedence_after_a_pull(commit, tmp_path):
+@pytest.mark.parametrize("version", ["0.3.0", "0.4.0"])
+def test_chapters_25_to_27_of_a_clone_take_precedence_after_a_pull(version, tmp_path):
     """The clone is moved to HEAD, so this tests only what is committed."""
-    clone, copy = clone_at(commit, tmp_path / "clone"), tmp_path / "copy"
+    clone, copy = clone_at(RELEASES[version], tmp_path / "clone"), tmp_path / "copy"
     python, names = install(clone), ["25-terraform", "26-ansible", "27-vault"]
     for name in names:
         write_chapter(clone / f"notebooks/{name}.ipynb")
