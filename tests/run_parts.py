@@ -1,7 +1,7 @@
-"""Run the parts of `make test-all` that have not passed with the files as they are now.
+"""Run the parts of `make test-all` that have not passed with their inputs as they are now.
 
 An interrupted part of pytest goes on where it stopped. A part with a failure starts again from its
-beginning, so a pass never contains a retry.
+beginning, so a pass never contains a retry. A changed lesson repeats only its own runs.
 """
 
 from __future__ import annotations
@@ -17,13 +17,15 @@ import subprocess
 import sys
 import time
 from collections import Counter
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from labkit.base.stored_file import replace_file
-from tests.parts import PARTS, Part
+from tests.parts import PARTS, RELEASE, Part
+from tests.rootless.as_user import tracked_files
 from tests.scheduling import read_journal
 from tests.seed import SEED
+from tests.settings import LESSONS
 
 ROOT = Path(__file__).resolve().parents[1]
 RESULTS = ROOT / "build/test-all"
@@ -36,6 +38,7 @@ class Result:
     revision: str = ""
     state: str = "not run"
     seconds: float = 0
+    inputs: dict[str, str] = field(default_factory=dict)
 
     @classmethod
     def read(cls, part: Part) -> Result:
@@ -51,20 +54,48 @@ def journal_of(part: Part) -> Path:
 
 
 def current_revision() -> str:
-    """Return the commit, with a hash of the uncommitted changes and a seed other than the usual."""
+    command = ["git", "describe", "--always", "--abbrev=8", "--dirty=+", "--exclude=*"]
+    return subprocess.check_output(command, cwd=ROOT, text=True).strip()
 
-    def git(*arguments: str) -> bytes:
-        return subprocess.check_output(["git", *arguments], cwd=ROOT)
 
-    revision = git("rev-parse", "--short=8", "HEAD").decode().strip()
-    changes = git("diff", "--binary", "HEAD")
-    for name in git("ls-files", "-z", "--others", "--exclude-standard").split(b"\0"):
-        path = ROOT / os.fsdecode(name)
-        if path.is_file():
-            changes += name + path.read_bytes()
-    if changes:
-        revision += f"+{hashlib.sha256(changes).hexdigest()[:6]}"
-    return revision if SEED == 1 else f"{revision} seed {SEED}"
+def hash_files() -> dict[str, str]:
+    return {
+        name: hashlib.sha256((ROOT / name).read_bytes()).hexdigest() for name in tracked_files()
+    }
+
+
+def inputs_of(part: Part, files: dict[str, str]) -> dict[str, str]:
+    inputs = {"its command": part.command, "the seed": str(SEED)}
+    for name, digest in files.items():
+        if not name.startswith(part.unread):
+            inputs[name] = digest
+    return inputs
+
+
+def changed_inputs(part: Part, files: dict[str, str]) -> list[str]:
+    """Return the inputs that were added, removed or changed since the part's latest run."""
+    difference = inputs_of(part, files).items() ^ Result.read(part).inputs.items()
+    return sorted({name for name, _ in difference})
+
+
+def lesson_of(path: str) -> str:
+    """Return the name of the chapter or exercise that a file belongs to, or an empty text."""
+    for lesson in LESSONS:
+        if path.startswith((f"{lesson}.", f"{lesson}/")):
+            return Path(lesson).name
+    return ""
+
+
+def valid_outcomes(part: Part, changes: list[str]) -> dict[str, str]:
+    """Return the outcomes of the part's latest run that still count."""
+    outcomes = read_journal(journal_of(part))
+    for path in changes:
+        lesson = lesson_of(path)
+        if not (part.is_per_lesson and lesson):
+            return {}
+        outcomes = {test: outcome for test, outcome in outcomes.items() if lesson not in test}
+    is_retry = Result.read(part).state == "FAILED" and not changes
+    return {} if is_retry or "failed" in outcomes.values() else outcomes
 
 
 def select(names: list[str]) -> list[Part]:
@@ -75,7 +106,7 @@ def select(names: list[str]) -> list[Part]:
         if not matches:
             sys.exit(f"There is no part {name!r}. `make test-all PARTS=--list` lists them.")
         selected += matches
-    return selected or PARTS
+    return selected
 
 
 def execute(part: Part) -> bool:
@@ -89,12 +120,11 @@ def execute(part: Part) -> bool:
         return False
     if subprocess.call([ROOT / "tests/install-programs", PROGRAMS, *part.programs]):
         return False
-    command = shlex.split(part.command.format(programs=":".join(programs)))
+    values = {"programs": ":".join(programs), "journal": journal_of(part)}
+    command = [word.format(**values) for word in shlex.split(part.command)]
     accepted = [0]
-    if part.is_pytest:
-        command.append(f"--journal={journal_of(part)}")
-        if read_journal(journal_of(part)):
-            accepted.append(5)  # no test is left
+    if read_journal(journal_of(part)):
+        accepted.append(5)  # no test is left
     process = subprocess.Popen(command, cwd=ROOT, env=environment)
     try:
         return process.wait() in accepted
@@ -103,16 +133,19 @@ def execute(part: Part) -> bool:
         raise
 
 
-def run(part: Part, revision: str) -> None:
-    result = Result.read(part)
-    if (result.revision, result.state) == (revision, "passed"):
+def has_passed(part: Part, files: dict[str, str]) -> bool:
+    return Result.read(part).state == "passed" and not changed_inputs(part, files)
+
+
+def run(part: Part, revision: str, files: dict[str, str]) -> None:
+    if has_passed(part, files):
         return
-    is_interrupted = (result.revision, result.state) == (revision, "unfinished")
-    outcomes = read_journal(journal_of(part)).values()
-    if not is_interrupted or not outcomes or "failed" in outcomes:
-        journal_of(part).unlink(missing_ok=True)
-        result = Result(revision, "unfinished")
-        result.write(part)
+    outcomes = valid_outcomes(part, changed_inputs(part, files))
+    lines = [f"{outcome} {test}\n" for test, outcome in outcomes.items()]
+    journal_of(part).write_text("".join(lines))
+    seconds = Result.read(part).seconds if outcomes else 0
+    result = Result(revision, "unfinished", seconds, inputs_of(part, files))
+    result.write(part)
     print(f"\n== {part.name}", flush=True)
     start = time.monotonic()
     try:
@@ -122,13 +155,15 @@ def run(part: Part, revision: str) -> None:
         result.write(part)
 
 
-def describe(part: Part) -> str:
+def describe(part: Part, files: dict[str, str]) -> str:
     result = Result.read(part)
     line = f"{part.name:20}{result.state:12}"
     if result.revision:
         counts = Counter(read_journal(journal_of(part)).values())
-        line += f"{result.revision:17}{result.seconds / 60:5.1f} min  "
+        line += f"{result.revision:11}{result.seconds / 60:5.1f} min  "
         line += ", ".join(f"{count} {outcome}" for outcome, count in counts.most_common())
+        if changes := changed_inputs(part, files):
+            line += f" (outdated: {len(changes)} of its inputs changed, such as {changes[0]})"
     if result.seconds > LIMIT_MINUTES * 60:
         line += f" (over {LIMIT_MINUTES} minutes: divide it in tests/parts.py)"
     return line.rstrip()
@@ -142,17 +177,29 @@ def run_all(parts: list[Part]) -> None:
         except BlockingIOError:
             sys.exit("`make test-all` is already running in this clone. Wait until it ends.")
         for part in parts:
-            run(part, current_revision())
+            run(part, current_revision(), hash_files())
+
+
+def report(parts: list[Part]) -> bool:
+    """Print each part's latest result, and return whether all have passed."""
+    files = hash_files()
+    for part in parts:
+        print(describe(part, files))
+    passed = sum(has_passed(part, files) for part in parts)
+    minutes = sum(Result.read(part).seconds for part in parts) / 60
+    print(f"{passed} of {len(parts)} parts pass at {current_revision()}; {minutes:.0f} min in all")
+    return passed == len(parts)
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", metavar="PART")
     parser.add_argument("--list", action="store_true", help="only show each part's latest result")
+    parser.add_argument("--release", action="store_true", help="only the parts of a release")
     args = parser.parse_args()
-    parts = select(args.names)
+    parts = select(args.names) or (RELEASE if args.release else PARTS)
     if args.list:
-        print(*map(describe, parts), sep="\n")
+        report(parts)
         return 0
     if os.geteuid() != 0:
         sys.exit("`make test-all` needs root. `make test-full` runs what an ordinary user can.")
@@ -160,8 +207,8 @@ def main() -> int:
         run_all(parts)
     except KeyboardInterrupt:
         sys.exit("\nInterrupted. The same command goes on from here.")
-    print("", *map(describe, parts), sep="\n")
-    return 0 if all(Result.read(part).state == "passed" for part in parts) else 1
+    print()
+    return 0 if report(parts) else 1
 
 
 if __name__ == "__main__":

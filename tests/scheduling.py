@@ -125,9 +125,9 @@ def pytest_make_collect_report(collector: pytest.Collector):
 
 def _sort_longest_first(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Order the files so that no worker is left alone with a long one at the end."""
-    wall_s = Counter()
+    wall_s, tier = Counter(), config.getoption("tier")
     for row in read_table(config.rootpath):
-        if config.getoption("tier") in (None, row["tier"]):
+        if tier is None or row["tier"] in tier.split(","):
             wall_s[row["file"]] += float(row["wall_s"])
 
     def position(item: pytest.Item) -> tuple[bool, float, str]:

@@ -2,7 +2,7 @@
 
 quick   `make test`
 long    `.ci/run`, after the quick tier
-slow    only `make test-all`
+slow    `make test-all`, and some of them `make test-release`
 
 tiers.toml gives each file its tier, and a marker with a tier's name moves single tests.
 Without `--tier`, pytest selects tests as usual.
@@ -22,7 +22,7 @@ TIERS = ("slow", "quick", "long")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--tier", choices=TIERS, help="run only this tier of tests")
+    parser.addoption("--tier", choices=(*TIERS, "quick,long"), help="run only these tests")
     parser.addoption(
         "--retry",
         action="store_true",
@@ -59,10 +59,11 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     tier = config.getoption("tier")
     if tier in (None, "slow") or not collection_path.match("test_*.py"):
         return None
-    if tier_of_file(collection_path, config.rootpath) == tier:
-        return None
-    if f"mark.{tier}" in collection_path.read_text(encoding="utf-8"):
-        return None
+    for name in tier.split(","):
+        if tier_of_file(collection_path, config.rootpath) == name:
+            return None
+        if f"mark.{name}" in collection_path.read_text(encoding="utf-8"):
+            return None
     return True
 
 
@@ -74,7 +75,7 @@ def keep_only(config: pytest.Config, items: list[pytest.Item], selected: list[py
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if tier := config.getoption("tier"):
-        keep_only(config, items, [item for item in items if tier_of(item) == tier])
+        keep_only(config, items, [item for item in items if tier_of(item) in tier.split(",")])
 
 
 def pytest_runtest_logstart(nodeid: str) -> None:

@@ -5,6 +5,7 @@
 
 pytest moves into a new network namespace before it starts its workers. Where that is impossible it
 stays on the machine's network, and the report's header gives the reason.
+`python -m tests.uplink COMMAND...` runs another command on such a network.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import socket
 import subprocess
 import sys
@@ -129,3 +131,10 @@ def pytest_report_header(config: pytest.Config) -> str:
     if reason := config.stash.get(OBSTACLE, ""):
         return f"network: the machine's ({reason})"
     return "network: the tests' own"
+
+
+if __name__ == "__main__":
+    # The command receives Ctrl-C too, and needs the time to stop its labs.
+    signal.signal(signal.SIGINT, lambda *_: None)
+    with own_network():
+        sys.exit(subprocess.call(sys.argv[1:]))

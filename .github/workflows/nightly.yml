@@ -17,7 +17,8 @@ jobs:
       fail-fast: false
       matrix:
         parts:
-          - lessons notebooks
+          - lessons laptop firewall server campus container-user container-root
+          - notebooks
           - wire drills project
           - browser hub
           - unit system real-tools as-user debian-13 platforms

@@ -19,12 +19,43 @@ from labkit.commands.recording.command_line import CommandLine
 from labkit.grading.reports.report import MIME_TYPE
 from labkit.notebook.magics.grammar import substitute_text
 
+from .conftest import ROOT
 from .imperfect_learner import open_notebook
 
 PROGRAMS = {"compose": "docker compose", "host": "labkit host", "lab": "labkit"}
 OFFER = "from labkit.notebook.magics.panel_requests import publish_terminal_cells as _offer\n"
 VARIABLES = "{k: v if type(v) is int else str(v) for k, v in globals().items() if k[0] != '_'}"
 STRAY = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: stray}\n"
+
+
+def shell_setup(lab, *, is_real):
+    """Return the lines that point a shell at a lesson's lab."""
+    argv = [sys.executable, "-m", "labkit.cli", "env", lab.name]
+    if is_real:
+        return subprocess.check_output(argv, text=True)
+    setup = subprocess.check_output([*argv, "--builtin"], text=True)
+    return setup + 'kubectl() { labkit kubectl "$@"; }'
+
+
+def type_script(setup, script, directory, keys=b""):
+    """Run lines on a pseudo-terminal, press `keys` at the first prompt, and return the screen."""
+    screen, terminal = os.openpty()
+    with subprocess.Popen(
+        ["setsid", "--ctty", "bash", "-c", f"{setup}\n{script}"],
+        cwd=directory,
+        **dict.fromkeys(("stdin", "stdout", "stderr"), terminal),
+    ):
+        os.close(terminal)
+        output = b""
+        with suppress(OSError):  # the shell has ended
+            while data := os.read(screen, 4096):
+                output += data
+                if keys and re.search(rb"[#\]:] ", data):  # a prompt
+                    keys = keys[os.write(screen, keys) :]
+    os.close(screen)
+    text = output.decode(errors="replace").replace("\r", "")
+    print(f"$ {script}\n{text[-1500:]}")
+    return text
 
 
 class TerminalStudent:
@@ -48,29 +79,31 @@ class TerminalStudent:
 
     def type(self, script, keys=b""):
         """Run lines on a pseudo-terminal of the lesson, and return what it shows."""
-        if not self.setup:
-            argv = [sys.executable, "-m", "labkit.cli", "env", self.lab.name]
-            self.setup = subprocess.check_output(
-                argv + ["--builtin"] * (not self.is_real), text=True
-            )
-            self.setup += "" if self.is_real else 'kubectl() { labkit kubectl "$@"; }'
-        screen, terminal = os.openpty()
-        with subprocess.Popen(
-            ["setsid", "--ctty", "bash", "-c", f"{self.setup}\n{script}"],
-            cwd=self.path.parent,
-            **dict.fromkeys(("stdin", "stdout", "stderr"), terminal),
-        ):
-            os.close(terminal)
-            output = b""
-            with suppress(OSError):  # the shell has ended
-                while data := os.read(screen, 4096):
-                    output += data
-                    if keys and re.search(rb"[#\]:] ", data):  # a prompt
-                        keys = keys[os.write(screen, keys) :]
-        os.close(screen)
-        text = output.decode(errors="replace").replace("\r", "")
-        print(f"$ {script}\n{text[-1500:]}")
-        return text
+        self.setup = self.setup or shell_setup(self.lab, is_real=self.is_real)
+        return type_script(self.setup, script, self.path.parent, keys)
+
+    def solve(self, *, in_cells=False):
+        """Give the model answers, include the typed commands, and return Check's report."""
+        solution = ROOT / "exercises" / self.path.stem / "solution.ipynb"
+        for cell in nbformat.read(solution, 4).cells:
+            if cell.cell_type != "code" or cell.source.startswith(("%check", "%handin")):
+                continue
+            if not cell.metadata.get("nbgrader", {}).get("solution"):
+                self.run(cell.id)
+            elif in_cells:
+                print(self.run(cell.id, cell.source).text[-1500:])
+            else:
+                self.answer(cell.id, cell.source)
+        reports = []
+
+        def is_solved():
+            reports.append(self.check())
+            return {check["state"] for check in reports[-1]["checks"]} <= {"passed", "ungradable"}
+
+        assert wait_until(is_solved, 90, every_s=3), str(reports[-1])
+        assert self.include()["gaps"] == []
+        assert self.include()["cells"] == []
+        return reports[-1]
 
     def run(self, cell_id, source=None):
         """Run a cell, after replacing its source if one is given."""

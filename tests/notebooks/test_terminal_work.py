@@ -3,10 +3,8 @@
 import shutil
 from contextlib import closing
 
-import nbformat
 import pytest
 
-from labkit.base.polling import wait_until
 from labkit.client.shutdown import take_down
 from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
 from labkit.tutor.learner_copy import copy_course
@@ -55,25 +53,10 @@ def test_a_typed_model_answer_gets_all_points_twice(name, clients, own_lab, tmp_
     need_images(own_lab, ROOT / "exercises" / name)
     path = copy_course(tmp_path / "course").folder / "exercises" / name / f"{name}.ipynb"
     with closing(TerminalStudent(path, is_real=clients == "real")) as student:
-        for cell in nbformat.read(ROOT / "exercises" / name / "solution.ipynb", 4).cells:
-            if cell.cell_type != "code" or cell.source.startswith(("%check", "%handin")):
-                continue
-            if cell.metadata.get("nbgrader", {}).get("solution"):
-                student.answer(cell.id, cell.source)
-            else:
-                student.run(cell.id)
-        reports = []
-
-        def is_solved():
-            reports.append(student.check())
-            return reports[-1]["score"] == reports[-1]["max"]
-
-        assert wait_until(is_solved, 90, every_s=3), str(reports[-1])
-        assert student.include()["gaps"] == []
-        assert student.include()["cells"] == []
+        report = student.solve()
     receipt = student.hand_in()
     print(receipt)
-    assert receipt["score"] == reports[-1]["score"]
+    assert receipt["score"] == report["score"] == report["max"]
 
 
 HABITS = {

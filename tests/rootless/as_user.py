@@ -1,11 +1,12 @@
 """Run a command in a copy of this tree, as an ordinary user with subordinate IDs.
 
-    as_user.py [--one-id] [--cgroup-v2 | --confined] [NETWORK] [--directory DIR] COMMAND...
+    as_user.py [--one-id | --root] [--cgroup-v2 | --confined] [NETWORK] [--directory DIR] COMMAND...
 
 Root starts it. The machine's accounts do not change: the user is `nobody`, and /etc/subuid and
 /etc/subgid are replaced in a private mount namespace. The network namespace has only loopback.
 With --downloads it is the machine's, because the daemon builds some stand-in images from Debian's
 packages; pasta and slirp4netns are then left off PATH, so that containers stay without a way out.
+With --router, those packages come through the router of tests/uplink.py, with a search domain.
 With --online, the command runs behind the mock internet of tests/online; with --internet, on the
 machine's network, where it pulls from Docker Hub itself.
 That user may be unable to read this clone or root's Python, so the copy is installed with the
@@ -19,6 +20,7 @@ import compileall
 import hashlib
 import os
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -29,7 +31,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 USER = 65534
 SYSTEM_PATH = "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin"
-PASSED_ON = ("LABKIT_OFFLINE", "LABKIT_KUBE_BINARIES")
+PASSED_ON = ("LABKIT_OFFLINE", "LABKIT_KUBE_BINARIES", "LABKIT_TEST_SEED")
 MOCK_INTERNET_VARIABLES = ("MOCK_INTERNET", "PIP_CONFIG_FILE")
 UNUSED_MODULES = re.compile(
     r"site-packages/(.*/tests?|babel|debugpy/_vendored|mypyc?|pip|playwright)/"
@@ -39,7 +41,16 @@ ENTER = """
 mount --bind "$0/ranges" /etc/subuid
 mount --bind "$0/ranges" /etc/subgid
 """
-# A default route that leads nowhere, and a tap device that everybody may open, as on a laptop.
+# Everybody may open the tap device, as on a laptop.
+OPEN_TAP = """
+mount -t tmpfs -o mode=755 tmpfs /dev/net
+mknod -m 666 /dev/net/tun c 10 200
+"""
+SEARCH_DOMAIN = """
+{ cat /etc/resolv.conf; echo; echo search home.example; } > "$0/resolv.conf"
+mount --bind "$0/resolv.conf" /etc/resolv.conf
+"""
+# A default route that leads nowhere.
 MOCK_NETWORK = f"""
 ip link add mock type veth peer name nowhere
 ip address add {MOCK_ADDRESS}/24 dev mock
@@ -54,9 +65,7 @@ echo nameserver {MOCK_ADDRESS} > /run/systemd/resolve/resolv.conf
 # Where the machine itself uses systemd-resolved, /etc/resolv.conf is a link to this file.
 cp "$0/resolv.conf" /run/systemd/resolve/stub-resolv.conf
 mount --bind "$0/resolv.conf" /etc/resolv.conf
-mount -t tmpfs -o mode=755 tmpfs /dev/net
-mknod -m 666 /dev/net/tun c 10 200
-"""
+{OPEN_TAP}"""
 # What systemd does for user@.service at a login, with the controllers that `labkit setup` adds.
 DELEGATE = f"""
 cgroup=/sys/fs/cgroup
@@ -111,10 +120,10 @@ def install(tree):
         compileall.compile_dir(directory, quiet=2, rx=UNUSED_MODULES)
 
 
-def link_programs(directory, without=("pasta", "slirp4netns")):
-    """Link the system's programs into `directory`, except those in `without`."""
+def link_programs(directory, without, path=SYSTEM_PATH):
+    """Link the programs on `path` into `directory`, except those in `without`."""
     directory.mkdir()
-    for source in SYSTEM_PATH.split(":"):
+    for source in path.split(":"):
         for program in Path(source).glob("*"):
             link = directory / program.name
             if program.name not in without and not link.is_symlink():
@@ -122,13 +131,33 @@ def link_programs(directory, without=("pasta", "slirp4netns")):
     return directory
 
 
-def main():
+def search_path(args, directory):
+    path = f"{args.path}:{SYSTEM_PATH}" if args.path else SYSTEM_PATH
+    hidden = ["pasta", "slirp4netns"] if args.downloads else []
+    if args.no_clients:
+        hidden += ["docker", "kubectl"]
+    return link_programs(Path(directory, "bin"), hidden, path) if hidden else path
+
+
+def share(file, target):
+    """Return the line that lets the user write to a file of this clone, at `target`."""
+    file.touch()
+    target.touch()
+    os.chown(file, USER, USER)
+    return shlex.join(["mount", "--bind", str(file.absolute()), str(target)]) + "\n"
+
+
+def parse_arguments():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--one-id", action="store_true", help="grant no subordinate IDs")
+    parser.add_argument("--root", action="store_true", help="stay root, on the same machine")
+    parser.add_argument("--no-clients", action="store_true", help="hide docker and kubectl")
+    parser.add_argument("--journal", type=Path, help="pass this option on to pytest")
     parser.add_argument("--cgroup-v2", action="store_true", help="in User-Mode Linux")
     parser.add_argument("--confined", action="store_true", help="as in an ordinary container")
     network = parser.add_mutually_exclusive_group()
     network.add_argument("--downloads", action="store_true", help="let the daemon fetch packages")
+    network.add_argument("--router", action="store_true", help="the same, with an uplink")
     network.add_argument("--mock-network", action="store_true", help="for outbound.py")
     network.add_argument("--online", action="store_true", help="behind a mock Docker Hub")
     network.add_argument("--internet", action="store_true", help="with the real Docker Hub")
@@ -140,6 +169,12 @@ def main():
         parser.error("only root can become another user")
     if args.cgroup_v2 and (args.online or args.internet):
         parser.error("the test machine of --cgroup-v2 has no Docker Hub")
+    return args
+
+
+def main():
+    args = parse_arguments()
+    user = 0 if args.root else USER
     os.umask(0o022)
     tree = args.directory / "tree"
     tree.mkdir(parents=True, exist_ok=True)
@@ -151,13 +186,11 @@ def main():
         os.chmod(directory, 0o755)
         home, ranges = Path(directory, "home"), Path(directory, "ranges")
         home.mkdir()
-        os.chown(home, USER, USER)
+        os.chown(home, user, user)
         if args.cgroup_v2:
             home = Path("/tmp/home")  # on the test machine's disk
         ranges.write_text("" if args.one_id else f"{USER}:500000:65536\n")
-        path = link_programs(Path(directory, "bin")) if args.downloads else SYSTEM_PATH
-        if args.path:
-            path = f"{path}:{args.path}"
+        path = search_path(args, directory)
         environment = {name: os.environ[name] for name in PASSED_ON if name in os.environ} | {
             "HOME": str(home),
             "HYPOTHESIS_STORAGE_DIRECTORY": str(home / "hypothesis"),
@@ -166,12 +199,18 @@ def main():
             "PATH": f"{tree}/.venv/bin:{path}",
         }
         script, namespaces = ENTER, ["--mount"]
+        command, machine = args.command, []
+        if args.journal:
+            script += share(args.journal, Path(directory, "journal"))
+            command = [*command, f"--journal={directory}/journal"]
         if args.online or args.internet:
             environment.pop("LABKIT_OFFLINE", None)
+        elif args.router:
+            script += OPEN_TAP + SEARCH_DOMAIN
+            machine = [python, "-m", "tests.uplink"]
         elif not args.downloads:
             script += "ip link set lo up\n" + (MOCK_NETWORK if args.mock_network else "")
             namespaces.append("--net")
-        command, machine = args.command, []
         if args.cgroup_v2:
             environment["XDG_RUNTIME_DIR"] = f"/run/user/{USER}"
             script, command = script + DELEGATE, ["sh", "-ec", SESSION, "sh", *command]
@@ -183,7 +222,7 @@ def main():
             # `env -S` expands these variables, which the mock sets, before it clears the others.
             env[1] = "-S-i " + " ".join(f"{name}=${{{name}}}" for name in MOCK_INTERNET_VARIABLES)
         unshare = ["unshare", *namespaces, "sh", "-ec", script + 'exec "$@"', directory]
-        setpriv = ["setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups"]
+        setpriv = ["setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups"]
         confine = [python, "-m", "tests.rootless.confine"] if args.confined else []
         argv = [*machine, *env, *unshare, *confine, *setpriv, *command]
         # The command receives Ctrl-C too, and needs the time to stop its labs.

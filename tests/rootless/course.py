@@ -183,6 +183,13 @@ def stand_ins(paths):
     return [tag for image in images for tag in image["RepoTags"] or () if "/pause:" not in tag]
 
 
+def assert_no_stand_ins(paths):
+    """A failed pull falls back to a stand-in, with which a lesson would pass too."""
+    lessons = [lab.paths for lab in all_labs(paths) if not lab.is_temporary]
+    for lab in map(ensure_daemon, [paths, *lessons]):
+        assert not stand_ins(lab), f"stand-ins were used: {stand_ins(lab)}"
+
+
 def traffic():
     """Return the pulls and bytes that the mock internet has counted."""
     hub = control()
@@ -201,10 +208,8 @@ def run_item(item, paths, is_online):
     with tempfile.TemporaryDirectory() as directory:
         try:
             result = IN_THE_LAB[kind](argument, paths, Path(directory))
-            if is_online:  # a failed pull falls back to a stand-in, with which the item would pass
-                lessons = [lab.paths for lab in all_labs(paths) if not lab.is_temporary]
-                for lab in map(ensure_daemon, [paths, *lessons]):
-                    assert not stand_ins(lab), f"stand-ins were used: {stand_ins(lab)}"
+            if is_online:
+                assert_no_stand_ins(paths)
             return result
         finally:
             remove_everything(paths)
