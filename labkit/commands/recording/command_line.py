@@ -82,7 +82,8 @@ class CommandLine:
             self.is_valid = False
 
     def _parse(self) -> None:
-        if self.program == "docker":
+        is_docker_on_swarm = self.program == "swarm" and self.verb in ("config", "secret")
+        if self.program == "docker" or is_docker_on_swarm:
             from labkit.commands.docker import COMMANDS as DOCKER
 
             self._read_flags(DOCKER.option_table, interspersed=False)
@@ -132,7 +133,10 @@ class CommandLine:
         ):
             return True
         is_dry_run = self.flags.get("dry-run", "none") != "none"
-        is_listed = self.program != "host" and self.verb.rpartition(" ")[2] in _ONLY_PRINTS
+        if self.verb == "set env":
+            return is_dry_run or bool(self.flags.get("list"))
+        has_verb = self.program not in ("host", "load")  # these begin with a name of the user's
+        is_listed = has_verb and self.verb.rpartition(" ")[2] in _ONLY_PRINTS
         return is_dry_run or (is_listed and not self.is_wait)
 
     @property
@@ -143,7 +147,7 @@ class CommandLine:
             return True
         if self.verb.endswith("prune") or self.verb == "rm":
             return not self.flags.get("force")
-        if self.verb in ("login", "image load"):
+        if self.verb in ("login", "image load", "swarm unlock"):
             return not (self.flags.get("password") or self.flags.get("input"))
         return bool(self.flags.get("interactive") or self.flags.get("stdin"))
 
@@ -185,7 +189,7 @@ class CommandLine:
         is_patch = self.verb in ("patch", "edit") and "".join(self.operands).startswith("secret")
         is_build = self.verb == "image build" and bool(self.flags.get("secret"))
         creates = self.verb.startswith(("login", "secret create", "create secret"))
-        return is_patch or is_build or creates
+        return is_patch or is_build or creates or self.verb in ("swarm unlock", "unlock")
 
     def masked(self) -> list[str]:
         """Return the arguments, with each secret value replaced by MASK."""

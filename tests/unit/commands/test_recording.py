@@ -36,6 +36,11 @@ def test_only_secret_values_are_masked(line):
 @pytest.mark.parametrize(
     ("line", "only_prints"),
     [
+        ("kubectl set env deployment/web MODE=test", False),
+        ("kubectl set env deployment/web --list", True),
+        ("swarm config create site site.conf", False),
+        ("swarm config ls", True),
+        ("load proxy", False),
         ("docker --context a compose -f b.yaml ps", True),
         ("kubectl -n a run b --image c --dry-run=client -o yaml", True),
         ("helm -n a list", True),
@@ -47,6 +52,13 @@ def test_only_secret_values_are_masked(line):
 )
 def test_a_query_is_told_by_its_parsed_command(line, only_prints):
     assert CommandLine(line.split()).only_prints == only_prints
+
+
+@pytest.mark.parametrize("line", ["docker swarm unlock", "swarm secret create key -"])
+def test_the_input_of_a_swarm_command_can_be_a_secret(line):
+    parsed = CommandLine(line.split())
+    assert parsed.reads_input
+    assert parsed.sets_secret
 
 
 @pytest.mark.parametrize(
