@@ -64,9 +64,11 @@ class TerminalWork:
             self._facts[entry.step].append(entry)
         self._commands = typed_commands(history)
         self._writers: dict[str, str] = {}
+        self._written_texts: dict[str, str] = {}
         for key in self._ids:
             if (written := parse_writefile(cells[key])) and not written.appends:
                 self._writers[written.name] = key
+                self._written_texts[written.name] = written.body
         self._produced = self._stamps(
             [*self._commands, *(r.step for r in filter(self._has, self._runs))]
         )
@@ -97,7 +99,7 @@ class TerminalWork:
             with suppress(OSError, LabkitError):
                 text = read_text(path)
                 names.append(name)
-                if text.strip() not in ("", self._cells[key].partition("\n")[2].strip()):
+                if text.strip() not in ("", self._written_texts[name].strip()):
                     self.offered.append((key, f"%%writefile {quote(name)}\n{text}"))
                     self.unsaved.append(Unsaved(f"{name} {_OVERWRITTEN}", "", (name,)))
         return names

@@ -104,6 +104,11 @@ def test_each_command_has_its_version_of_a_file_and_the_last_version_stays():
     assert ("first try" in first, "repaired" in second) == (True, True)
 
 
+def test_a_comment_above_writefile_is_no_edit_of_the_file():
+    Path("pod.yaml").write_text("broken\n")
+    assert offered(CELLS | {"file": f"# YOUR CODE\n{CELLS['file']}"}) == []
+
+
 def test_a_secret_is_announced_and_is_encrypted_until_a_restart(short_tmp):
     typed("docker run -e PASSWORD=hunter2 db serve")
     assert "may hold a password" in offered()[0][1]
