@@ -31,9 +31,12 @@ def _bytes(text: str) -> float | None:
 
 
 def _seconds(text: str) -> float | None:
-    """Read `0.25`, `12 ms`, `2d3h`, or Docker's `About a minute ago`."""
+    """Read `0.25`, `12 ms`, `2d3h`, ps's `1-02:03:04`, or Docker's `About a minute ago`."""
     if re.fullmatch(_NUMBER, text):
         return float(text)
+    if match := re.fullmatch(r"(?:(\d+)-)?(?:(\d+):)?(\d+):(\d\d)", text):
+        days, hours, minutes, seconds = map(int, match.groups("0"))
+        return ((days * 24 + hours) * 60 + minutes) * 60 + seconds
     if "less than a second" in text.lower():
         return 0
     if match := re.search(r"\b(\d+|an?) (second|minute|hour|day|week|month|year)", text):

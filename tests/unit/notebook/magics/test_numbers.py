@@ -22,6 +22,9 @@ from labkit.notebook.magics.results import Rows
         ("CREATED", "About an hour ago", {"age_seconds": 3600}),
         ("RESTARTS", "3 (20s ago)", {"restarts_count": 3}),
         ("P99", "250 ms", {"p99_seconds": 0.25}),
+        ("TIME", "00:00:00", {"time_seconds": 0}),
+        ("TIME", "2:05", {"time_seconds": 125}),
+        ("TIME", "1-02:03:04", {"time_seconds": 93_784}),
         ("NAME", "5m", {}),
     ],
 )
