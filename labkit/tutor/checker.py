@@ -11,9 +11,7 @@ from labkit.judging.checklist import Checklist
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.banner import answer_note, notice, show
 from labkit.tutor.edited_files import unapplied_files
-from labkit.tutor.execution import (
-    extension_of,
-)
+from labkit.tutor.execution import extension_of
 from labkit.tutor.feedback import (
     not_judged_card,
     obstacle_card,

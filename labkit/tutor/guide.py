@@ -24,11 +24,7 @@ from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.chapter_state import ChapterState, describe_failure
 from labkit.tutor.checker import Checker
 from labkit.tutor.edited_files import answer_from_file
-from labkit.tutor.execution import (
-    Recording,
-    extension_of,
-    record,
-)
+from labkit.tutor.execution import Recording, extension_of, record
 from labkit.tutor.gaps import judge_gap
 from labkit.tutor.journal import Journal, journal_path
 from labkit.tutor.lesson import BLANK, Lesson, Step, Wait, without_task_label
@@ -303,9 +299,8 @@ class Guide(Stage):
             raise error
         if step.gap is None and step.is_changed(source):
             if error is None and not step.unexpected(recording.statuses):
-                self.state.journal.done.add(
-                    step.id
-                )  # so that the next part keeps what the learner changed
+                # So that the next part keeps what the learner changed.
+                self.state.journal.done.add(step.id)
             self.verdicts.report_changed(step)
             return
         if step.gap is None or self.entry.is_inside():  # an answer cannot lead the chapter away

@@ -7,9 +7,7 @@ import contextlib
 from labkit.base.errors import LabkitError
 from labkit.tutor.banner import part_banner, show
 from labkit.tutor.checker import Checker
-from labkit.tutor.execution import (
-    hidden,
-)
+from labkit.tutor.execution import hidden
 from labkit.tutor.lesson import Step
 from labkit.tutor.progress import steps_done
 

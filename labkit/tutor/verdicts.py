@@ -17,11 +17,7 @@ from labkit.tutor.banner import answer_note, finish_text, notice, show
 from labkit.tutor.cells import Cell
 from labkit.tutor.chapter_state import ChapterState
 from labkit.tutor.edited_files import answer_from_file, edits_file, unapplied_files
-from labkit.tutor.execution import (
-    Recording,
-    evaluate,
-    hidden,
-)
+from labkit.tutor.execution import Recording, evaluate, hidden
 from labkit.tutor.feedback import (
     broken_step_card,
     not_judged_card,

@@ -160,8 +160,8 @@ def _run_relay(
     def reap() -> None:
         with contextlib.suppress(ChildProcessError):
             while (waited := os.waitpid(-1, os.WNOHANG))[0]:
-                if waited[0] == work.pid and work.ended(waited[1]):
-                    relay.stop()
+                if waited[0] == work.pid:
+                    work.ended(waited[1])
 
     def forward_request() -> None:
         # Clients send their request immediately (labkit.base.host_socket).

@@ -27,10 +27,8 @@ class Workload(Protocol):
     def attach(self, carrier: Relay) -> None:
         """Attach the relay to the host, which is usable from now on."""
 
-    def ended(self, status: int) -> bool:
-        """Handle the workload's exit, given its wait(2) status; return whether the kernel
-        may stop.
-        """
+    def ended(self, status: int) -> None:
+        """Handle the workload's exit, given its wait(2) status."""
 
 
 class Daemon:
@@ -71,7 +69,7 @@ class Daemon:
         """Keep the relay, to report labkitd's exit."""
         self._relay = carrier
 
-    def ended(self, status: int) -> bool:
+    def ended(self, status: int) -> None:
         """Restart labkitd if containers are still running, or else tell the host that it ended."""
         is_lab_running = any(self._home.glob("hosts/*/anchor.json"))
         if is_lab_running and self._starts <= _RESTARTS_MAX:
@@ -79,7 +77,6 @@ class Daemon:
             self._start()
         else:
             _report_exit(self._relay, status)
-        return False
 
 
 class Command:
@@ -114,10 +111,9 @@ class Command:
         for output in outputs:
             output.close()
 
-    def ended(self, status: int) -> bool:
+    def ended(self, status: int) -> None:
         """Send the exit code to the host, which disconnects after reading the remaining output."""
         _report_exit(self._relay, status)
-        return False
 
 
 def _report_exit(relay: Relay | None, status: int) -> None:
