@@ -388,10 +388,11 @@ def run_kube(notebook: Notebook, words: list[str], surface: NotebookSurface) -> 
 
 
 # A page in a frame cannot see the notebook's theme.
-_DARKENED = (
-    ':is([data-jp-theme-light="false"],.vscode-dark) iframe[title=dashboard]'
-    "{filter:invert(.9) hue-rotate(180deg)}"
-)
+_DARKENED = """
+:is([data-jp-theme-light="false"], .vscode-dark) iframe[title=dashboard] {
+  filter: invert(0.9) hue-rotate(180deg);
+}
+"""
 
 
 def _frame(url: str) -> None:

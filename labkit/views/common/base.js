@@ -6,14 +6,32 @@ const BEAT_MS = 10_000;
 
 // Declarations for a view's own first rule: the colours of VS Code, of JupyterLab, or light ones. VS Code's come first,
 // because its widget support defines JupyterLab's too, with light colours in every theme.
-export const THEME = `--fg:var(--vscode-foreground,var(--jp-ui-font-color1,#1f2328));--soft:var(--vscode-descriptionForeground,color-mix(in srgb,var(--fg) 76%,var(--back)));
---line:var(--vscode-editorWidget-border,var(--jp-border-color2,#d0d7de));--back:var(--vscode-editor-background,var(--jp-layout-color1,#fff));
---panel:color-mix(in srgb,var(--vscode-sideBar-background,var(--jp-layout-color2,#f0f2f5)) 55%,var(--back));--focus:var(--vscode-focusBorder,var(--jp-brand-color1,#0072B2));
---mono:var(--jp-code-font-family,ui-monospace,Menlo,monospace);color:var(--fg);font:13px/1.45 var(--jp-ui-font-family,system-ui,sans-serif)`;
-export const STRONG_LINE = "--line:var(--vscode-charts-lines,var(--jp-border-color1,#c4cad1))"; // after THEME
-export const WARNING = "border:1px solid #D55E00;border-radius:7px;padding:5px 10px;margin-bottom:8px";
-export const UNSEEN =
-  "position:absolute;margin-top:-1px;width:1px;height:1px;overflow:hidden;clip-path:inset(50%);white-space:nowrap"; // hidden, but read by screen readers
+export const THEME = `
+  --fg: var(--vscode-foreground, var(--jp-ui-font-color1, #1f2328));
+  --soft: var(--vscode-descriptionForeground, color-mix(in srgb, var(--fg) 76%, var(--back)));
+  --line: var(--vscode-editorWidget-border, var(--jp-border-color2, #d0d7de));
+  --back: var(--vscode-editor-background, var(--jp-layout-color1, #fff));
+  --panel: color-mix(in srgb, var(--vscode-sideBar-background, var(--jp-layout-color2, #f0f2f5)) 55%, var(--back));
+  --focus: var(--vscode-focusBorder, var(--jp-brand-color1, #0072B2));
+  --mono: var(--jp-code-font-family, ui-monospace, Menlo, monospace);
+  color: var(--fg);
+  font: 13px/1.45 var(--jp-ui-font-family, system-ui, sans-serif)`;
+export const STRONG_LINE = "--line: var(--vscode-charts-lines, var(--jp-border-color1, #c4cad1))"; // after THEME
+export const WARNING = `
+  border: 1px solid #D55E00;
+  border-radius: 7px;
+  padding: 5px 10px;
+  margin-bottom: 8px`;
+// Hidden, but read by screen readers.
+export const UNSEEN = `
+  position: absolute;
+  margin-top: -1px;
+  width: 1px;
+  height: 1px;
+  overflow: hidden;
+  clip-path: inset(50%);
+  white-space: nowrap`;
+const MIXINS = { THEME, STRONG_LINE, WARNING, UNSEEN };
 const DRAWN_WITH = ["fg", "soft", "line", "back", "panel"];
 
 export function populateElement(node, attributes, children) {
@@ -36,10 +54,13 @@ export const h = (tag, attributes = {}, ...children) =>
 export const s = (tag, attributes = {}, ...children) =>
   populateElement(document.createElementNS(SVG, tag), attributes, children);
 
-// Returns a view's style sheet. It also removes the white that VS Code puts behind every widget.
+// Returns a view's style sheet, with the declarations of each `--include: MIXIN…` filled in.
+// It also removes the white that VS Code puts behind every widget.
 export function styleElement(css) {
-  const backdrop = ".cell-output-ipywidget-background:has(style.lk-view){background:transparent!important}";
-  return h("style", { class: "lk-view" }, css, backdrop);
+  const backdrop = ".cell-output-ipywidget-background:has(style.lk-view) { background: transparent !important; }";
+  const declarations = (names) => names.split(" ").map((mixin) => MIXINS[mixin]);
+  const rules = css.replace(/--include: ([\w ]+)/g, (_, names) => declarations(names).join(";"));
+  return h("style", { class: "lk-view" }, rules, backdrop);
 }
 
 // Parses a drawing made in Python and applies the colours of `root`. Returns null if it is not a drawing.
@@ -50,7 +71,7 @@ export function themed(text, root) {
   for (const name of DRAWN_WITH)
     drawn.style.setProperty(`--${name}`, getComputedStyle(root).getPropertyValue(`--${name}`));
   for (const sheet of drawn.querySelectorAll("style"))
-    sheet.textContent = sheet.textContent.replace(/svg\{[^}]*\}|@media[^{]*\{(?:[^{}]|\{[^}]*\})*\}/g, "");
+    sheet.textContent = sheet.textContent.replace(/svg ?\{[^}]*\}|@media[^{]*\{(?:[^{}]|\{[^}]*\})*\}/g, "");
   return document.importNode(drawn, true);
 }
 

@@ -6,37 +6,10 @@
 // opens below, keyed by data-id; and a trait `live`, with texts for data-live elements (and animated data-flow lines)
 // that change too often to redraw. All three are optional.
 
-import { h, onTheme, STRONG_LINE, styleElement, THEME, themed, UNSEEN, WARNING, whileVisible } from "./base.js";
+import { h, onTheme, styleElement, themed, whileVisible } from "./base.js";
 import { focusedIn } from "./controls.js";
+import CSS from "./drawing.css" with { type: "text" };
 
-const CSS = `
-.lkd{${THEME};${STRONG_LINE}}
-.lkd-scroll{max-width:956px;max-height:600px;overflow:auto}
-.lkd svg{--fg:inherit;display:block;width:100%;max-width:940px;height:auto}
-.lkd [data-id]{cursor:default;transition:opacity .15s}
-.lkd [data-id]:focus{outline:none}
-.lkd [data-id]:focus-visible>rect:first-of-type{stroke:var(--focus);stroke-width:2.5}
-.lkd [data-from]{transition:opacity .15s}
-.lkd.pick [data-id]:not(.same),.lkd.pick [data-from]:not(.same){opacity:.25}
-.lkd path.same{stroke-width:3.5}
-.lkd [data-id][role=button]{cursor:pointer}
-.lkd [aria-expanded=true]>rect:first-of-type{stroke:var(--focus);stroke-width:2}
-.lkd [data-flow].flows{stroke-dasharray:7 5;animation:lkd-flow .6s steps(4) infinite var(--play)}
-@keyframes lkd-flow{to{stroke-dashoffset:-12}}
-@media (prefers-reduced-motion:reduce){.lkd [data-flow].flows{animation:none}}
-.lkd-more{max-width:940px;box-sizing:border-box;border:1px solid var(--focus);border-radius:9px;padding:8px 14px 10px;margin:6px 0}
-.lkd-more h2{display:flex;justify-content:space-between;align-items:center;font-size:14px;font-weight:650;margin:0 0 4px!important}
-.lkd-more h5{font-size:12px;font-weight:600;color:var(--soft);margin:9px 0 2px!important}
-.lkd-more button{all:unset;cursor:pointer;padding:0 7px;border-radius:5px;font-size:17px;line-height:1.3}
-.lkd-more button:focus-visible{outline:2px solid var(--focus)}
-.lkd-more>div{overflow-x:auto}
-.lkd-more table{border-collapse:collapse;font-size:12.5px;margin:0;border:0}
-.lkd-more td,.lkd-more th{text-align:left!important;vertical-align:top;padding:2px 18px 2px 0;border:0;background:none;white-space:pre-wrap;max-width:34em;overflow-wrap:anywhere}
-.lkd-more th{color:var(--soft);font-weight:400;font-size:11.5px;white-space:nowrap}
-.lkd-more tr{background:none!important}
-.lkd-warn{${WARNING}}
-.lkd-sr{${UNSEEN};white-space:pre-line}
-`;
 const NARROW_PX = 640;
 
 function detailPart({ name, head, rows }) {

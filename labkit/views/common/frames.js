@@ -1,33 +1,11 @@
 // Shows multi-frame pictures with the controls of steps.js. Python draws everything (frames.py): `parts` are drawings,
 // and a frame lists its parts and their positions.
 
-import { h, placeParts, s, STRONG_LINE, styleElement, THEME, WARNING, whileVisible } from "./base.js";
+import { h, placeParts, s, styleElement, whileVisible } from "./base.js";
 import { showWarning } from "./controls.js";
 import { stepFrame, STEPS_CSS } from "./steps.js";
+import CSS from "./frames.css" with { type: "text" };
 
-const CSS = `
-.lkfr{${THEME};${STRONG_LINE};padding:4px 2px 8px;max-width:940px}
-.lkfr-head{display:flex;flex-wrap:wrap;align-items:center;gap:4px 12px;margin:2px 0 8px}
-.lkfr-title{font-size:16px;font-weight:650;overflow-wrap:anywhere}
-.lkfr-facts{color:var(--soft);font-size:12.5px;margin-left:auto}
-.lkfr-scroll{max-height:530px;overflow:auto;padding:3px}.lkfr:fullscreen .lkfr-scroll{max-height:none}
-.lkfr svg{display:block;width:100%;min-width:600px;height:auto;outline:none;border-radius:9px}
-.lkfr svg:focus-visible{outline:2px solid var(--focus);outline-offset:3px}
-.lkfr svg text{fill:var(--fg);font-family:var(--jp-ui-font-family,system-ui,sans-serif)}
-.lkfr svg .m{font-family:var(--jp-code-font-family,ui-monospace,Menlo,monospace)}.lkfr svg .s{fill:var(--soft)}.lkfr svg .b{font-weight:600}
-.lkfr svg>g{transition:transform .3s ease-in-out,opacity .3s}
-@media (prefers-reduced-motion:reduce){.lkfr svg>g{transition:none}}
-.lkfr input[type=range]{flex:1 1 150px;min-width:110px;max-width:280px;accent-color:var(--focus)}
-.lkfr .lks-say{flex-basis:24em}
-.lkfr-full{font:inherit;font-size:12.5px;font-weight:600;color:var(--fg);background:var(--back);border:1px solid var(--soft);border-radius:7px;padding:2px 10px;cursor:pointer}
-.lkfr-full:focus-visible{outline:2.5px solid var(--focus);outline-offset:1px}
-.lkfr:fullscreen{max-width:none;padding:2.5vmin 4vmin;overflow:auto;background:var(--back);font-size:20px}
-.lkfr:fullscreen svg{max-height:80vh}.lkfr:fullscreen .lkfr-title{font-size:28px}.lkfr:fullscreen .lkfr-facts{font-size:20px}
-@keyframes lkfr-turn{to{stroke-dashoffset:-25.2}}
-.lkfr .busy{animation:lkfr-turn 2.4s steps(12) infinite var(--play)}
-@media (prefers-reduced-motion:reduce){.lkfr .busy{animation:none}}
-.lkfr-warn{${WARNING}}
-${STEPS_CSS}`;
 const WIDTH = 940;
 
 class FramePlayer {
@@ -125,7 +103,7 @@ function render({ model, el }) {
   }
 
   root.append(head, warning, h("div", { class: "lkfr-scroll" }, player.svg), player.steps.bar);
-  el.replaceChildren(styleElement(CSS), root);
+  el.replaceChildren(styleElement(CSS + STEPS_CSS), root);
   draw();
   const gone = whileVisible(model, el, { state: draw });
   return () => {

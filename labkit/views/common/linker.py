@@ -5,18 +5,23 @@ page can reach. So each file becomes a function that returns its exports. Only t
 supported, and no import cycles:
 
     import { a, b } from "./file.js";
+    import CSS from "./file.css" with { type: "text" };
     export const a    export function a    export class A    export default
 """
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterable
 from pathlib import Path
 
+from labkit.views.common.style import read_css
+
 __all__ = ["link"]
 
 _IMPORT = re.compile(r'^import (\{(?:\s*\w+,)*\s*\w*\s*\}) from "(\.[^"]+)";', re.MULTILINE)
+_CSS_IMPORT = re.compile(r'^import (\w+) from "(\.[^"]+\.css)" with .*;', re.MULTILINE)
 _EXPORT = re.compile(r"^export ((?:const|class|function|async function) (\w+))", re.MULTILINE)
 _DEFAULT = re.compile(r"^export default\b", re.MULTILINE)
 _UNSUPPORTED = re.compile(r"^(?:import|export)\b.*", re.MULTILINE)
@@ -37,6 +42,9 @@ def link(entries: Iterable[Path]) -> str:
         for statement in _IMPORT.finditer(source):
             imported = include((path.parent / statement[2]).resolve())
             source = source.replace(statement[0], f"const {statement[1]} = {imported};")
+        for statement in _CSS_IMPORT.finditer(source):
+            css = json.dumps(read_css(path.parent / statement[2]))
+            source = source.replace(statement[0], f"const {statement[1]} = {css};")
         source = _EXPORT.sub(r"\1", source)
         if unsupported := _UNSUPPORTED.search(source):
             raise ValueError(f"cannot link {path}: {unsupported[0]} is not a form of {__name__}")

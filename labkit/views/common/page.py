@@ -5,7 +5,10 @@ from __future__ import annotations
 import json
 import time
 from html import escape
+from pathlib import Path
 from typing import TYPE_CHECKING
+
+from labkit.views.common.style import read_css
 
 if TYPE_CHECKING:
     from labkit.views.common.base import View
@@ -17,20 +20,7 @@ _PAGE = """<!doctype html>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width">
 <title>{title}</title>
-<style>
-:root{{color-scheme:light dark}}
-body{{margin:2vmin auto;padding:0 3vmin;max-width:170vmin;background:#fff}}
-@media (prefers-color-scheme:dark){{body{{--jp-ui-font-color1:#e6edf3;--jp-ui-font-color2:#9198a1;
---jp-border-color1:#3d444d;--jp-border-color2:#3d444d;--jp-layout-color0:#111418;
---jp-layout-color1:#111418;--jp-layout-color2:#1b2027;--jp-brand-color1:#56B4E9;
-background:#111418}}}}
-body svg{{max-width:none!important}}
-h1{{position:absolute;width:1px;height:1px;overflow:hidden;clip-path:inset(50%)}}
-.lk-needs-kernel,.embedded [class$=-warn]{{display:none!important}}
-body.embedded{{margin:0;padding:8px;max-width:none}}
-#note{{position:fixed;bottom:8px;right:8px;margin:0;padding:6px 12px;border-radius:7px;
-background:#0072B2;color:#fff;font:14px system-ui,sans-serif}}#note:empty{{padding:0}}
-</style>
+<style>{css}</style>
 <main><h1>{title}</h1><div id="view"></div><p id="note" role="status"></p></main>
 <script type="module">
 {module}
@@ -65,4 +55,5 @@ def page_of(name: str, view: View) -> str:
     # `</script>` or `<!--` within a text would change where the script ends.
     state = json.dumps(traits, default=lambda _: None).replace("<", "\\u003c")
     module = str(view._esm).replace("export default", "const lk_view =")
-    return _PAGE.format(title=escape(f"{name} · labkit"), module=module, state=state)
+    css = read_css(Path(__file__).with_suffix(".css"))
+    return _PAGE.format(title=escape(f"{name} · labkit"), css=css, module=module, state=state)

@@ -3,18 +3,9 @@
 
 import { h } from "./base.js";
 import { button, consume } from "./controls.js";
+import CSS from "./steps.css" with { type: "text" };
 
-export const STEPS_CSS = `
-.lks-bar{display:flex;flex-wrap:wrap;align-items:center;gap:6px;margin:6px 0}
-.lks-bar button{font:inherit;font-size:12.5px;font-weight:600;color:var(--fg);background:var(--back);border:1px solid var(--soft);border-radius:7px;padding:3px 12px;cursor:pointer}
-.lks-bar button[aria-disabled=true]{opacity:.4;cursor:default}
-.lks-bar button:focus-visible{outline:2.5px solid var(--focus);outline-offset:1px}
-.lks-say{flex:1 1 20em;min-height:2.9em;display:flex;align-items:center;padding-left:8px}
-svg.lk-stage{display:block;width:100%;max-width:940px;height:auto;outline:none;border-radius:9px}
-svg.lk-stage:focus-visible{outline:2px solid var(--focus);outline-offset:2px}
-svg.lk-stage text{fill:var(--fg);font-family:var(--jp-ui-font-family,system-ui,sans-serif)}
-svg.lk-stage .m{font-family:var(--mono)}svg.lk-stage .s{fill:color-mix(in srgb,var(--fg) 75%,var(--back))}svg.lk-stage .b{font-weight:600}
-`;
+export const STEPS_CSS = CSS;
 
 /**
  * @param {object} view

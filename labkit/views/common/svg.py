@@ -4,17 +4,13 @@ from __future__ import annotations
 
 import re
 from html import escape
+from pathlib import Path
+
+from labkit.views.common.style import read_css
 
 __all__ = ["Drawing", "Shapes", "fit", "fit_name", "text_on", "without_details"]
 
-_STYLE = """
-svg{--fg:#1f2328;--soft:#656d76;--line:#d0d7de;--back:#ffffff;--panel:#f6f8fa}
-@media (prefers-color-scheme:dark){svg{--fg:#e6edf3;--soft:#9198a1;--line:#3d444d;--back:#111418;
---panel:#1b2027}}
-text{font-family:system-ui,-apple-system,"Segoe UI",Roboto,"DejaVu Sans",sans-serif;fill:var(--fg)}
-.m{font-family:ui-monospace,"SFMono-Regular",Menlo,"DejaVu Sans Mono",monospace}
-.s{fill:var(--soft)}.b{font-weight:600}
-"""
+_STYLE = read_css(Path(__file__).with_suffix(".css"))
 
 _NO_XML = re.compile("[^\\t\\n\\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 """Characters that XML forbids; a single one would make the whole picture invalid."""

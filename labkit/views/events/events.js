@@ -1,32 +1,8 @@
 // Draws the events view: a lane per object with a dot per event, and the same events as a list. Selecting a dot or a
 // row shows the full event. New events appear as they happen.
 
-import { h, s, styleElement, THEME, WARNING, whileVisible } from "../common/base.js";
-
-const CSS = `
-.lke{${THEME};padding:4px 2px 8px}
-.lke-head{display:flex;flex-wrap:wrap;align-items:center;gap:4px 14px;margin:2px 0 6px}
-.lke-head b{font-size:16px;font-weight:650}
-.lke-live{width:9px;height:9px;border-radius:50%;background:#009E73;margin-right:-6px}
-.lke-live.off{background:transparent;border:2px solid #D55E00}
-.lke-key{display:inline-flex;align-items:center;gap:5px;color:var(--soft);font-size:12px}
-.lke-key i{width:10px;height:10px;border-radius:50%}
-.lke svg{display:block;width:100%;max-width:980px;height:auto}
-.lke svg text{font-family:inherit;fill:var(--fg)}
-.lke svg .soft{fill:var(--soft)}
-.lke svg line{stroke:var(--line)}
-.lke svg g[role=button]{cursor:pointer;outline:none}
-.lke svg g[role=button]:focus-visible circle,.lke svg g.chosen circle{stroke:var(--fg);stroke-width:2.5}
-.lke-say{min-height:1.6em;margin:4px 0}
-.lke-say code,.lke table{font-family:var(--jp-code-font-family,ui-monospace,Menlo,monospace);font-size:12px}
-.lke summary{cursor:pointer;color:var(--soft)}
-.lke summary:focus-visible{outline:2.5px solid var(--focus)}
-.lke-rows{max-height:260px;overflow:auto}
-.lke table{border-collapse:collapse}
-.lke td,.lke th{text-align:left;padding:1px 14px 1px 0;white-space:nowrap}
-.lke th{color:var(--soft);font-weight:600}
-.lke-warn{${WARNING}}
-`;
+import { h, s, styleElement, whileVisible } from "../common/base.js";
+import CSS from "./events.css" with { type: "text" };
 
 const [WIDTH, LEFT, RIGHT, LANE, TOP] = [960, 190, 30, 34, 22];
 

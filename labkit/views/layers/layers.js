@@ -6,7 +6,7 @@ import { showWarning } from "../common/controls.js";
 import { STEPS_CSS } from "../common/steps.js";
 import { LayerDetails } from "./details.js";
 import { Story } from "./story.js";
-import { CSS } from "./style.js";
+import CSS from "./layers.css" with { type: "text" };
 
 function heading(state) {
   const dot = h("span", { class: `lky-live${state.error ? " off" : ""}`, title: state.error ? "not live" : "live" });

@@ -1,46 +1,9 @@
 // Draws the lifecycle view: a state diagram (laid out by picture.py), the containers in each state, and the
 // selected container's history. A state change highlights its arrow.
 
-import { h, newId, s, STRONG_LINE, styleElement, THEME, UNSEEN, WARNING, whileVisible } from "../common/base.js";
+import { h, newId, s, styleElement, whileVisible } from "../common/base.js";
 import { focusedIn } from "../common/controls.js";
-
-const CSS = `
-.lkl{${THEME};${STRONG_LINE};padding:4px 4px 8px;max-height:630px;overflow:auto}
-.lkl *{box-sizing:border-box}
-.lkl-head{display:flex;align-items:center;gap:9px;font-size:16px;font-weight:650;margin:2px 0 6px}
-.lkl-live{width:9px;height:9px;border-radius:50%;background:#009E73}
-.lkl-live.off{background:transparent;border:2px solid #D55E00}
-.lkl svg{display:block;width:100%;max-width:980px;height:auto}
-.lkl svg text{font-family:inherit;fill:var(--fg)}
-.lkl .arrow path{fill:none;stroke:var(--soft);stroke-width:1.4;transition:stroke .2s}
-.lkl .arrow text{fill:var(--soft);font-size:11.5px;paint-order:stroke;stroke:var(--vscode-editor-background,var(--jp-layout-color0,#fff));stroke-width:4px}
-.lkl .node rect{fill:var(--back);stroke:var(--line);stroke-width:1.5}
-.lkl .node text{text-anchor:middle;font-size:14px;fill:var(--soft)}
-.lkl .node.full rect{stroke:none}
-.lkl .node.full .n{font-weight:650}
-.lkl .node .c{font-size:11.5px}
-.lkl.pick .arrow:not(.way){opacity:.25}
-.lkl.pick .node:not(.way){opacity:.35}
-.lkl .arrow.way path{stroke:var(--fg);stroke-width:2.6}
-.lkl .arrow.way text{fill:var(--fg);font-weight:600}
-@keyframes lkl-go{0%{stroke:#0072B2;stroke-width:5;stroke-dashoffset:60}70%{stroke:#0072B2;stroke-width:4;stroke-dashoffset:0}100%{stroke:var(--soft);stroke-width:1.4}}
-.lkl .arrow.go path{animation:lkl-go 2.4s ease-out;stroke-dasharray:10 5}
-@media (prefers-reduced-motion:reduce){.lkl .arrow.go path{stroke-dasharray:none}}
-.lkl-list{display:grid;gap:6px;margin-top:6px}
-.lkl-row{all:unset;box-sizing:border-box;display:grid;grid-template-columns:minmax(7em,13em) minmax(8em,15em) 1fr;gap:2px 14px;
-padding:6px 10px;border-radius:8px;border:1px solid var(--vscode-editorWidget-border,var(--jp-border-color2,#d0d7de));cursor:pointer;align-items:baseline}
-.lkl-row:hover{background:var(--panel)}
-.lkl-row[aria-pressed=true]{border-color:var(--fg);background:var(--panel)}
-.lkl-row:focus-visible{outline:2.5px solid var(--focus);outline-offset:1px}
-.lkl-row b{font-weight:650;overflow-wrap:anywhere}
-.lkl-row .s{color:var(--soft)}
-.lkl-way{font-size:12px;display:flex;flex-wrap:wrap;gap:3px 7px;align-items:center}
-.lkl-step{display:inline-flex;align-items:center;gap:5px;white-space:nowrap}
-.lkl-step i{width:9px;height:9px;border-radius:3px;display:inline-block}
-.lkl-step span{color:var(--soft)}
-.lkl-warn{${WARNING}}
-.lkl-sr{${UNSEEN}}
-`;
+import CSS from "./lifecycle.css" with { type: "text" };
 
 const short = (text, room) => (text.length <= room ? text : `${text.slice(0, room - 1)}…`);
 

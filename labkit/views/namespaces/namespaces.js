@@ -5,7 +5,7 @@ import { h, styleElement, whileVisible } from "../common/base.js";
 import { showWarning } from "../common/controls.js";
 import { NamespaceDetails } from "./details.js";
 import { NamespaceMap } from "./map.js";
-import { CSS } from "./style.js";
+import CSS from "./namespaces.css" with { type: "text" };
 
 function render({ model, el }) {
   const root = h("section", { class: "lkn", "aria-label": "Namespaces view" });

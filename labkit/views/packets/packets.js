@@ -6,7 +6,7 @@ import { button, focusedIn } from "../common/controls.js";
 import { stepFrame, STEPS_CSS } from "../common/steps.js";
 import { headerLadder, headerTable } from "./headers.js";
 import { packetList } from "./list.js";
-import { CSS } from "./style.js";
+import CSS from "./packets.css" with { type: "text" };
 
 class PacketsView {
   constructor(model) {

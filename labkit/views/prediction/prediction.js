@@ -1,19 +1,7 @@
 // Draws a multiple-choice question. Python holds the state.
 
-import { restoreMessageHandler, styleElement, THEME } from "../common/base.js";
-
-const STYLE = `
-.lk-predict { ${THEME}; border-left: 4px solid var(--focus); padding: .6em 1em; margin: .3em 0;
-  background: rgba(127,127,127,.13);
-  font: var(--jp-content-font-size1, 14px)/1.5 var(--jp-content-font-family, system-ui, sans-serif); border-radius: 2px; }
-.lk-predict fieldset { border: 0; margin: 0; padding: 0; }
-.lk-predict legend { padding: 0; font-weight: 600; }
-.lk-predict code { font: .93em var(--mono); color: inherit; background: var(--back); padding: 0 .3em; border-radius: 3px; }
-.lk-predict label { display: block; padding: .15em .4em; border-radius: 3px; cursor: pointer; }
-.lk-predict label:hover { background: rgba(127,127,127,.25); }
-.lk-predict input { margin-right: .6em; accent-color: var(--focus); }
-.lk-predict .note { color: var(--soft); font-size: .9em; min-height: 1.5em; }
-`;
+import { restoreMessageHandler, styleElement } from "../common/base.js";
+import CSS from "./prediction.css" with { type: "text" };
 
 // Renders `code` and *emphasis* as the notebook's Markdown does. No other markup is supported.
 function renderInline(text) {
@@ -32,7 +20,7 @@ function render({ model, el }) {
   restoreMessageHandler(model);
   const root = document.createElement("div");
   root.className = "lk-predict";
-  const style = styleElement(STYLE);
+  const style = styleElement(CSS);
   const fieldset = document.createElement("fieldset");
   const legend = document.createElement("legend");
   legend.append(...renderInline(model.get("question")));

@@ -5,7 +5,8 @@ import { h, newId, styleElement, whileVisible } from "../common/base.js";
 import { STEPS_CSS } from "../common/steps.js";
 import { Explorer } from "./explorer.js";
 import { Tour } from "./rafttour.js";
-import { CSS, TOUR_CSS } from "./style.js";
+import CSS from "./raft.css" with { type: "text" };
+import TOUR_CSS from "./tour.css" with { type: "text" };
 
 const EVENTS_MAX = 30_000;
 

@@ -1,47 +1,8 @@
 // Draws the timeline of %explain: one row per step with its actor and time, and the reason for the selected step.
 
-import { h, styleElement, THEME } from "../common/base.js";
+import { h, styleElement } from "../common/base.js";
 import { button } from "../common/controls.js";
-
-const CSS = `
-.lkt{${THEME};padding:4px 2px 8px}
-.lkt *{box-sizing:border-box}
-.lkt-head{display:flex;align-items:baseline;gap:14px;margin:2px 0 10px}
-.lkt-head .what{font:600 14.5px/1.4 var(--mono);overflow-wrap:anywhere}
-.lkt-head .sum{margin-left:auto;color:var(--soft);white-space:nowrap}
-.lkt-chain{display:flex;flex-wrap:wrap;gap:8px 0;margin-bottom:12px;align-items:stretch}
-.lkt-proc{border:2px solid var(--c);border-radius:9px;padding:5px 12px;min-width:9em;flex:1 1 0;max-width:19em}
-.lkt-proc b{display:block;font-weight:650}
-.lkt-proc span{display:block;font-size:12px;overflow:hidden;text-overflow:ellipsis;white-space:nowrap}
-.lkt-proc .pid{font:11.5px/1.45 var(--mono);color:var(--soft)}
-.lkt-to{align-self:center;padding:0 9px;color:var(--soft);font-size:16px}
-.lkt-legend{display:flex;flex-wrap:wrap;gap:4px 18px;color:var(--soft);font-size:12px;margin-bottom:8px}
-.lkt-seg{margin-left:auto;display:inline-flex;border:1px solid var(--line);border-radius:7px;overflow:hidden}
-.lkt-seg button{all:unset;padding:2px 10px;font-size:12px;cursor:pointer;color:var(--fg)}
-.lkt-seg button[aria-checked=true]{background:var(--fg);color:var(--back)}
-.lkt-seg button:focus-visible{outline:2px solid var(--focus);outline-offset:-3px}
-.lkt-legend{align-items:center}
-.lkt-legend i{display:inline-block;width:12px;height:12px;border-radius:3px;margin-right:6px;vertical-align:-1px}
-.lkt-rows{border:1px solid var(--line);border-radius:9px;overflow:auto;max-height:370px;position:relative}
-.lkt-row{all:unset;box-sizing:border-box;display:grid;grid-template-columns:minmax(11em,20em) minmax(8em,17em) minmax(9em,1fr) 5.6em;gap:0 12px;
-align-items:center;width:100%;padding:2px 12px;cursor:pointer;font-size:12.5px;border-bottom:1px solid transparent}
-.lkt-row:nth-child(odd){background:var(--panel)}
-.lkt-row>*{overflow:hidden;text-overflow:ellipsis;white-space:nowrap}
-.lkt-row .call{font-family:var(--mono);font-size:11.5px;color:var(--soft)}
-.lkt-row .t{font:11.5px var(--mono);text-align:right;font-variant-numeric:tabular-nums}
-.lkt-row .n i{display:inline-block;width:9px;height:9px;border-radius:3px;margin-right:8px}
-.lkt-track{position:relative;height:17px}
-.lkt-track i{position:absolute;top:3px;height:11px;border-radius:2px;min-width:3px}
-.lkt-row[aria-selected=true]{box-shadow:inset 0 0 0 2px var(--fg);border-radius:5px}
-.lkt-row:focus-visible{outline:2.5px solid var(--focus);outline-offset:-2px}
-.lkt-row.bad .n{color:#D55E00;font-weight:650}
-.lkt-why{border:1px solid var(--line);border-left:4px solid var(--c,var(--line));border-radius:8px;padding:8px 14px;margin-top:10px;min-height:5.6em}
-.lkt-why b{font-weight:650}
-.lkt-why p{margin:2px 0}
-.lkt-why .call{font:12px/1.5 var(--mono)}
-.lkt-why .s{color:var(--soft)}
-@media (max-width:640px){.lkt-row{grid-template-columns:minmax(9em,1fr) minmax(6em,1fr) 5.2em}.lkt-row>.call{display:none}}
-`;
+import CSS from "./timeline.css" with { type: "text" };
 
 function stepRow(step, colour, onclick) {
   return h(
