@@ -3,27 +3,31 @@
     python -m tests.bench.bench_build [--rounds 10]
 
 One round builds cold and then cached with each contestant, so that noise of the machine falls on
-all alike; the table prints medians and quartiles in ms and asserts nothing. labkit's client runs in
-this process, as in a notebook's kernel; `docker buildx build` and `buildah bud --layers` are
-programs. All have the same image and no network.
+all alike; the table prints medians and quartiles in ms and asserts nothing. The ratios compare
+Docker's client on both engines. It cannot use BuildKit with labkit, so dockerd runs with either
+builder. "%docker" is labkit's client in this process, as in a notebook's kernel. All have the same
+image and no network.
 """
 
 from __future__ import annotations
 
 import argparse
 import contextlib
+import itertools
 import json
+import os
 import shutil
 import statistics
 import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 
 from tests.differential.engines import own_client
 
-from .peers import dockerd, labkit_engine
+from .peers import Engine, dockerd, labkit_engine
 
 DOCKERFILE = """FROM {base}
 ENV ROUND={round}
@@ -55,7 +59,7 @@ def with_client(run: Callable[..., int], context: Path) -> Build:
         for name, content in files("busybox", number).items():
             (context / name).parent.mkdir(exist_ok=True)
             (context / name).write_bytes(content)
-        assert run("buildx", "build", "-t", "bench", "--network", "none", str(context)) == 0
+        assert run("build", "-t", "bench", "--network", "none", str(context)) == 0
 
     return build
 
@@ -71,15 +75,18 @@ def engines() -> Iterator[dict[str, Build]]:
         def labkit(*args: str) -> int:
             return own_client(lab.api.path, context, *args).code
 
-        def docker(*args: str) -> int:
-            argv = ["docker", "-H", f"unix://{other.api.path}", *args]
-            return subprocess.run(argv, capture_output=True, check=False).returncode
+        def docker(engine: Engine, buildkit: str, *args: str) -> int:
+            argv = ["docker", "-H", f"unix://{engine.api.path}", *args]
+            env = {**os.environ, "DOCKER_BUILDKIT": buildkit}
+            return subprocess.run(argv, env=env, capture_output=True, check=False).returncode
 
-        results = {"labkit": with_client(labkit, context)}
+        results = {"%docker": with_client(labkit, context)}
         try:
             other = stack.enter_context(dockerd())
             other.api.ask("POST", "/images/load?quiet=1", lab.api.ask("GET", "/images/busybox/get"))
-            results["dockerd"] = with_client(docker, context)
+            results["labkit"] = with_client(partial(docker, lab, "0"), context)
+            results["legacy"] = with_client(partial(docker, other, "0"), context)
+            results["BuildKit"] = with_client(partial(docker, other, "1"), context)
         except RuntimeError as error:
             print(f"left out: {error}")
         yield results
@@ -154,19 +161,21 @@ def main() -> None:
         except RuntimeError as error:
             print(f"left out: {error}")
         times: dict[tuple[str, str], list[float]] = {}
+        versions = itertools.count()  # the clients of one engine share its cache
         for number in range(rounds + 1):
             for name, build in contestants.items():
+                version = next(versions)
                 for kind in ("cold", "cached"):
-                    timing = timed(build, number)
+                    timing = timed(build, version)
                     if number:  # the first round warms up
                         times.setdefault((name, kind), []).append(timing)
     print(f"{'':10}{'cold ms':>30}{'cached ms':>30}")
     for name in contestants:
         print(f"{name:10}{stats(times[name, 'cold']):>30}{stats(times[name, 'cached']):>30}")
-    for kind in ("cold", "cached"):
-        best = min(statistics.median(times[name, kind]) for name in contestants if name != "labkit")
-        ratio = statistics.median(times["labkit", kind]) / best
-        print(f"{kind}: {ratio:.3f} of the better one's time")
+    for (name, kind), samples in times.items():
+        if name in ("legacy", "BuildKit"):
+            ratio = statistics.median(times["labkit", kind]) / statistics.median(samples)
+            print(f"{kind}, the same client: {ratio:.3f} of dockerd's time ({name})")
     print(
         json.dumps(
             {

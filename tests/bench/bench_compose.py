@@ -2,8 +2,8 @@
 
     python -m tests.bench.bench_compose [--rounds 7] [--steps]
 
-Ours goes through the magic in a kernel that is warm, as in a notebook; theirs is the command in a
-terminal. Rounds are interleaved. With --steps every request of ours is timed and the sums printed.
+Docker's Compose runs against both engines, and only those two get a ratio. The magic runs in a warm
+kernel, as in a notebook. Rounds are interleaved. With --steps each request of the magic is timed.
 Needs root. Prints a table and asserts nothing.
 """
 
@@ -34,6 +34,7 @@ services:
   api: {image: busybox, command: sleep 1000, stop_signal: SIGKILL, depends_on: [db]}
   db: {image: busybox, command: sleep 1000, stop_signal: SIGKILL}
 """
+MAGIC = "labkit, %compose"
 SCENES = (("up", "up -d"), ("up again", "up -d"), ("down", "down"))
 
 Run = Callable[[str], None]
@@ -131,8 +132,9 @@ def main() -> None:
     clock = _Clock()
     try:
         with labkit() as (lab, _), dockerd() as real, _magic(lab, folder) as ours:
-            runners: dict[str, Run] = {"labkit": ours}
+            runners: dict[str, Run] = {MAGIC: ours}
             if real is not None:
+                runners["labkit, the same client"] = _peer(lab, folder)
                 runners["dockerd"] = _peer(real, folder)
             ours("up -d")  # the first one imports
             ours("down")
@@ -154,9 +156,9 @@ def main() -> None:
         base = spent.get((scene, "dockerd"))
         for name in reversed(runners):
             values = spent[scene, name]
-            ratio = (
-                f"   x {statistics.median(values) / statistics.median(base):.3f}" if base else ""
-            )
+            ratio = ""
+            if base and name != MAGIC:
+                ratio = f"   x {statistics.median(values) / statistics.median(base):.3f}"
             spread = f"({min(values):.0f} to {max(values):.0f})"
             print(f"  {scene:9} {name:26} {statistics.median(values):8.1f} ms  {spread:16}{ratio}")
     if options.steps:

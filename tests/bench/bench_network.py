@@ -126,6 +126,7 @@ def labkit() -> Iterator[tuple[Api, int]]:
     folder = Path(tempfile.mkdtemp(prefix="lkb"))
     env = {
         **{key: value for key, value in os.environ.items() if not key.startswith("LABKIT_")},
+        "LABKIT_OFFLINE": os.environ.get("LABKIT_OFFLINE", ""),
         "LABKIT_HOME": str(folder / "home"),
         "LABKIT_RUN": str(folder / "run"),
         "PYTHONPATH": str(ROOT),
