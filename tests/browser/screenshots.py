@@ -24,12 +24,15 @@ from tests.browser.recording import record
 from tests.browser.sample_parts import SamplePage
 from tests.browser.test_workspace import CHAPTER, type_in_editor
 from tests.browser.workbench import Workbench, save_picture
+from tests.sim.own_raft.answers import MISTAKES
 
 SAMPLES = {"docker": ("04", 2), "kubernetes": ("16", 2)}
 README_CELL = re.search(r"```ipython\n(.*?)\n```", (ROOT / "README.md").read_text(), re.DOTALL)[1]
 LAYERS = """%docker run -d --name edited busybox sleep 1d
 %docker exec edited sh -c 'echo hi >> /etc/passwd; rm /bin/vi; echo hi > /notes.txt'"""
 OVERLAY = "%swarm service create -q --name shop -p 80 busybox httpd -f"
+DOUBLE_VOTE = MISTAKES["votes twice"]._replace(stage=3)
+RAFT_BUG = f"%%writefile myraft.py\n{DOUBLE_VOTE.source}"
 WRONG_PORT = """\
 name: counter
 services:
@@ -45,6 +48,7 @@ IMAGES = {
     "namespaces": (f"!{sys.executable} -m labkit.cli docker pull busybox", README_CELL, 0),
     "layers": (f"%load_ext labkit\n{LAYERS}", "%lab view layers edited", 0),
     "raft": ("%load_ext labkit", "%lab view raft tour at=7", 0),
+    "raft-bug": (RAFT_BUG, "%load_ext labkit\n%lab view raft myraft.py stage=3", 0),
     "overlay": (f"%load_ext labkit\n{OVERLAY}", "%lab view overlay", 5),
 }
 
