@@ -18,7 +18,8 @@ AS_USER = "python tests/rootless/as_user.py --path {programs}"
 COURSE = "python -m tests.rootless.course --listed-skips"
 
 # Starts of paths.
-PROSE = ("docs/", "CONTRIBUTING.md", "README.md")
+MANUAL = ("docs/", "CONTRIBUTING.md", "SECURITY.md")
+PROSE = (*MANUAL, "README.md")
 OTHER_TESTS = tuple(
     f"tests/{name}/" for name in ("bench", "browser", "differential", "system", "unit", "wire")
 )
@@ -112,7 +113,7 @@ RELEASE = [
     Part("labs", f"{WITH_A_LAB} --tier quick,long -m 'not online'"),
     Part("walks", f"{pytest('browser')} --tier long", targets=("packages-browser",)),
     *map(lessons, SETTINGS),
-    Part("readme", pytest("readme", workers=0), unread=("docs/", "CONTRIBUTING.md", *OTHER_TESTS)),
+    Part("readme", pytest("readme", workers=0), unread=MANUAL + OTHER_TESTS),
     Part("recorded", pytest(RECORDED)),
     Part("upgrade", pytest("notebooks/test_upgrade.py"), unread=PROSE + OTHER_TESTS),
 ]
