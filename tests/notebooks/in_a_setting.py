@@ -55,9 +55,9 @@ def copy(home, tmp_path):
 
 
 def assert_listed(item, skips):
-    """Without cgroups, for example, some steps say that they cannot run."""
+    """Steps may say that the kernel lacks a feature, or that an ordinary user lacks cgroups."""
     if SETTING.user == "root":
-        assert not [skip for skip in skips if "WireGuard" not in skip]
+        assert not [skip for skip in skips if "in the kernel" not in skip]
     assert not [skip for skip in skips if not is_listed(ROOT, item, skip)]
 
 
