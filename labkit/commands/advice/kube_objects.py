@@ -53,7 +53,8 @@ class Kind(Protocol):
 
 _PULL_HINT = (
     "the node cannot pull this image, and the pod's events say why. `kubectl set image` corrects "
-    "a name or tag; an image that you built needs `labkit kube load`, and a tag other than latest"
+    "a name or tag. An image that you built needs a tag other than latest, and outside the lab "
+    "also a registry"
 )
 _RESTARTED_MAX = 3
 _GRACE_S = 10.0
