@@ -202,6 +202,10 @@ def test_a_student_upgrades_first_and_then_the_instructor(released, tmp_path, mo
     assert_full_marks(course, sys.executable)
 
 
+def code_cells(path):
+    return [cell for cell in nbformat.read(path, 4).cells if cell.cell_type == "code"]
+
+
 def work_on(student, cells, *, types_last=False):
     """Run cells of a solution, and return the points that Check then gives."""
     for cell in cells:
@@ -225,8 +229,7 @@ def test_a_student_finishes_the_exercise_that_they_began(
         labkit("course publish ../published --until all", released, "cs340")
     labkit("course copy copy" + " --from published --trust" * is_published, released)
     path = tmp_path / "copy/exercises" / name / f"{name}.ipynb"
-    solution = nbformat.read(released.parents[2] / "exercises" / name / "solution.ipynb", 4)
-    cells = [cell for cell in solution.cells if cell.cell_type == "code"]
+    cells = code_cells(released.parents[2] / "exercises" / name / "solution.ipynb")
     cells = [cell for cell in cells if not cell.source.startswith(("%check", "%handin"))]
     opening, begun, remaining = cells[:2], cells[2:-2], cells[-2:]
     with monkeypatch.context() as patch:
@@ -236,13 +239,13 @@ def test_a_student_finishes_the_exercise_that_they_began(
             where = student.kernel.run("import labkit; labkit.__file__").text
             assert str(released.parents[2]) in where
             points = work_on(student, opening + begun, types_last=is_published)
-    work = path.read_bytes()
+    work = code_cells(path)
 
     labkit("down")
     if is_published:
         labkit("course publish ../published --until all", cwd="cs340")
     labkit("course copy copy")
-    assert path.read_bytes() == work
+    assert code_cells(path) == work  # the text may have been corrected
     with closing(TerminalStudent(path, is_real=False)) as student:
         # A new kernel lacks the variables, so the student repeats the cells that set them.
         work_on(student, opening + [cell for cell in begun if " = %" in cell.source])
