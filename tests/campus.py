@@ -14,6 +14,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from labkit.base import syscalls
+from labkit.base.uml_installation import is_confined
 from tests.uplink import has_proxy, registries
 from tests.uplink_router import copy, in_background
 
@@ -63,12 +64,16 @@ class _Proxy(socketserver.ThreadingTCPServer):
 @cache
 def _server():
     """One for the process, because a lab may outlive the module that started it."""
-    server = _Proxy(("127.0.0.1", 0), _Handler)
-    server.allowed = set(registries())
+    address, allowed = "127.0.0.1", set(registries())
     if "MOCK_INTERNET" in os.environ:
+        from tests.online.internet import MACHINE_ADDRESS
         from tests.online.servers import HOSTS
 
-        server.allowed = set(HOSTS)
+        allowed = set(HOSTS)
+        if is_confined():  # the lab's own kernel cannot reach the machine's loopback
+            address = MACHINE_ADDRESS
+    server = _Proxy((address, 0), _Handler)
+    server.allowed = allowed
     threading.Thread(target=server.serve_forever, daemon=True).start()
     return server
 
@@ -81,7 +86,8 @@ def proxy_variables(report):
     if has_proxy():
         return {}
     _server().report = report
-    url = f"http://127.0.0.1:{_server().server_address[1]}"
+    address, port = _server().server_address
+    url = f"http://{address}:{port}"
     exempt = "intranet.example"
     return {"http_proxy": url, "https_proxy": url, "no_proxy": exempt, "NO_PROXY": exempt}
 

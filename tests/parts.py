@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from tests.settings import SETTINGS, VARIABLE, WITH_MISTAKES
 
-PYTEST = "python -m pytest -q -rfE --dist loadfile --max-worker-restart=0 --listed-skips"
+PYTEST = "python -m pytest -q -rfE --tb=short --dist loadfile --max-worker-restart=0 --listed-skips"
 # Each worker has labs of its own to fill, so the rate limit is lifted.
 BEHIND_MOCK_HUB = "python -m tests.online --pull-limit 10000"
 SHORT_DOCKER = " ".join(f"chapter:{number:02}" for number in (0, 2, 5, 7, 8, 9, 10, 25))
