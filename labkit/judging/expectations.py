@@ -7,6 +7,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import Any
 
+from labkit.cluster.kube.pods import is_crash_looping
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.error_excerpt import error_excerpt
 from labkit.judging.state.world import ExecResult, World
@@ -220,7 +221,8 @@ def expect_pod_running(
 ) -> Verdict:
     """Return a verdict on whether a pod's first container runs, with the kubelet's reason."""
     pod = world.object("pods", name, namespace)
-    state = dig(pod, "status", "containerStatuses", 0, "state", default={})
+    status = dig(pod, "status", "containerStatuses", 0, default={})
+    state = status.get("state", {})
     problem = state.get("waiting") or state.get("terminated") or {}
     reason, message = problem.get("reason", "Pending"), problem.get("message", "")
     # After a change of the image, the status is about the earlier one for a moment.
@@ -232,5 +234,5 @@ def expect_pod_running(
         look=f"%kubectl -n {namespace} describe pod {name}",
         hint=hint,
         weight=weight,
-        final=cannot_pull or reason in ("CrashLoopBackOff", "CreateContainerConfigError"),
+        final=cannot_pull or is_crash_looping(status) or reason == "CreateContainerConfigError",
     )

@@ -13,8 +13,9 @@ _TRANSIENT = re.compile(r"Running|Pending|ContainerCreating|PodInitializing|Term
 def summarize_pod(pod: Json) -> tuple[str, str, str]:
     """Return the READY and STATUS columns, and the health: `good`, `waiting`, `bad` or `none`."""
     _, ready, status, *_ = pods.pod(pod)
+    is_restarting = (pod.get("status") or {}).get("phase") == "Running"
     count, total = ready.split("/")
-    if status == "Completed":
+    if status == "Completed" and not is_restarting:
         return ready, status, "none"
     if status == "Running" and count == total:
         return ready, status, "good"

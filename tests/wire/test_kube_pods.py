@@ -394,7 +394,7 @@ def test_an_image_volume_is_read_only_and_the_kubelet_names_what_it_ignores(kube
             "reads",
             container=mounts,
             volumes=volumes,
-            securityContext={"fsGroupChangePolicy": "OnRootMismatch"},
+            securityContext={"seLinuxChangePolicy": "Recursive"},
         ),
     )
     output = kubectl(
@@ -403,7 +403,7 @@ def test_an_image_volume_is_read_only_and_the_kubelet_names_what_it_ignores(kube
     assert output.startswith("/v/etc/alpine-release\n")
     assert "Read-only file system" in output
     events = ("get", "events", "--field-selector=reason=NotImplemented")
-    until(lambda: "spec.securityContext.fsGroupChangePolicy has no effect" in kubectl(*events))
+    until(lambda: "spec.securityContext.seLinuxChangePolicy has no effect" in kubectl(*events))
 
 
 def test_a_non_root_pod_gets_a_private_token_and_the_nodes_seccomp_profile(kubectl):

@@ -130,8 +130,8 @@ def test_nodes_have_the_servers_version_and_name_what_they_ignore(cluster):
     server = json.loads(cluster.kubectl("get", "--raw", "/version"))
     path = "jsonpath={.items[*].status.nodeInfo.kubeletVersion}"
     assert cluster.kubectl("get", "nodes", "-o", path).split() == [server["gitVersion"]] * 2
-    cluster.pod("ignored", securityContext={"fsGroupChangePolicy": "OnRootMismatch"})
-    cluster.until("fsGroupChangePolicy has no effect", "describe", "pod", "ignored")
+    cluster.pod("ignored", securityContext={"seLinuxChangePolicy": "Recursive"})
+    cluster.until("seLinuxChangePolicy has no effect", "describe", "pod", "ignored")
     cluster.ready("ignored")
     cluster.kubectl("delete", "pod", "ignored")
 

@@ -62,7 +62,7 @@ _GRACE_S = 10.0
 
 _EVENTS_HINT = "`kubectl describe {kind} {name}`: the events at the end give the reason"
 _LOGS_HINT = "`kubectl logs {name}`: the program's output before it exited"
-_CRASHED = r"(Init:)?(CrashLoopBackOff|Error|StartError)|Init:ExitCode:\d+"
+_CRASHED = r"(Init:)?(CrashLoopBackOff|Error|StartError|RunContainerError)|Init:ExitCode:\d+"
 _STATUS_HINTS: tuple[tuple[str, str], ...] = (
     (_CRASHED, _LOGS_HINT),
     (r"(Init:)?OOMKilled", "`kubectl describe pod {name}`: see Last State and Limits"),
@@ -87,6 +87,7 @@ _MESSAGE_HINTS: tuple[tuple[str, str], ...] = (
     (r"probe failed: (?:Get|dial tcp).*:(\d+)\b.*connection refused", _NOTHING_LISTENS),
     ((r"probe failed: HTTP probe failed with "
     r"statuscode: (\d+)"), "the program responds with status {0}, and a probe needs 200 to 399: check its path"),
+    (r"probe errored", "the probe cannot run, so it neither passes nor fails: check that the image has its program, or that `ports` has its port’s name"),
     (r"probe failed", "the program does not respond as the probe expects: try the probe yourself with `kubectl exec {name} -- …`"),
     (r'persistentvolumeclaim "([^"]+)" not found', ("`kubectl get pvc`: {0} does not "
     "exist, or has a "

@@ -10,7 +10,7 @@ from functools import partial
 
 from labkit.base.errors import LabkitError
 from labkit.base.types import Json
-from labkit.cluster.kube.pods import has_ended, is_ready, node_of
+from labkit.cluster.kube.pods import RESTART_REASONS, has_ended, is_ready, node_of
 from labkit.cluster.kube.volumes import claim_names_of
 from labkit.commands.advice.endings import describe_code
 from labkit.commands.advice.pod_endings import explain_crash, explain_kill
@@ -151,7 +151,7 @@ class _ContainerExamination:
         context.secrets |= secret_values(literals)
         reason = state.get("waiting", {}).get("reason", "")
         ended = state.get("terminated") or self._status.get("lastState", {}).get("terminated")
-        if reason and reason not in ("CrashLoopBackOff", "RunContainerError"):
+        if reason and reason not in RESTART_REASONS:
             section.findings += () if reason in _STARTING else self._waiting(state["waiting"])
             return
         must_run = not self._is_init and self._pod["spec"].get("restartPolicy") == "Always"
@@ -183,6 +183,7 @@ class _ContainerExamination:
         elif not self._status["ready"]:
             section.findings += self._failing_probe()
         elif not is_explained:
+            section.findings += self._broken_liveness_probe()
             section.findings += logged_error(context, section.title, log, self._logs)
 
     def _contents(self, container: Container, log: str) -> Iterator[Finding]:
@@ -260,7 +261,14 @@ class _ContainerExamination:
         warning = last_warning(self._cluster, self._pod, "Unhealthy", container=self._spec["name"])
         if warning:
             text = f"{self._title} is not ready: {quoted(warning)}{self._probe_facts(warning)}"
-            yield Finding(text, self._describe, not warning.startswith("Startup"))
+            yield Finding(text, self._describe, not warning.startswith("Startup probe failed"))
+
+    def _broken_liveness_probe(self) -> Iterator[Finding]:
+        warning = last_warning(self._cluster, self._pod, "Unhealthy", container=self._spec["name"])
+        if warning.startswith("Liveness probe errored"):
+            cause = quoted(warning.partition(": ")[2])
+            text = f"the liveness probe of {self._title} could not run, which restarts nothing"
+            yield note(f"{text}: {cause}", self._describe)
 
     def _probe_facts(self, message: str) -> str:
         """Return what the probe that a message names asks for, and what listens there."""
@@ -275,7 +283,7 @@ class _ContainerExamination:
         text = f". The probe asks for {check.get('path', 'a connection')} at port {check['port']}"
         if probe is not self._spec.get("readinessProbe"):
             delay_s, period_s = probe.get("initialDelaySeconds", 0), probe["periodSeconds"]
-            limit_s = delay_s + period_s * probe["failureThreshold"]
+            limit_s = (delay_s // period_s + probe["failureThreshold"]) * period_s
             text += f", and allows the program about {limit_s} s to start"
         ports = {port.get("name"): port["containerPort"] for port in self._spec.get("ports") or ()}
         port, address = ports.get(check["port"], check["port"]), address_of(self._pod)

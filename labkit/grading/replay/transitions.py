@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from labkit.base.types import JsonDict
+from labkit.cluster.kube.pods import is_crash_looping
 
 __all__ = [
     "ELECTION_S",
@@ -253,13 +254,19 @@ def _pod_transitions(pod: JsonDict, now: float, stretch: float) -> Iterator[Tran
             outcome = "is scheduled" if is_certain else "may be scheduled"
             yield Transition(f"{name} {outcome}", 5.0, is_certain=is_certain)
         return
-    if spec.get("restartPolicy", "Always") != "Always":
+    restarts_always = spec.get("restartPolicy", "Always") == "Always"
+    if not restarts_always:
         yield Transition(f"{name} may complete", 15.0, is_certain=False)
     containers = {c["name"]: c for c in (*(spec.get("initContainers") or ()), *spec["containers"])}
     statuses = (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ()))
     reasons = {s["state"]["waiting"].get("reason") for s in statuses if "waiting" in s["state"]}
-    if "CrashLoopBackOff" in reasons:
+    # An init container that has completed counts as ready.
+    unready = [s for s in statuses if not s.get("ready")]
+    if any(map(is_crash_looping, unready)):
         yield Transition(f"{name} may recover", 15.0, is_certain=False)
+        reasons.add("CrashLoopBackOff")
+    elif restarts_always and any("terminated" in s["state"] for s in unready):
+        reasons.add("ContainerCreating")  # the first restart follows at once
     running = [s for s in statuses if "running" in s["state"]]
     if not statuses or (reasons and not running and reasons <= set(_STARTING_CONTAINER)):
         yield Transition(f"{name} starts", 15.0)

@@ -12,6 +12,7 @@ from typing import Any
 
 from labkit.base.errors import LabkitError
 from labkit.client import LabClient
+from labkit.cluster.kube.pods import is_crash_looping
 from labkit.commands.kubectl.serialization import read_yaml
 from labkit.commands.lab import gateway
 from labkit.judging.checks import CannotJudge
@@ -185,17 +186,19 @@ class KubeTrial(Trial):
         """Describe each container that waits for more than its start."""
         lines = []
         for status in self._statuses():
-            waiting = status["state"].get("waiting") or {}
-            reason = waiting.get("reason", "")
+            problem = status["state"].get("waiting") or status["state"].get("terminated") or {}
+            reason = problem.get("reason", "")
             if "ImagePull" in reason and self.own_image(status["image"]) != self.image:
                 raise CannotJudge(
                     f"the disposable lab cannot pull {status['image']}",
                     hint="set `imagePullPolicy: IfNotPresent`",
                 )
-            # An application may exit until Redis is up.
-            is_retrying = reason == "CrashLoopBackOff" and status["restartCount"] < 2
-            if re.search("BackOff|Err|Invalid", reason) and not is_retrying:
-                lines.append(f"{status['name']}: {waiting.get('message', reason)}")
+            if is_crash_looping(status) or "terminated" in status["state"]:
+                is_stuck = status["restartCount"] >= 2  # an application may exit until Redis is up
+            else:
+                is_stuck = bool(re.search("BackOff|Err|Invalid", reason))
+            if is_stuck:
+                lines.append(f"{status['name']}: {problem.get('message', reason)}")
         return lines
 
     def has_ended(self) -> bool:

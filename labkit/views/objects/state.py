@@ -88,6 +88,10 @@ def pod_status_label(pod: Mapping[str, Any]) -> str:
         return str(trouble[0])
     if facts["why"]:
         return str(facts["why"])
+    if facts["phase"] in ("Pending", "Running"):
+        for container in facts["containers"]:
+            if container["state"] == "terminated" and container["why"] not in ("", "Completed"):
+                return str(container["why"])
     if facts["phase"] == "Running":
         return "ready" if facts["ready"] else "running"
     if facts["phase"] == "Pending":

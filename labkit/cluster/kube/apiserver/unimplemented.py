@@ -70,11 +70,7 @@ UNIMPLEMENTED_FIELDS: Mapping[str, tuple[str, ...]] = {
         *UNSUPPORTED_SOURCES,
     ),
     "core.v1.PodAffinityTerm": ("matchLabelKeys", "mismatchLabelKeys"),
-    "core.v1.PodSecurityContext": (
-        *_SECURITY,
-        "fsGroupChangePolicy",
-        "seLinuxChangePolicy",
-    ),
+    "core.v1.PodSecurityContext": (*_SECURITY, "seLinuxChangePolicy"),
     "core.v1.PodSpec": ("os", "resourceClaims"),
     "core.v1.ResourceRequirements": ("claims",),
     "core.v1.SecurityContext": (*_SECURITY, "procMount"),

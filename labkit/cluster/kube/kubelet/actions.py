@@ -93,7 +93,8 @@ class RunPostStartHook(NamedTuple):
 class RunProbe(NamedTuple):
     """A request to run a `startup`, `readiness` or `liveness` probe.
 
-    The result is "" on success, or else the failure message.
+    The result is "" on success, or else the failure message. An ActionFailure means that the probe
+    could not run, which is neither.
     """
 
     container: str

@@ -47,6 +47,9 @@ __all__ = [
 
 _PULL_ERROR_SHOWN_S = 2.0
 """How long the status shows ErrImagePull after a failed pull, before ImagePullBackOff."""
+_EXIT_SHOWN_MAX_S = 15.0
+"""The longest time for which the status shows an exit, before CrashLoopBackOff. A real kubelet
+changes it at its next sync."""
 _CONFIG_RETRY_S = 5.0
 _ID = re.compile(r"[0-9a-f]{64}")
 
@@ -136,23 +139,24 @@ def _format_pod(sync: PodSync) -> str:
 
 
 def _back_off_restart(sync: PodSync, container: ContainerState) -> None:
-    """Keep a container that exits repeatedly waiting in CrashLoopBackOff."""
+    """Keep a container that exits repeatedly waiting. Its status first shows why it ended."""
     sync.wake(container.not_before)
     if container.reason == "CrashLoopBackOff":
         return
-    pause_s = round(container.not_before - sync.now + 0.499)
-    delay_s = next((delay_s for delay_s in _DELAYS if delay_s >= pause_s), int(BACKOFF_MAX_S))
-    message = f"back-off {_go_duration(delay_s)} restarting failed container={container.name}"
+    if container.exit_shown_until is None:
+        message = (
+            f"Back-off restarting failed container {container.name} in pod {_format_pod(sync)}"
+        )
+        sync.record_event("BackOff", message, container.name, warning=True)
+        # The kubelet kills an unhealthy container and begins its back-off in a single sync.
+        shown_s = 0.0 if container.is_unhealthy else min(container.backoff_s / 2, _EXIT_SHOWN_MAX_S)
+        container = sync.put(container, exit_shown_until=sync.now + shown_s)
+    if container.exit_shown_until and sync.now < container.exit_shown_until:
+        sync.wake(container.exit_shown_until)
+        return
+    delay = _go_duration(round(container.backoff_s))
+    message = f"back-off {delay} restarting failed container={container.name}"
     sync.put(container, reason="CrashLoopBackOff", message=f"{message} pod={_format_pod(sync)}")
-    sync.record_event(
-        "BackOff",
-        f"Back-off restarting failed container {container.name} in pod {_format_pod(sync)}",
-        container.name,
-        warning=True,
-    )
-
-
-_DELAYS = (10, 20, 40, 80, 160, 300)
 
 
 def _go_duration(seconds: int) -> str:
@@ -282,9 +286,7 @@ def _on_created(sync: PodSync, container: ContainerState, result: Any) -> None:
         _wait(sync, container, result, _CONFIG_RETRY_S)
         return
     sync.record_event("Created", "Container created", container.name)
-    container = sync.put(
-        container, stage=ContainerStage.STARTING, id=str(result), reason="", message=""
-    )
+    container = sync.put(container, stage=ContainerStage.STARTING, id=str(result))
     sync.do(StartContainer(container.name, container.attempt, container.id))
 
 
@@ -301,7 +303,8 @@ def _on_started(
             end = ContainerExit(
                 container.name, container.attempt, 128, sync.now, message=result.message
             )
-            container = container.after_exit(end)
+            failure = ActionFailure("RunContainerError", result.message)
+            container = sync.put(container, start_failure=failure).after_exit(end)
             assert container.ended is not None
             ended = {**container.ended, "reason": "StartError", "startedAt": "1970-01-01T00:00:00Z"}
             sync.put(container, ended=ended)
@@ -324,7 +327,8 @@ def _on_post_start_result(sync: PodSync, container: ContainerState, result: Any)
         sync.put(started(container, sync.spec(container), sync.now))
         return
     sync.record_event("FailedPostStartHook", "PostStartHook failed", container.name, warning=True)
-    _kill_container(sync, container, "FailedPostStartHook")
+    failure = ActionFailure("PostStartHookError", result.message)
+    _kill_container(sync, sync.put(container, start_failure=failure), "FailedPostStartHook")
 
 
 def _kill_container(
@@ -332,8 +336,7 @@ def _kill_container(
 ) -> None:
     sync.record_event("Killing", why, container.name)
     grace = float(grace_s(sync.run.pod)) if grace is None else grace
-    stays_ready = container.is_ready and container.is_outdated  # until it has exited
-    sync.put(container, stage=ContainerStage.STOPPING, is_ready=stays_ready, grace_s=grace)
+    sync.put(container, stage=ContainerStage.STOPPING, grace_s=grace)
     sync.do(StopContainer(container.name, container.attempt, container.id, grace))
 
 
@@ -341,17 +344,27 @@ def _kill_container(
 
 
 def _on_probe_result(sync: PodSync, container: ContainerState, kind: str, result: Any) -> None:
-    failure = result.message if isinstance(result, ActionFailure) else str(result or "")
     spec = sync.spec(container)
-    if failure and container.stage is ContainerStage.RUNNING:
-        message = f"{kind.capitalize()} probe failed: {failure}"
+    has_passed: bool | None
+    if isinstance(result, ActionFailure):
+        has_passed, problem = None, f"errored and resulted in unknown state: {result.message}"
+    elif not result:
+        has_passed, problem = True, ""
+    elif any(check.kind == kind and check.is_early for check in container.checks):
+        has_passed, problem = None, ""
+    else:
+        has_passed, problem = False, f"failed: {result}"
+    if problem and container.stage is ContainerStage.RUNNING:
+        message = f"{kind.capitalize()} probe {problem}"
         sync.record_event("Unhealthy", message, container.name, warning=True)
-    container, must_restart = after_probe(container, kind, failure, spec, sync.now)
+    container, must_restart = after_probe(container, kind, has_passed, spec, sync.now)
     container = sync.put(container)
     if must_restart:
         grace = spec[f"{kind}Probe"].get("terminationGracePeriodSeconds")
         why = f"Container {container.name} failed {kind} probe, will be restarted"
-        _kill_container(sync, container, why, grace)
+        if (spec.get("restartPolicy") or sync.run.pod["spec"].get("restartPolicy")) == "Never":
+            why = f"Stopping container {container.name}"
+        _kill_container(sync, sync.put(container, is_unhealthy=True), why, grace)
 
 
 def run_due_probes(turn: PodSync) -> None:

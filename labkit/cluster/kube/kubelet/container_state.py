@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 from labkit.base.types import Json
-from labkit.cluster.kube.kubelet.actions import ContainerExit
+from labkit.cluster.kube.kubelet.actions import ActionFailure, ContainerExit
 from labkit.kubeapi.timestamps import stamp
 
 __all__ = [
@@ -75,9 +75,16 @@ class ProbeState(NamedTuple):
     kind: str
     at: float
     """The time of the next run."""
+    first_tick: float = 0.0
+    """The time of a real kubelet's first run. A failure of an earlier run does not count."""
     passes: int = 0
     failures: int = 0
     is_asking: bool = False
+
+    @property
+    def is_early(self) -> bool:
+        """Return whether this run comes before the first tick."""
+        return self.at < self.first_tick
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,20 +110,35 @@ class ContainerState:
     """The terminated states of this attempt and of the previous one."""
     last_id: str = ""
     not_before: float = 0.0
+    backoff_s: float = 0.0
     delay_s: float = 0.0
+    """The back-off after the last exit, and the one after the next."""
     pull_delay_s: float = 0.0
     checks: tuple[ProbeState, ...] = ()
     grace_s: float = 0.0
     """The grace period with which it was asked to stop."""
     is_outdated: bool = False
     """True if it was stopped for a new spec, so that it restarts whatever the restartPolicy."""
+    is_unhealthy: bool = False
+    """True if it was stopped because its liveness or startup probe failed."""
     is_replacement: bool = False
-    """True if this attempt follows an outdated one."""
+    """True if this attempt follows an outdated or unhealthy one."""
+    start_failure: ActionFailure | None = None
+    """The RunContainerError or PostStartHookError of this attempt."""
+    exit_shown_until: float | None = None
+    """The time at which the status changes to CrashLoopBackOff, once a back-off has begun."""
 
     @property
     def is_alive(self) -> bool:
         """Return whether the container's process exists."""
         return self.stage in ALIVE_STAGES
+
+    @property
+    def is_running(self) -> bool:
+        """Return whether the process exists and has passed its postStart hook."""
+        return (
+            self.is_alive and self.stage is not ContainerStage.GREETING and not self.start_failure
+        )
 
     @property
     def exit_code(self) -> int | None:
@@ -128,6 +150,7 @@ class ContainerState:
         ended = terminated(end, self.started_at, self.id)
         ran_s = end.at - self.started_at if self.started_at else 0.0
         delay = 0.0 if ran_s >= _BACKOFF_RESET_S else self.delay_s
+        reason, message = self.start_failure or ("", "")
         return replace(
             self,
             stage=ContainerStage.OVER,
@@ -135,9 +158,10 @@ class ContainerState:
             is_ready=False,
             is_started=False,
             checks=(),
-            reason="",
-            message="",
+            reason=reason,
+            message=message,
             delay_s=min(max(delay * 2, BACKOFF_S), BACKOFF_MAX_S),
+            backoff_s=delay,
             not_before=end.at + delay,
         )
 
@@ -153,7 +177,10 @@ class ContainerState:
             ended=None,
             started_at=0.0,
             is_outdated=False,
-            is_replacement=self.is_outdated,
+            is_unhealthy=False,
+            is_replacement=self.is_outdated or self.is_unhealthy,
+            start_failure=None,
+            exit_shown_until=None,
         )
 
 
@@ -198,12 +225,37 @@ def initial_containers(pod: Json) -> tuple[ContainerState, ...]:
 _PROBES = ("startup", "readiness", "liveness")
 
 
+def _period_s(probe: Json) -> float:
+    return float(probe.get("periodSeconds") or 10)
+
+
+def _first_run(kind: str, probe: Json, now: float) -> ProbeState:
+    """Schedule a probe of a container that has just started.
+
+    The kubelet's timer starts shortly before the container and ticks once per period. It skips the
+    ticks within the initial delay. The probes that make a pod ready also run when that delay ends.
+    """
+    delay_s, period_s = float(probe.get("initialDelaySeconds") or 0), _period_s(probe)
+    if kind == "readiness":
+        return ProbeState(kind, now + delay_s)
+    first_tick = now + (delay_s // period_s + 1) * period_s
+    return ProbeState(kind, now + delay_s if kind == "startup" else first_tick, first_tick)
+
+
+def _after_startup(check: ProbeState, spec: Json, now: float) -> ProbeState:
+    """Reschedule a probe that has waited for the startup probe. Missed runs are not made up."""
+    if check.at > now:
+        return check
+    if check.kind == "readiness":
+        return check._replace(at=now)
+    period_s = _period_s(spec[f"{check.kind}Probe"])
+    return check._replace(at=now + period_s - (now - check.at) % period_s)
+
+
 def started(part: ContainerState, spec: Json, now: float) -> ContainerState:
     """Mark a container as running and schedule its probes. A startup probe delays the others."""
     checks = tuple(
-        ProbeState(kind, now + float(probe.get("initialDelaySeconds") or 0))
-        for kind in _PROBES
-        if (probe := spec.get(f"{kind}Probe"))
+        _first_run(kind, probe, now) for kind in _PROBES if (probe := spec.get(f"{kind}Probe"))
     )
     has_startup_probe = any(check.kind == "startup" for check in checks)
     has_readiness_probe = any(check.kind == "readiness" for check in checks)
@@ -231,19 +283,22 @@ def next_probe(part: ContainerState) -> ProbeState | None:
 
 
 def after_probe(
-    part: ContainerState, kind: str, answer: str, spec: Json, now: float
+    part: ContainerState, kind: str, has_passed: bool | None, spec: Json, now: float
 ) -> tuple[ContainerState, bool]:
-    """Apply a probe's result. Return the container, and whether it must be restarted."""
+    """Apply a probe's result. Return the container, and whether it must be restarted.
+
+    `has_passed` is None for a run that does not count.
+    """
     probe = spec.get(f"{kind}Probe") or {}
     previous = next((check for check in part.checks if check.kind == kind), None)
     if previous is None or part.stage is not ContainerStage.RUNNING:
         return part, False
-    passes = 0 if answer else previous.passes + 1
-    failures = previous.failures + 1 if answer else 0
-    period_s = float(probe.get("periodSeconds") or 10)
+    passes, failures = previous.passes, previous.failures
+    if has_passed is not None:
+        passes, failures = (passes + 1, 0) if has_passed else (0, failures + 1)
     # Count from the due time, so that slow responses do not make probes less frequent.
-    at = max(now, previous.at + period_s)
-    updated = ProbeState(kind, at, passes, failures)
+    at = previous.first_tick if previous.is_early else previous.at + _period_s(probe)
+    updated = ProbeState(kind, max(now, at), passes=passes, failures=failures)
     part = replace(
         part, checks=tuple(updated if check is previous else check for check in part.checks)
     )
@@ -254,5 +309,8 @@ def after_probe(
         return replace(part, is_ready=ready), False
     if kind == "startup" and enough:
         has_readiness_probe = any(check.kind == "readiness" for check in part.checks)
-        return replace(part, is_started=True, is_ready=not has_readiness_probe), False
+        checks = tuple(_after_startup(check, spec, now) for check in part.checks)
+        return replace(
+            part, is_started=True, is_ready=not has_readiness_probe, checks=checks
+        ), False
     return part, too_many

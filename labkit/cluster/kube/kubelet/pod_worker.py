@@ -106,7 +106,7 @@ class PodLifecycle:
 
 
 def _is_replacing_container(run: PodState) -> bool:
-    """Return whether the pod's last status stands while a container with a new spec starts.
+    """Return whether the pod's last status stands while the kubelet replaces a container.
 
     The kubelet stops the old container and starts the new one in a single SyncPod, and computes no
     status in between. Only a readiness probe or a failed start makes such a pod unready.

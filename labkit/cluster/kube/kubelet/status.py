@@ -8,8 +8,8 @@ from labkit.base.types import Json
 from labkit.cluster.kube.conditions import condition
 from labkit.cluster.kube.kubelet.allocation import POD_LEVEL, desired_allocation
 from labkit.cluster.kube.kubelet.container_state import (
+    STARTING_STAGES,
     ContainerKind,
-    ContainerStage,
     ContainerState,
 )
 from labkit.cluster.kube.kubelet.pod_state import PodState
@@ -47,7 +47,7 @@ def phase_of(run: PodState) -> str:
     if any(container.exit_code != 0 for container in run.of(ContainerKind.INIT)):
         return "Pending"
     if any(
-        not container.is_alive and container.ended is None and container.last is None
+        not container.is_running and container.ended is None and container.last is None
         for container in mains
     ):
         return "Pending"
@@ -194,17 +194,21 @@ def _has_initialized(container: ContainerState) -> bool:
 
 def _container_status(run: PodState, container: ContainerState) -> Json:
     image = str(run.spec_of(container.name).get("image", ""))
-    identifier = container.id or container.last_id
+    # Until the next attempt runs, the status describes the previous one.
+    is_restarting = bool(container.last) and not (container.is_running or container.ended)
+    identifier = container.last_id if is_restarting else container.id
     completed = container.kind is ContainerKind.INIT and container.exit_code == 0
     state = _state(run, container)
-    # In CrashLoopBackOff the last state is the exit that caused the wait.
-    last = container.ended if "waiting" in state and container.ended else container.last
+    if "waiting" in state:
+        last = container.ended or container.last
+    else:
+        last = None if is_restarting else container.last
     return {
         "name": container.name,
         "state": state,
         "lastState": {"terminated": last} if last is not None else {},
         "ready": container.is_ready or completed,
-        "restartCount": container.attempt,
+        "restartCount": container.attempt - is_restarting,
         "image": image,
         "imageID": container.image_id,
         **({"containerID": f"docker://{identifier}"} if identifier else {}),
@@ -214,12 +218,16 @@ def _container_status(run: PodState, container: ContainerState) -> Json:
 
 
 def _state(run: PodState, container: ContainerState) -> Json:
-    if container.is_alive:
+    if container.is_running:
         return {"running": {"startedAt": stamp(container.started_at)}}
-    if container.stage is ContainerStage.OVER and container.reason != "CrashLoopBackOff":
+    if container.ended and not (container.reason and run.should_restart(container)):
         return {"terminated": container.ended}
     if container.reason:
         waiting = {"reason": container.reason}
         return {"waiting": waiting | ({"message": container.message} if container.message else {})}
+    if container.last and (container.stage in STARTING_STAGES or container.is_alive):
+        if container.is_replacement:
+            return {"running": {"startedAt": container.last["startedAt"]}}
+        return {"terminated": container.last}
     is_initializing = bool(run.of(ContainerKind.INIT, ContainerKind.SIDECAR))
     return {"waiting": {"reason": "PodInitializing" if is_initializing else "ContainerCreating"}}

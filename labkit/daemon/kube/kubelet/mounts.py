@@ -105,6 +105,23 @@ class PodMounts:
         else:
             await asyncio.to_thread(self._volumes.write, pod, volume, files)
 
+    async def apply_fs_group(self, pod: Json) -> list[str]:
+        """Give a pod's claimed volumes to its `fsGroup`, and explain where that is impossible."""
+        security = pod["spec"].get("securityContext") or {}
+        group, policy = security.get("fsGroup"), security.get("fsGroupChangePolicy")
+        if group is None:
+            return []
+        notes = []
+        for volume in _used_volumes(pod):
+            resolved = self._node.resolve_volume(pod, volume)
+            is_read_only = (volume.get("persistentVolumeClaim") or {}).get("readOnly")
+            if is_read_only or not resolved.get("takesFsGroup"):
+                continue
+            path = resolved["hostPath"]["path"]
+            if reason := await asyncio.to_thread(self._volumes.change_group, path, group, policy):
+                notes.append(f'Cannot give volume "{volume["name"]}" to fsGroup {group}: {reason}')
+        return notes
+
     def _volume_mounts(
         self, pod: Json, container: Json, env: Mapping[str, str]
     ) -> Iterator[_VolumeMount]:

@@ -177,6 +177,8 @@ class NodeContext:
         resolved = {"name": volume["name"], "hostPath": source, "isClaimed": True}
         if "local" in persistent_volume["spec"]:
             resolved["localVolume"] = persistent_volume["metadata"]["name"]
+        # The kubelet leaves a hostPath alone, but a provisioned directory stands for a disk.
+        resolved["takesFsGroup"] = bool(directory) or "localVolume" in resolved
         return resolved
 
     def variables(self, pod: Json) -> dict[str, str]:

@@ -236,6 +236,7 @@ class PodRuntime:
                 self._record_event(self._pod_of(uid), action)
             case actions.MountVolumes():
                 await self.mount(self._pod_of(uid))
+                await self._apply_fs_group(self._pod_of(uid))
                 self._report_unimplemented(self._pod_of(uid))
             case actions.RunSandbox(attempt):
                 return await self._sandboxes.make(uid, self._pod_of(uid), attempt)
@@ -276,6 +277,10 @@ class PodRuntime:
         await self._mounts.remove(uid)
         if self._node_paths is not None:
             await asyncio.to_thread(self._node_paths.unlink_pod_logs, uid)
+
+    async def _apply_fs_group(self, pod: Json) -> None:
+        for note in await self._mounts.apply_fs_group(pod):
+            self._record_event(pod, actions.RecordEvent("FSGroupNotApplied", note, True))
 
     def _report_unimplemented(self, pod: Json) -> None:
         """Record an event for each field of a pod that has no effect on this node."""
@@ -449,16 +454,17 @@ class PodRuntime:
             hook = (container.get("lifecycle") or {}).get("preStop")
         if hook and grace_s > 0 and uid in self._sandboxes.by_uid:
             since = time.monotonic()
-            with contextlib.suppress(LabkitError):
+            try:
                 failure = await self._handlers.run(
                     hook, container, action.id, self._sandboxes.by_uid[uid].address, grace_s
                 )
-                if failure:
-                    message = f"PreStopHook failed: {failure}"
-                    self._record_event(
-                        pod,
-                        actions.RecordEvent("FailedPreStopHook", message, True, action.container),
-                    )
+            except LabkitError as error:
+                failure = error.message
+            if failure:
+                message = f"PreStopHook failed: {failure}"
+                self._record_event(
+                    pod, actions.RecordEvent("FailedPreStopHook", message, True, action.container)
+                )
             grace_s = remaining_grace_s(grace_s, since)
         await self._containers.stop(action.id, round(grace_s))
         self._stopping.discard(action.id)

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol, TypeAlias
 from urllib.parse import urljoin, urlsplit
 
-from labkit.base.errors import LabkitError
+from labkit.base.errors import InvalidParameter
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.environment import expand
 from labkit.daemon.kube.kubelet.grpc_health import check_health
@@ -287,6 +287,8 @@ class HandlerRunner:
         A probe differs from a hook in two ways: its command expands the variables that have a
         literal `value`, and an HTTP error status is a failure. `warn` gets the message for a
         redirect that was not followed, which counts as a success.
+
+        Raises LabkitError if the handler cannot run, as for a missing program or port name.
         """
         limit = _DEFAULT_TIMEOUT_S if limit_s is None else limit_s
         if "exec" in wanted:
@@ -310,7 +312,7 @@ class HandlerRunner:
         try:
             port = port_number(container, handler["port"])
         except ValueError as error:
-            return str(error)
+            raise InvalidParameter(str(error)) from error
         if kind == "grpc":
             return await probe_grpc(
                 self._node.socket, host, port, handler.get("service", ""), limit
@@ -327,10 +329,7 @@ class HandlerRunner:
         return f"HTTP probe failed with statuscode: {response.status}"
 
     async def _command(self, command: Sequence[str], reference: str, limit_s: float) -> str:
-        try:
-            outcome = await run_command(self._engine, reference, command, limit_s)
-        except LabkitError as error:
-            return f"command {command!r} cannot be run: {error.message}"
+        outcome = await run_command(self._engine, reference, command, limit_s)
         if outcome.code == 0:
             return ""
         if outcome.code is None:

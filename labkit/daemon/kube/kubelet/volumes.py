@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import errno
 import json
 import os
 import stat
@@ -23,9 +24,11 @@ from pathlib import Path
 from labkit.base.errors import InvalidParameter, Unsupported
 from labkit.base.extraction import Extractor
 from labkit.base.hostfs import ensure_host_path_writable
+from labkit.base.paths import LabPaths
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.volume_files import File, nested_mount_points
 from labkit.cluster.kube.volumes import UNSUPPORTED_SOURCES, VOLUME_ROOT
+from labkit.daemon.kube.kubelet.fs_group import give_to_group
 from labkit.daemon.workloads.node_mounts import (
     bind_directory,
     ensure_tmpfs,
@@ -40,7 +43,7 @@ from labkit.host.image.confined_fs import (
 )
 from labkit.host.image.layers.walk import walk
 from labkit.host.isolation.node_root import unshared_note
-from labkit.host.isolation.single_id import set_owner
+from labkit.host.isolation.single_id import set_owner, shares_single_id
 from labkit.host.isolation.spec import HostNamespaces
 from labkit.kubeapi.quantity import amount
 
@@ -128,7 +131,7 @@ class Volumes:
             # With the setgid bit, new files belong to the fsGroup too.
             os.fchmod(directory, 0o2777 if group is not None else 0o777)
             if group is not None:
-                set_owner(directory, -1, int(group))
+                _set_group(directory, int(group))
 
     def exists(self, pod: Json, volume: Json) -> bool:
         """Return whether a volume has been set up."""
@@ -178,6 +181,20 @@ class Volumes:
         if problem:
             note = self.unshared_note(volume)
             raise InvalidParameter(f"{problem} ({note})" if note else problem)
+
+    def change_group(self, source: str, group: int, policy: str | None) -> str:
+        """Give the files of a claimed volume to a group. Return why that is impossible, or ""."""
+        if shares_single_id(LabPaths.from_environment()):
+            return ""  # every container owns them already
+        try:
+            with self._files.open("/") as root, self._files.open(source, O_DIRECTORY_FLAGS) as fd:
+                on_machine = Path("/", resolve_in_root(root, source))
+                if os.path.exists(on_machine) and on_machine.samefile(proc_path(fd, ".")):
+                    return f"{source} is shared with your machine, so change its permissions there"
+                give_to_group(fd, group, policy)
+        except OSError as error:
+            return _group_refusal(error)
+        return ""
 
     def unshared_note(self, volume: Json) -> str:
         """Explain why a hostPath is empty although the machine has that path, or return ""."""
@@ -327,10 +344,23 @@ def _is_mount(directory: int, name: str) -> bool:
     return os.lstat(name, dir_fd=directory).st_dev != os.fstat(directory).st_dev
 
 
+def _group_refusal(error: OSError) -> str:
+    if error.errno == errno.EINVAL:
+        return "this rootless lab has no such group ID; `labkit setup` adds subordinate IDs"
+    return str(error.strerror)
+
+
+def _set_group(fd: int, group: int) -> None:
+    try:
+        set_owner(fd, -1, group)
+    except OSError as error:
+        raise InvalidParameter(f"cannot apply fsGroup {group}: {_group_refusal(error)}") from error
+
+
 def _set_owner_and_mode(fd: int, file: File, group: int | None) -> None:
     mode = file.mode
     if group is not None:
-        set_owner(fd, -1, int(group))
+        _set_group(fd, int(group))
         mode |= 0o440
     if file.owner is not None:
         try:

@@ -49,6 +49,11 @@ PODS = {
     "bound": (pod(), ["starts"]),
     "creating": (pod(waiting("ContainerCreating")), ["starts"]),
     "missing image": (pod(waiting("ImagePullBackOff")), []),
+    "first exit": (pod(waiting("") | {"state": {"terminated": {}}}), ["starts"]),
+    "later exit": (
+        pod(waiting("") | {"state": {"terminated": {}}, "restartCount": 1}),
+        ["may recover"],
+    ),
     "crash loop": (pod(waiting("CrashLoopBackOff")), ["may recover"]),
     "a job's": (pod(HEALTHY, spec={"restartPolicy": "Never"}), ["may complete"]),
     "just started": (pod(running(1)), ["becomes ready", "may become ready"]),

@@ -193,9 +193,9 @@ def test_an_ephemeral_container_joins_a_running_pod_and_never_restarts():
 
 
 def test_the_restart_delay_doubles_up_to_five_minutes():
-    node = Node(pod({"name": "c"}), runs={"c": (1, 1)}).run(5)
+    node = Node(pod({"name": "c"}), runs={"c": (1, 1)}).run(11)
     delays = []
-    for seconds in (11, 21, 41, 81, 161, 301, 301):
+    for seconds in (21, 41, 81, 161, 301, 301, 301):
         delays.append(node.container("c")["state"]["waiting"]["message"].split()[1])
         node.run(seconds)
     assert delays == ["10s", "20s", "40s", "1m20s", "2m40s", "5m0s", "5m0s"]
@@ -230,7 +230,7 @@ def test_a_new_sandbox_ends_the_back_off():
 def test_a_back_off_message_names_the_pods_namespace():
     value = pod({"name": "c"})
     value["metadata"]["namespace"] = "shop"
-    node = Node(value, runs={"c": (1, 1)}).run(3)
+    node = Node(value, runs={"c": (1, 1)}).run(8)
     assert node.container("c")["state"]["waiting"]["message"].endswith("pod=p_shop(u)")
 
 
@@ -239,7 +239,7 @@ def test_a_back_off_message_names_the_pods_namespace():
     [({"timeoutSeconds": 1}, 3), ({"periodSeconds": 5}, 6), ({"initialDelaySeconds": 20}, 1)],
 )
 def test_probes_run_after_their_delay_and_then_once_in_each_period(probe, count):
-    node = Node(pod({"name": "c", "livenessProbe": probe})).run(29)
+    node = Node(pod({"name": "c", "livenessProbe": probe})).run(31)
     assert len(actions(node, RunProbe)) == count
 
 
@@ -257,5 +257,5 @@ def test_readiness_changes_only_after_the_thresholds():
 )
 def test_a_failed_startup_probe_kills_with_its_own_grace_period(fields, grace_s):
     probe = {"failureThreshold": 1, **fields}
-    node = Node(pod({"name": "c", "startupProbe": probe}), sick={("c", "startup")}).run(1)
+    node = Node(pod({"name": "c", "startupProbe": probe}), sick={("c", "startup")}).run(11)
     assert [stop.grace_s for stop in actions(node, StopContainer)] == [grace_s]

@@ -173,7 +173,7 @@ def test_a_started_pod_reports_running_and_the_kubelets_events():
 
 
 def test_crash_restarts_back_off_by_0_then_10_then_20_seconds():
-    node = Node(pod({"name": "c"}), runs={"c": (0.5, 3)}).run(5)
+    node = Node(pod({"name": "c"}), runs={"c": (0.5, 3)}).run(7)
     status = node.container("c")
     assert status["restartCount"] == 1
     assert status["state"]["waiting"]["reason"] == "CrashLoopBackOff"
@@ -181,9 +181,9 @@ def test_crash_restarts_back_off_by_0_then_10_then_20_seconds():
         "back-off 10s restarting failed container=c pod=p_default(u)"
     )
     assert node.status["phase"] == "Running"
-    assert node.run(10).container("c")["restartCount"] == 2
+    assert node.run(15).container("c")["restartCount"] == 2
     assert "back-off 20s" in node.container("c")["state"]["waiting"]["message"]
-    assert node.run(10).container("c")["restartCount"] == 2
+    assert node.run(8).container("c")["restartCount"] == 2
     assert node.run(10).container("c")["restartCount"] == 3
     assert node.container("c")["lastState"]["terminated"]["exitCode"] == 3
 

@@ -69,7 +69,7 @@ def test_conditions_name_the_containers_that_they_wait_for():
 
 
 def test_a_pod_stays_initialized_when_its_sidecar_crashes():
-    node = Node(pod({"name": "c"}, init=[SIDECAR]), runs={"side": (1, 1)}).run(5)
+    node = Node(pod({"name": "c"}, init=[SIDECAR]), runs={"side": (1, 1)}).run(8)
     assert node.container("side")["state"]["waiting"]["reason"] == "CrashLoopBackOff"
     assert node.status["phase"] == "Running"
     assert conditions(node.status)["Initialized"] == "True"
@@ -95,7 +95,8 @@ def test_the_last_state_of_a_crash_loop_is_the_latest_exit():
     node.feed(RuntimeEvent(ContainerExit("c", 0, 1, node.now)))
     node.run(1)
     node.feed(RuntimeEvent(ContainerExit("c", 1, 137, node.now, is_oom=True, message="bye")))
-    assert node.container("c")["state"]["waiting"]["reason"] == "CrashLoopBackOff"
+    assert node.run(4).container("c")["state"]["terminated"]["reason"] == "OOMKilled"
+    assert node.run(2).container("c")["state"]["waiting"]["reason"] == "CrashLoopBackOff"
     assert node.container("c")["lastState"]["terminated"] == {
         "exitCode": 137,
         "reason": "OOMKilled",

@@ -33,8 +33,17 @@ def test_a_probe_fails_on_an_error_or_after_its_timeout(node, probe, failure):
     assert not node.engine.execs.open_sessions
 
 
+@pytest.mark.parametrize(
+    "probe", [{"exec": {"command": ["missing"]}}, {"tcpSocket": {"port": "a"}}]
+)
+def test_a_liveness_probe_that_cannot_run_restarts_nothing(node, probe):
+    node.apply(pod(container={"livenessProbe": probe})).run(60)
+    assert (node.container_status()["ready"], node.container_status()["restartCount"]) == (True, 0)
+    assert node.messages("Unhealthy")[0].startswith("Liveness probe errored")
+
+
 def test_a_probe_runs_in_the_current_attempt(node):
-    node.apply(pod(container={"livenessProbe": command()})).exit(1)
+    node.apply(pod(container={"livenessProbe": command()})).run(11).exit(1).run(11)
     assert [reference for reference, _ in node.engine.execs.calls] == [
         container.id for container in node.containers()
     ]

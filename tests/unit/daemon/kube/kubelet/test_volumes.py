@@ -4,6 +4,7 @@ Follows "Volumes", "Persistent Volumes" and "Projected Volumes" at kubernetes.io
 of pkg/volume.
 """
 
+import errno
 import os
 from pathlib import Path
 
@@ -235,3 +236,44 @@ def test_a_claim_that_cannot_be_mounted_keeps_its_pod_waiting(node, source, clai
 def test_an_ephemeral_volume_does_not_take_a_claim_of_another_owner(node):
     store_claim(node, {"local": {"path": "/proc"}}, name="web-v")
     assert mount_failure(node.apply(with_volume({"ephemeral": {}}))).endswith("(pod is not owner)")
+
+
+@pytest.mark.parametrize(
+    ("kind", "policy", "root_mode", "modes"),
+    [
+        ("local", None, 0o755, (0o2775, 0o660)),
+        ("local", "Always", 0o2775, (0o2775, 0o660)),
+        ("local", "OnRootMismatch", 0o755, (0o2775, 0o660)),
+        ("local", "OnRootMismatch", 0o2775, (0o2775, 0o600)),
+        ("hostPath", None, 0o755, (0o755, 0o600)),
+    ],
+)
+def test_fs_group_opens_a_claims_files_and_follows_no_link(node, kind, policy, root_mode, modes):
+    disk, outside = node.path("/disk"), node.path("/outside")
+    disk.mkdir()
+    disk.chmod(root_mode)
+    outside.touch(0o600)
+    (disk / "file").touch(0o600)
+    (disk / "link").symlink_to(outside)
+    store_claim(node, {kind: {"path": "/disk"}})
+    security = {"fsGroup": os.getgid(), "fsGroupChangePolicy": policy}
+    node.apply(with_volume(CLAIM, securityContext=security))
+    assert (permissions(disk), permissions(disk / "file"), permissions(outside)) == (*modes, 0o600)
+
+
+def test_fs_group_leaves_a_directory_that_the_machine_shares(tmp_path, monkeypatch):
+    monkeypatch.setattr(volumes, "path_on_node", lambda _, path: Path(path))
+    reason = volumes.Volumes(None).change_group(str(tmp_path), os.getgid(), None)
+    assert "is shared with your machine" in reason
+    assert permissions(tmp_path) == 0o700
+
+
+def test_a_group_that_the_lab_lacks_is_explained(node, monkeypatch):
+    def refuse(*_args, **_options):
+        raise OSError(errno.EINVAL, "Invalid argument")
+
+    monkeypatch.setattr(os, "chown", refuse)
+    node.path("/disk").mkdir()
+    store_claim(node, {"local": {"path": "/disk"}})
+    node.apply(with_volume(CLAIM, securityContext={"fsGroup": 7}))
+    assert "has no such group ID" in node.messages("FSGroupNotApplied")[0]
