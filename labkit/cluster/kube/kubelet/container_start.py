@@ -178,15 +178,21 @@ def _back_off_pulling(sync: PodSync, container: ContainerState) -> None:
 
 def restart_changed_containers(turn: PodSync, before: Mapping[str, Any]) -> None:
     """Restart the containers whose image has changed, and reset their back-off."""
-    images = {spec["name"]: spec.get("image") for spec in before["spec"].get("containers") or ()}
-    for container in turn.run.of(ContainerKind.MAIN):
+    images = {
+        spec["name"]: spec.get("image")
+        for field in ("initContainers", "containers")
+        for spec in before["spec"].get(field) or ()
+    }
+    for container in turn.run.parts:
         if (
             images.get(container.name, turn.spec(container)["image"])
             == turn.spec(container)["image"]
         ):
             continue
-        if container.stage is ContainerStage.RUNNING:
+        if container.stage is ContainerStage.RUNNING and container.kind is not ContainerKind.INIT:
             why = f"Container {container.name} definition changed, will be restarted"
+            if container.kind is ContainerKind.SIDECAR:
+                why = f"Init container {container.name} definition changed"
             restart_container(turn, container, why)
         elif container.stage in (ContainerStage.WAITING, ContainerStage.OVER):
             turn.put(container, not_before=0.0, delay_s=0.0, pull_delay_s=0.0)
@@ -354,7 +360,7 @@ def _on_probe_result(sync: PodSync, container: ContainerState, kind: str, result
         has_passed, problem = None, ""
     else:
         has_passed, problem = False, f"failed: {result}"
-    if problem and container.stage is ContainerStage.RUNNING:
+    if problem and container.is_probed_for(kind):
         message = f"{kind.capitalize()} probe {problem}"
         sync.record_event("Unhealthy", message, container.name, warning=True)
     container, must_restart = after_probe(container, kind, has_passed, spec, sync.now)

@@ -145,6 +145,12 @@ class ContainerState:
         """The exit code of this attempt, or None."""
         return None if self.ended is None else int(self.ended["exitCode"])
 
+    def is_probed_for(self, kind: str) -> bool:
+        """Return whether a kind of probe applies now. Only readiness does in a grace period."""
+        if self.stage is ContainerStage.STOPPING:
+            return kind == "readiness" and self.is_started
+        return self.stage is ContainerStage.RUNNING and (kind == "startup") != self.is_started
+
     def after_exit(self, end: ContainerExit) -> ContainerState:
         """Return the state after the process has exited, with the next back-off."""
         ended = terminated(end, self.started_at, self.id)
@@ -272,12 +278,8 @@ def started(part: ContainerState, spec: Json, now: float) -> ContainerState:
 
 def next_probe(part: ContainerState) -> ProbeState | None:
     """Return the probe that is due next, or None if none can run."""
-    if part.stage is not ContainerStage.RUNNING:
-        return None
     runnable = [
-        check
-        for check in part.checks
-        if not check.is_asking and (check.kind == "startup") != part.is_started
+        check for check in part.checks if not check.is_asking and part.is_probed_for(check.kind)
     ]
     return min(runnable, key=lambda check: check.at, default=None)
 
@@ -291,7 +293,7 @@ def after_probe(
     """
     probe = spec.get(f"{kind}Probe") or {}
     previous = next((check for check in part.checks if check.kind == kind), None)
-    if previous is None or part.stage is not ContainerStage.RUNNING:
+    if previous is None or not part.is_probed_for(kind):
         return part, False
     passes, failures = previous.passes, previous.failures
     if has_passed is not None:

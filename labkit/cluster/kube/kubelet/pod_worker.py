@@ -388,6 +388,8 @@ def _terminate(sync: PodSync) -> None:
     if alive:
         mains = [container for container in alive if container.kind is not ContainerKind.SIDECAR]
         _stop_containers(sync, mains or alive[-1:])
+        if run.network is not None:
+            run_due_probes(sync)
         return
     if any(
         container.stage in (ContainerStage.CREATING, ContainerStage.STARTING)

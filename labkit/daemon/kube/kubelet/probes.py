@@ -135,6 +135,9 @@ async def get_http(
         reason = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
     except asyncio.IncompleteReadError:
         reason = "EOF"
+    except ssl.SSLError as error:
+        is_plain = error.reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")
+        reason = "http: server gave HTTP response to HTTPS client" if is_plain else str(error)
     except (OSError, ValueError, asyncio.LimitOverrunError) as error:
         reason = str(error)
     return f'Get "{url}": {reason}'

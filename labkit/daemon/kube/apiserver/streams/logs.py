@@ -82,7 +82,7 @@ async def send_logs(
     container = container_of(pod, query.get("container", ""))
     previous = is_set(query, "previous")
     if not pod["spec"].get("nodeName"):
-        raise bad_request(f"pod {pod['metadata']['name']} does not have a host assigned")
+        return web.Response(status=204)  # kube-apiserver has no node to ask, and no error
     _check_has_logs(pod, container, previous=previous)
     since = 0.0
     if query.get("sinceSeconds"):

@@ -4,6 +4,7 @@ from itertools import groupby
 
 import pytest
 
+from labkit.cluster.control.executor import Assigned
 from labkit.cluster.kube.apiserver.printers.pods import pod_status
 from labkit.cluster.kube.kubelet.actions import ActionFailure, RunProbe, StopContainer
 from tests.unit.cluster.kube.kubelet.test_pod_lifecycle import Node, pod
@@ -54,3 +55,22 @@ def test_a_liveness_probe_does_not_make_up_the_runs_that_the_startup_probe_delay
     node.sick.clear()
     assert node.run(5).done.count(RunProbe("c", 0, "liveness")) == 0
     assert node.run(2).done.count(RunProbe("c", 0, "liveness")) == 1
+
+
+def test_only_the_readiness_probe_runs_during_the_grace_period():
+    probe = {"periodSeconds": 1, "failureThreshold": 1}
+    value = pod({"name": "c", "readinessProbe": probe, "livenessProbe": probe})
+    node = Node(value).run(1.5)
+    node.sick = {("c", "readiness"), ("c", "liveness")}
+    metadata = {**value["metadata"], "deletionTimestamp": "1970-01-01T00:16:47Z"}
+    node.feed(Assigned({**value, "metadata": metadata}))
+    assert not node.run(0.8).container("c")["ready"]
+    assert node.reasons().count("Unhealthy") == 1
+
+
+def test_a_new_image_restarts_a_sidecar_and_nothing_else():
+    sidecar = {"name": "side", "restartPolicy": "Always"}
+    node = Node(pod({"name": "c"}, init=[sidecar]), images=("busybox:1", "busybox:2")).run(1)
+    node.feed(Assigned(pod({"name": "c"}, init=[sidecar | {"image": "busybox:2"}])))
+    assert node.run(3).order(StopContainer) == ["side"]
+    assert node.container("side")["restartCount"] == 1
