@@ -1,0 +1,1 @@
+"""The same Pods on the nodes of a real Kubernetes cluster and on those of the lab."""
