@@ -7,10 +7,10 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import Any
 
-from labkit.cluster.kube.pods import is_crash_looping
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.error_excerpt import error_excerpt
 from labkit.judging.state.world import ExecResult, World
+from labkit.kubeapi.crash_loop import is_crash_looping
 
 __all__ = [
     "dig",

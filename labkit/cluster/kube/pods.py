@@ -8,14 +8,12 @@ from labkit.kubeapi.timestamps import seconds_of
 
 __all__ = [
     "BUILT_IN_ANNOTATION",
-    "RESTART_REASONS",
     "available_at",
     "grace_s",
     "has_ended",
     "is_active",
     "is_available",
     "is_built_in",
-    "is_crash_looping",
     "is_ready",
     "is_terminating",
     "node_of",
@@ -26,8 +24,6 @@ __all__ = [
 
 
 BUILT_IN_ANNOTATION = "labkit.io/built-in"
-RESTART_REASONS = ("CrashLoopBackOff", "RunContainerError", "PostStartHookError")
-"""The reasons of a waiting container that has ended and will restart; `lastState` has its exit."""
 
 
 def is_built_in(pod: Json) -> bool:
@@ -57,17 +53,6 @@ def is_terminating(pod: Json) -> bool:
 def is_active(pod: Json) -> bool:
     """Return whether a pod counts as a replica: it has not finished and is not terminating."""
     return not has_ended(pod) and not is_terminating(pod)
-
-
-def is_crash_looping(container_status: Json) -> bool:
-    """Return whether a container waits for a restart, given that its restart policy asks for one.
-
-    The status shows its exit for a while, and only then CrashLoopBackOff.
-    """
-    state = container_status.get("state") or {}
-    if "terminated" in state:
-        return bool(container_status.get("restartCount"))
-    return (state.get("waiting") or {}).get("reason") in RESTART_REASONS
 
 
 def is_ready(pod: Json) -> bool:

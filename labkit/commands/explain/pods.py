@@ -10,7 +10,7 @@ from functools import partial
 
 from labkit.base.errors import LabkitError
 from labkit.base.types import Json
-from labkit.cluster.kube.pods import RESTART_REASONS, has_ended, is_ready, node_of
+from labkit.cluster.kube.pods import has_ended, is_ready, node_of
 from labkit.cluster.kube.volumes import claim_names_of
 from labkit.commands.advice.endings import describe_code
 from labkit.commands.advice.pod_endings import explain_crash, explain_kill
@@ -51,6 +51,7 @@ from labkit.diagnosis.kube_waits import last_warning, unscheduled
 from labkit.diagnosis.model import Destination, Diagnosis, listed
 from labkit.diagnosis.mounts import path_errors, paths_to_read
 from labkit.diagnosis.traffic import pod_traffic, traffic_findings
+from labkit.kubeapi.crash_loop import RESTART_REASONS
 from labkit.targets.selection import DEFAULT_NODE
 
 _LOOP_S = 30

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from labkit.base.types import JsonDict
-from labkit.cluster.kube.pods import is_crash_looping
+from labkit.kubeapi.crash_loop import is_crash_looping
 
 __all__ = [
     "ELECTION_S",

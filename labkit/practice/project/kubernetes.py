@@ -12,12 +12,12 @@ from typing import Any
 
 from labkit.base.errors import LabkitError
 from labkit.client import LabClient
-from labkit.cluster.kube.pods import is_crash_looping
 from labkit.commands.kubectl.serialization import read_yaml
 from labkit.commands.lab import gateway
 from labkit.judging.checks import CannotJudge
 from labkit.judging.state.commands import recording
 from labkit.judging.state.world import Container, ExecResult, World
+from labkit.kubeapi.crash_loop import is_crash_looping
 from labkit.kubeapi.programs import find_program
 from labkit.practice.drills.model import Shell
 from labkit.practice.project.builds import valid_references
