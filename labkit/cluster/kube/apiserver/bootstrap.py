@@ -12,10 +12,21 @@ from labkit.cluster.kube.ingress.routes import INGRESS_CLASS
 from labkit.cluster.kube.system_pods import CLUSTER_DNS_IP, COREFILE, COREFILE_KEY, DNS_LABELS
 from labkit.cluster.kube.volumes import PROVISIONER
 
-__all__ = ["CLUSTER_DNS_IP", "NAMESPACES", "api_service", "bootstrap_objects", "upgrade_writes"]
+__all__ = [
+    "CLUSTER_DNS_IP",
+    "NAMESPACES",
+    "PRIORITY_CLASSES",
+    "bootstrap_objects",
+    "maintained_objects",
+    "upgrade_writes",
+]
 
 _DNS_SERVICE = "services/kube-system/kube-dns"
 NAMESPACES = ("default", "kube-node-lease", "kube-public", "kube-system")
+PRIORITY_CLASSES = {
+    "system-cluster-critical": (2000000000, "must run in the cluster"),
+    "system-node-critical": (2000001000, "must not leave their node"),
+}
 
 
 def bootstrap_objects() -> Iterator[Write]:
@@ -25,9 +36,7 @@ def bootstrap_objects() -> Iterator[Write]:
     for name in NAMESPACES:
         labels = {"kubernetes.io/metadata.name": name}
         yield _create(f"namespaces/{name}", {"metadata": {"labels": labels}})
-    service_cidr = {"spec": {"cidrs": [str(SERVICE_CIDR)]}}
-    yield _create("servicecidrs.networking.k8s.io/kubernetes", service_cidr)
-    yield api_service()
+    yield from maintained_objects()
     labels = {
         "k8s-app": "kube-dns",
         "kubernetes.io/cluster-service": "true",
@@ -56,19 +65,12 @@ def bootstrap_objects() -> Iterator[Write]:
             "spec": {"controller": "k8s.io/ingress-nginx"},
         },
     )
-    for name, value, purpose in (
-        (
-            "system-cluster-critical",
-            2000000000,
-            "system critical pods that must run in the cluster",
-        ),
-        ("system-node-critical", 2000001000, "system critical pods that must not leave their node"),
-    ):
+    for name, (value, purpose) in PRIORITY_CLASSES.items():
         yield _create(
             f"priorityclasses.scheduling.k8s.io/{name}",
             {
                 "value": value,
-                "description": f"For {purpose}.",
+                "description": f"For system critical pods that {purpose}.",
                 "preemptionPolicy": "PreemptLowerPriority",
             },
         )
@@ -76,11 +78,13 @@ def bootstrap_objects() -> Iterator[Write]:
         yield _create(key, role)
 
 
-def api_service() -> Write:
-    """Return the write that creates the Service `kubernetes`."""
+def maintained_objects() -> Iterator[Write]:
+    """Yield the initial objects that a running API server restores; the others need a restart."""
+    service_cidr = {"spec": {"cidrs": [str(SERVICE_CIDR)]}}
+    yield _create("servicecidrs.networking.k8s.io/kubernetes", service_cidr)
     https = {"name": "https", "port": 443, "protocol": "TCP", "targetPort": 6443}
     labels = {"component": "apiserver", "provider": "kubernetes"}
-    return _service("services/default/kubernetes", "10.96.0.1", labels, [https])
+    yield _service("services/default/kubernetes", "10.96.0.1", labels, [https])
 
 
 def upgrade_writes(view: View) -> Iterator[Write]:

@@ -23,7 +23,7 @@ from aiohttp import web
 
 from labkit.base.errors import LabkitError
 from labkit.base.tasks import run_supervised, supervise
-from labkit.cluster.kube.apiserver.bootstrap import api_service
+from labkit.cluster.kube.apiserver.bootstrap import maintained_objects
 from labkit.cluster.kube.apiserver.endpoint_reconciler import reconcile_api_endpoints
 from labkit.cluster.kube.leader_election import LeaderElector
 from labkit.cluster.store.state_machine import Capture
@@ -302,11 +302,11 @@ class HaControlPlane:
 
 
 async def _reconcile_api_service(cluster: Cluster, addresses: list[str]) -> None:
-    """Point the Service `kubernetes` at the API servers, and restore it if it was deleted."""
-    service = api_service()
+    """Point the Service `kubernetes` at the API servers, and restore it and its ServiceCIDR."""
     with contextlib.suppress(LabkitError):  # the next round repeats it
-        if cluster.view.get(service.key) is None:
-            await cluster.commit([service])
+        for write in maintained_objects():
+            if cluster.view.get(write.key) is None:
+                await cluster.commit([write])
         if writes := reconcile_api_endpoints(cluster.view, addresses):
             await cluster.commit(writes)
 

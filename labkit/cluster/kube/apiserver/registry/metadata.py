@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from labkit.cluster.kube.apiserver.bootstrap import NAMESPACES
+from labkit.cluster.kube.apiserver.bootstrap import NAMESPACES, PRIORITY_CLASSES
 from labkit.cluster.kube.apiserver.crd import with_cleanup_finalizer
 from labkit.cluster.kube.apiserver.name_generator import new_uid
 from labkit.cluster.kube.apiserver.resources import Resource
@@ -97,11 +97,15 @@ def is_ready_for_removal(resource: Resource, value: Mapping[str, Any]) -> bool:
 
 
 def check_deletable(resource: Resource, value: Mapping[str, Any]) -> None:
-    """Raise Forbidden for a system namespace, unless an earlier release began to delete it."""
-    metadata = value["metadata"]
-    is_system = resource.name == "namespaces" and metadata["name"] in NAMESPACES
-    if is_system and "deletionTimestamp" not in metadata:
-        raise forbidden("namespaces", metadata["name"], "this namespace may not be deleted")
+    """Raise Forbidden for a system namespace or a system PriorityClass."""
+    name = value["metadata"].get("name")
+    if "deletionTimestamp" in value["metadata"]:  # an earlier release began to delete it
+        return
+    if resource.name == "namespaces" and name in NAMESPACES:
+        raise forbidden(resource.name, name, "this namespace may not be deleted")
+    if resource.name == "priorityclasses.scheduling.k8s.io" and name in PRIORITY_CLASSES:
+        reason = "this is a system priority class and cannot be deleted"
+        raise forbidden(resource.name, name, reason)
 
 
 def prepare_for_delete(

@@ -187,7 +187,8 @@ class Registry:
         self, write: Write, current: dict[str, Any] | None, now: float
     ) -> dict[str, Any] | None:
         is_deletion = write.value is None or "deletionTimestamp" in write.value.get("metadata", ())
-        if current is not None and is_deletion and write.key.startswith("namespaces/"):
+        may_be_protected = write.key.startswith(("namespaces/", "priorityclasses.scheduling."))
+        if current is not None and is_deletion and may_be_protected:
             # The garbage collector follows ownerReferences, which any client can set.
             metadata.check_deletable(self.catalog.of_key(write.key), current)
         if write.value is None:
