@@ -221,9 +221,9 @@ class Facts:
             return []
         if target.is_lab:
             return list(self._from_lab(f"/v1/kube/objects/{resource}"))
-        from labkit.targets.workload_history import collection_path
+        from labkit.targets.workload_history import list_objects
 
-        return list(target.client.get(collection_path(resource))["items"])
+        return list_objects(target.client, resource)
 
     @cached_property
     def cluster(self) -> Cluster | None:

@@ -49,6 +49,8 @@ class Section:
     group: str = ""
     alike: int = 0
     """The number of other replicas that have the same findings."""
+    unexamined: list[str] = field(default_factory=list)
+    """What could not be seen, each with the reason."""
 
 
 @dataclass

@@ -27,8 +27,10 @@ Backend = tuple[Json, Json]
 
 def unserved(cluster: Cluster, host: str = "") -> str:
     """Return the end of a sentence: the Ingresses and Gateways that no controller serves, or ""."""
+    if not cluster.is_lab:  # its controllers are unknown
+        return ""
     clauses = []
-    for ingress in cluster.all(INGRESSES) if cluster.is_lab else ():
+    for ingress in cluster.all(INGRESSES):
         hosts = [rule.get("host", host) for rule in ingress["spec"].get("rules") or [{}]]
         if not is_managed_ingress(ingress) and (not host or host in hosts):
             name = ingress["spec"].get("ingressClassName", "in its annotation")

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.errors import Conflict, InvalidParameter, NotFound
+from labkit.base.errors import CommandError, Conflict, InvalidParameter, NotFound
 from labkit.commands.explain.subjects import is_kind
 from labkit.commands.explain.survey import explain_connection, explain_lab, explain_name
 from labkit.commands.grammar.dispatch import parse_command_line
@@ -17,6 +18,7 @@ from labkit.commands.unapplied.files import unapplied_manifests
 from labkit.diagnosis.findings import Report
 from labkit.diagnosis.model import BROWSER, HOST_NAME, parse_destination
 from labkit.diagnosis.practice import concerns_drill, is_advice_paused, names_drill
+from labkit.targets.selection import current_namespace
 from labkit.views.connection.findings import findings_text, has_survey
 from labkit.views.connection.picture import describe
 
@@ -64,6 +66,9 @@ def explain(argv: Sequence[str], surface: Surface, program: str) -> Report | Non
             "--host needs a host name and a destination", hint="localhost:8080 --host shop.test"
         )
     report = _answer(operands, flags["namespace"], host)
+    with contextlib.suppress(CommandError):  # Docker's objects need no valid kubeconfig
+        if current_namespace() != "default":
+            _name_default_namespace(report)
     examined = {section.title for section in report.sections}
     is_whole_lab = not (operands or flags["namespace"])
     edited = unapplied_manifests(Path())
@@ -75,6 +80,20 @@ def explain(argv: Sequence[str], surface: Surface, program: str) -> Report | Non
         if count_diagnosis(shows_fault=report.has_fault or bool(report.findings)):
             surface.out("In a drill, this counts as a hint.\n")
     return report
+
+
+def _name_default_namespace(report: Report) -> None:
+    """Add the `-n default` that a report's commands omit, and that the current context needs."""
+
+    def complete(command: str) -> str:
+        return re.sub(r"^kubectl (?!-n |.* -A\b)", "kubectl -n default ", command)
+
+    for section in report.sections:
+        section.findings = [
+            finding._replace(command=complete(finding.command)) for finding in section.findings
+        ]
+    if path := report.connection:
+        path.hops = [hop._replace(command=complete(hop.command)) for hop in path.hops]
 
 
 def _answer(operands: Sequence[str], namespace: str, host: str) -> Report:

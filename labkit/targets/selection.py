@@ -19,7 +19,9 @@ __all__ = [
     "ClusterTarget",
     "EngineTarget",
     "NeedsLab",
+    "current_namespace",
     "is_lab_server",
+    "other_cluster",
     "require_lab_engine",
     "selected_cluster",
     "selected_engine",
@@ -107,6 +109,18 @@ def selected_cluster() -> ClusterTarget | None:
         return None
     context = read_context(paths)
     return ClusterTarget(KubeClient(context), is_lab_server(paths, context.server))
+
+
+def other_cluster() -> ClusterTarget | None:
+    """Return the selected cluster, unless it is the lab's. Raises CommandError."""
+    cluster = selected_cluster()
+    return None if cluster is None or cluster.is_lab else cluster
+
+
+def current_namespace() -> str:
+    """Return the namespace that kubectl would use without `-n`. Raises CommandError."""
+    cluster = selected_cluster()
+    return cluster.client.context.namespace if cluster else "default"
 
 
 def is_lab_server(paths: LabPaths, server: str) -> bool:

@@ -12,7 +12,7 @@ from labkit.targets.selection import (
     DEFAULT_NODE,
     ClusterTarget,
     EngineTarget,
-    selected_cluster,
+    other_cluster,
     selected_engine,
 )
 from labkit.targets.source import TIMEOUT_S, Handler, PublicApiSource, Query
@@ -58,16 +58,18 @@ def view_source(name: str, words: Sequence[str], lab: Callable[[], LabClient]) -
     operands = [word for word in args if word not in ("--still", "--dock")]
     operation = f"the {name} view"
     if name == "compose" and "-n" in operands:
-        cluster = selected_cluster()
-        if cluster is None or cluster.is_lab:
+        cluster = other_cluster()
+        if cluster is None:
             return ViewSource(lab(), args)
         return ViewSource(cluster_source(cluster), args, _note(cluster, "sockets are not seen"))
     if name in _CLUSTER_VIEWS or name in _LAB_CLUSTER_VIEWS:
-        cluster = selected_cluster()
-        if cluster is None or cluster.is_lab:
+        cluster = other_cluster()
+        if cluster is None:
             return ViewSource(lab(), args)
         if name in _LAB_CLUSTER_VIEWS:
             raise cluster.refusal(operation, _LAB_CLUSTER_VIEWS[name])
+        if "-n" not in args:
+            args += ["-n", cluster.client.context.namespace]
         return ViewSource(cluster_source(cluster), args, _note(cluster, _CLUSTER_VIEWS[name]))
     if name == "rollout":
         return load_source(operands[0] if operands else "", lab)._replace(words=args)
@@ -115,8 +117,7 @@ def load_source(
         target = engine
         engine.client.timeout_s = TIMEOUT_S
     elif kind != "service" and (kind or engine.node == DEFAULT_NODE):
-        cluster = selected_cluster()
-        target = None if cluster is None or cluster.is_lab else cluster
+        target = other_cluster()
         if target is not None and is_sending and not kind:
             raise InvalidParameter(
                 f"'{service}' is ambiguous, because {target.description} is selected",
@@ -151,14 +152,14 @@ def engine_source(engine: EngineTarget) -> PublicApiSource:
 
 def cluster_source(cluster: ClusterTarget) -> PublicApiSource:
     """Return the routes of labkit's API that any Kubernetes API server can supply."""
-    from labkit.targets.workload_history import WorkloadWatcher, collection_path
+    from labkit.targets.workload_history import WorkloadWatcher, list_objects
 
-    def list_objects(query: Query) -> Any:
-        return cluster.client.get(collection_path(query.get("resource", "pods")))["items"]
+    def objects(query: Query) -> Any:
+        return list_objects(cluster.client, query.get("resource", "pods"))
 
     routes: dict[str, Handler] = {
-        "GET /v1/kube/pods": list_objects,
-        "GET /v1/kube/objects/{resource}": list_objects,
+        "GET /v1/kube/pods": objects,
+        "GET /v1/kube/objects/{resource}": objects,
         "GET /v1/kube/past": WorkloadWatcher(cluster.client),
     }
     return PublicApiSource(cluster, routes)

@@ -17,11 +17,12 @@ from labkit.cluster.kube.apiserver.registry.related import KINDS
 from labkit.cluster.kube.apiserver.registry.timeline import WORKLOADS, newest_workload, past_of
 from labkit.cluster.kube.apiserver.registry.watch_history import ChangeOrigin, WatchHistory
 from labkit.cluster.kube.apiserver.resources import Catalog
+from labkit.kubeapi.gateway_api import GATEWAY_RESOURCES
 from labkit.kubeapi.timestamps import seconds_of
 from labkit.targets.informer import Informer, WatchEvent, revision_of
 from labkit.targets.source import Query
 
-__all__ = ["WorkloadWatcher", "collection_path"]
+__all__ = ["WorkloadWatcher", "collection_path", "list_objects"]
 
 _FORBIDDEN, _NOT_FOUND = 403, 404
 _CONTROLLER_MANAGER = "kube-controller-manager"
@@ -33,13 +34,27 @@ _LIVE_SKEW_S = 5.0
 
 
 def collection_path(resource: str, namespace: str = "") -> str:
-    """Return the API path of a built-in resource such as `deployments.apps`. Raises NotFound."""
+    """Return the API path of a built-in or Gateway API resource. Raises NotFound."""
+    scope = f"/namespaces/{namespace}" if namespace else ""
+    if resource in GATEWAY_RESOURCES:
+        plural, _, group = resource.partition(".")
+        _, version = GATEWAY_RESOURCES[resource]
+        return f"/apis/{group}/{version}{scope}/{plural}"
     definition = Catalog().get(resource)
     if definition is None:
         raise NotFound(f"{resource} is not a built-in resource")
     root = f"/apis/{definition.group}" if definition.group else "/api"
-    scope = f"/namespaces/{namespace}" if namespace else ""
     return f"{root}/{definition.version}{scope}/{definition.plural}"
+
+
+def list_objects(client: KubeClient, resource: str) -> list[JsonDict]:
+    """Return a resource's objects in all namespaces. Raises NotFound and CommandError."""
+    try:
+        return list(client.get(collection_path(resource))["items"])
+    except KubeError as error:
+        if error.code == _NOT_FOUND:
+            raise NotFound(f"the cluster does not serve {resource}") from None
+        raise
 
 
 class WorkloadWatcher:
@@ -64,7 +79,8 @@ class WorkloadWatcher:
         if not key:
             name = f" '{word}'" if word else ""
             raise NotFound(
-                f"no workload{name} in namespace {namespace}", hint="name another with -n NAMESPACE"
+                f"no workload{name} in namespace {namespace}",
+                hint="name a Deployment or another workload, and its namespace with -n",
             )
         past = past_of(self._view, self._history, key, query.get("after") or 0)
         for record in (*past["first"], *past["changes"]):

@@ -21,7 +21,7 @@ from labkit.diagnosis.collect import Facts
 from labkit.diagnosis.docker_facts import PROJECT, STACK, SWARM_SERVICE, Container
 from labkit.diagnosis.kube_kinds import resource_of
 from labkit.dockerapi.mount_rows import container_title
-from labkit.targets.selection import DEFAULT_NODE, EngineTarget, selected_cluster, selected_engine
+from labkit.targets.selection import DEFAULT_NODE, EngineTarget, other_cluster, selected_engine
 from labkit.targets.views import engine_source, view_source
 from labkit.views.common.display import has_frontend
 from labkit.views.subjects import (
@@ -37,6 +37,8 @@ __all__ = ["ViewChoice", "choose_view"]
 
 _KUBE_VIEWS = ("apply", "objects", "scheduler", "request")
 _PATH_VIEWS = ("overlay", "packets", "request")
+_NODE_VIEWS = ("namespaces", "layers", "mounts", "overlay", "packets")
+"""The views that show a Pod by looking into its node."""
 _OWN_KINDS = {
     "overlay": ("Swarm service", "task"),
     "cluster": ("Swarm service", "task"),
@@ -79,13 +81,15 @@ def choose_view(name: str, words: Sequence[str], lab: Callable[[], LabClient]) -
             choice = _Chooser(name, facts, client, namespace).choose(args)
         if choice is not None:
             return choice._replace(words=[*choice.words, *flags])
+    is_kube_object = is_named and "/" in args[0] and resource_of(args[0].partition("/")[0])
+    if name in _NODE_VIEWS and (namespace or is_kube_object) and (cluster := other_cluster()):
+        raise cluster.refusal(f"the {name} view of a Kubernetes object", "the lab's nodes")
     return ViewChoice(name, *view_source(name, words, lab))
 
 
 def _is_lab_selected(view: str, namespace: str) -> bool:
     if view in _KUBE_VIEWS or namespace:
-        cluster = selected_cluster()
-        return cluster is None or cluster.is_lab
+        return other_cluster() is None
     return bool(selected_engine().node)
 
 

@@ -70,7 +70,9 @@ def examine_object(context: Context, cluster: Cluster, key: str) -> Section:
     """Return the section of the object that has this key in the cluster's view."""
     resource, obj = key.partition("/")[0], cluster.view.value(key)
     kind, name, namespace = KINDS[resource][0], name_of(obj), namespace_of(obj)
-    section = Section(f"{kind} {name}", aspects=["state", "events"])
+    section = Section(f"{kind} {name}", aspects=["state"])
+    if "events" not in cluster.unreadable:
+        section.aspects.append("events")
     describe, spec = f"{kubectl(obj)} describe {kind.lower()} {name}", obj.get("spec", {})
     if is_terminating(obj):
         section.findings += stuck_deletion(cluster, resource, obj, section.title)
@@ -112,6 +114,8 @@ def examine_object(context: Context, cluster: Cluster, key: str) -> Section:
         elif kind == "HorizontalPodAutoscaler":
             section.findings += _autoscaler(cluster, obj, section)
         section.findings += _conditions(obj, section, describe)
+    if kind in ("Ingress", "Gateway", "HTTPRoute") and not cluster.is_lab:
+        section.unexamined.append("how this cluster’s own controller routes requests")
     if kind == "Namespace":
         section.needs = list(top_level_keys(cluster, name))
     if namespace not in ("", "default"):
@@ -192,7 +196,7 @@ def _node(node: Json, describe: str) -> Iterator[Finding]:
     for kind in ("MemoryPressure", "DiskPressure"):
         if condition(node, kind, "True"):
             yield Finding(f"node {name_of(node)} has {kind}", describe)
-    if node["spec"].get("unschedulable"):
+    if node.get("spec", {}).get("unschedulable"):
         yield note(f"node {name_of(node)} is cordoned, so it gets no new Pods", describe)
 
 
@@ -226,7 +230,7 @@ def _service(
     spec, namespace = service["spec"], namespace_of(service)
     if spec["type"] == "ExternalName":
         return
-    section.aspects += ["selectors", "endpoints", "listening sockets"]
+    section.aspects += ["selectors", "endpoints"]
     pods = [pod for pod in cluster.pods_of(service) if not has_ended(pod)]
     workloads = {}
     for resource in WORKLOADS:
@@ -241,6 +245,15 @@ def _service(
         path = Diagnosis("a client", to)
         Walk(cluster, follows_routes=False).to_service(path, service, to)
         failures.append(path.failure)
+        listener = next((hop for hop in path.hops if hop.name == "listener"), None)
+        if listener and listener.status == "unknown":
+            section.unexamined.append(
+                "whether anything listens at a Service’s targetPort, because the sockets "
+                "cannot be seen from here"
+            )
+            yield from _undeclared_target(service, port, pods, listener.command)
+        elif listener:
+            section.aspects.append("listening sockets")
     is_off = workloads and all(item["spec"].get("replicas") == 0 for item in workloads.values())
     for hop in filter(None, failures):
         # A headless Service only gives names, so its ports need not be in use.
@@ -263,6 +276,23 @@ def _service(
             )
 
 
+def _undeclared_target(
+    service: Json, port: Json, pods: Sequence[Json], command: str
+) -> Iterator[Finding]:
+    """Yield a targetPort that the Pods do not declare. They may listen there all the same."""
+    declared = set()
+    for pod in pods:
+        for container in pod["spec"]["containers"]:
+            declared |= {entry["containerPort"] for entry in container.get("ports") or ()}
+    target = port.get("targetPort")
+    if declared and isinstance(target, int) and target not in declared:
+        yield note(
+            f"Service {name_of(service)} sends to port {target} (targetPort), and its Pods "
+            f"declare only {listed(map(str, sorted(declared)))}",
+            command,
+        )
+
+
 def _ingress(cluster: Cluster, ingress: Json, section: Section, describe: str) -> Iterator[Finding]:
     spec, namespace = ingress["spec"], namespace_of(ingress)
     if cluster.is_lab and not is_managed_ingress(ingress):
@@ -270,7 +300,8 @@ def _ingress(cluster: Cluster, ingress: Json, section: Section, describe: str) -
         text = f"{section.title} has the class {name}, and the lab serves only {INGRESS_CLASS}"
         yield Finding(text, "kubectl get ingressclasses")
         return
-    section.aspects.append("routes")
+    if cluster.is_lab:
+        section.aspects.append("routes")
     for tls in spec.get("tls") or ():
         name = tls.get("secretName")
         is_known = name and "secrets" not in cluster.unreadable

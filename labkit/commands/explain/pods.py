@@ -98,7 +98,12 @@ def _unready(cluster: Cluster, pod: Json, describe: str) -> Finding:
 
 
 def _examine_on_node(context: Context, cluster: Cluster, pod: Json, section: Section) -> None:
-    section.aspects += ["log", "probes"]
+    if "events" not in cluster.unreadable:
+        section.aspects.append("probes")
+    if not cluster.is_lab:
+        section.unexamined.append(
+            "the Pods’ sockets, connections, files and variables, which only the lab’s nodes show"
+        )
     section.aspects += ["image", "variables", "mounts"] if cluster.started(pod) else []
     if cluster.outbound(pod["metadata"]["uid"]) is not None:
         section.aspects.append("attempted connections")
@@ -137,14 +142,18 @@ class _ContainerExamination:
         with target.client.stream(path) as response:
             return response.read().decode(errors="replace")
 
-    def _read_log(self, *, is_previous: bool) -> str:
+    def _read_log(self, section: Section, *, is_previous: bool) -> str:
         path = f"/api/v1/namespaces/{namespace_of(self._pod)}/pods/{name_of(self._pod)}/log"
         query = f"container={self._spec['name']}&tailLines=40&limitBytes=65536"
         if is_previous:
             query += "&previous=true"
-        with contextlib.suppress(LabkitError):
-            return self._read(f"{path}?{query}")
-        return ""
+        try:
+            log = self._read(f"{path}?{query}")
+        except LabkitError as error:
+            section.unexamined.append(f"the log of {self._title}: {quoted(error.message)}")
+            return ""
+        section.aspects.append("log")
+        return log
 
     def run(self, section: Section) -> None:
         context, state = self._context, self._status["state"]
@@ -162,7 +171,7 @@ class _ContainerExamination:
         if is_running and time.time() - unix_time(state["running"]["startedAt"]) > _LOOP_S:
             ended = None
         has_recovered = is_running and self._status["ready"] and self._status["restartCount"] < 3
-        log = self._read_log(is_previous=bool(ended) and is_running)
+        log = self._read_log(section, is_previous=bool(ended) and is_running)
         if ended and is_running:
             self._logs += " --previous"
         if container := self._cluster.started(self._pod).get(self._spec["name"]):
@@ -227,7 +236,9 @@ class _ContainerExamination:
         elif "Image" in reason:
             engine, policy = self._context.engine(DEFAULT_NODE), self._spec.get("imagePullPolicy")
             repository = re.sub(r":[^/]*$", "", image)
-            if engine.has_image(image):
+            if engine.has_image(image) and not self._cluster.is_lab:
+                text += ". Your engine has that image: push it, or load it into the cluster’s nodes"
+            elif engine.has_image(image):
                 text += f". Your engine has that image, and the imagePullPolicy is {policy}"
             elif tags := [tag for tag in engine.tags if tag.startswith(f"{repository}:")]:
                 text += f". Your engine has {listed(tags)}"
@@ -242,7 +253,9 @@ class _ContainerExamination:
         elif ended["exitCode"] and log.strip():
             text += f"; its log has {log_excerpt(log)}"
         elif not log.strip():
-            return explain_crash(self._pod, self._read) or text
+            with contextlib.suppress(LabkitError):  # the log is listed as not examined
+                return explain_crash(self._pod, self._read) or text
+            return text
         if not ended["exitCode"]:
             return f"{text}: {explain_pod(self._pod) or 'this Pod restarts a command that ends'}"
         container = self._cluster.started(self._pod).get(self._spec["name"])

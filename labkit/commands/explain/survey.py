@@ -28,6 +28,8 @@ def explain_lab(namespace: str = "") -> Report:
         if namespace and not find_keys(facts, f"namespace/{namespace}", ""):
             raise NotFound(f"there is no namespace {namespace}", hint="kubectl get namespaces")
         whole = "the lab" if facts.engine.lab_node else "the selected engine"
+        if facts.cluster_target and not facts.cluster_target.is_lab:
+            whole += f" and {facts.cluster_target.description}"
         report = Report(f"the namespace {namespace}" if namespace else whole)
         report.unexamined += [] if namespace else facts.blind_spots
         _Survey(Context(facts), report).run(all_keys(facts, namespace))
@@ -106,6 +108,7 @@ class _Survey:
             for need in section.needs:
                 self._visit(need)
             self._report.sections.append(section)
+            self._report.unexamined += section.unexamined
 
     def _examine(self, key: str) -> Section | None:
         context, engines = self._context, self._facts.engines

@@ -8,12 +8,20 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from labkit.client.kube import KubeClient
+from labkit.client.kube import KubeClient, KubeError
 
-__all__ = ["PROTOCOLS", "ContainerStream"]
+__all__ = ["PROTOCOLS", "ContainerStream", "StreamError"]
 
 PROTOCOLS = ("v5.channel.k8s.io", "v4.channel.k8s.io")
 _STDIN, _STDOUT, _STDERR, _OUTCOME, _RESIZE, _CLOSE = 0, 1, 2, 3, 4, 255
+
+
+class StreamError(KubeError):
+    """A failure that the server reports on the error channel, after it has accepted the stream."""
+
+    def sentence(self, doing: str = "") -> str:
+        """Return the message that kubectl prints."""
+        return f"error: {doing}{self.said}"
 
 
 class ContainerStream:
@@ -57,9 +65,11 @@ class ContainerStream:
 
     @property
     def exit_code(self) -> int:
-        """The exit code of the remote command."""
+        """The exit code of the remote command. Raises StreamError if it could not be run."""
         causes = (self.outcome.get("details") or {}).get("causes") or ()
         for cause in causes:
             if cause.get("reason") == "ExitCode":
                 return int(cause["message"])
-        return 0 if self.outcome.get("status") != "Failure" else 1
+        if self.outcome.get("status") == "Failure":
+            raise StreamError(self.outcome, self.outcome.get("code", 500))
+        return 0

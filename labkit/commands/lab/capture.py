@@ -109,11 +109,11 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "
 
 def _require_lab(target: str, operation: str) -> None:
     """Raise NeedsLab if the pods or containers to capture are not the lab's."""
-    from labkit.targets.selection import require_lab_engine, selected_cluster
+    from labkit.targets.selection import other_cluster, require_lab_engine
 
     if target != "pods":
         require_lab_engine(operation)
-    elif (cluster := selected_cluster()) and not cluster.is_lab:
+    elif cluster := other_cluster():
         raise cluster.refusal(operation, "the lab's network")
 
 

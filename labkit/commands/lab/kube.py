@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shlex
 from collections.abc import Sequence
@@ -126,6 +127,13 @@ _VALIDATORS: Validators = dict.fromkeys(("control-planes", "hollow", "nodes"), w
 
 def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "labkit kube") -> int:
     """Run `kube …`. The daemon is contacted only if the command line is valid."""
+    from labkit.targets.selection import other_cluster
+
+    with contextlib.suppress(CommandError):  # these commands need no valid kubeconfig
+        if words and not {"-h", "--help"} & set(words) and (cluster := other_cluster()):
+            surface.err(
+                f"note: {prog} acts on the lab's cluster, but kubectl uses {cluster.description}\n"
+            )
     tree = replace(TABLE, program=prog)
     return dispatch(tree, words, lab, surface, _VALIDATORS, package=__package__, misuse=2)
 

@@ -7,11 +7,12 @@ load deployment/web --rate 100                 the same for Kubernetes
 
 from __future__ import annotations
 
+import contextlib
 import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from labkit.base.errors import InvalidParameter
+from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.sanitize import for_terminal
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.dispatch import parse_command_line
@@ -44,13 +45,14 @@ new connection. With -- COMMAND the load lasts as long as that command.""",
 -t, --timeout float    | Seconds after which a request counts as failed (default 3)
 -p, --port int         | Port of the service to use; by default, the first
 --path string          | URL path to request (default "/")
--n, --namespace string | Namespace of the Deployment (default "default")
+-n, --namespace string | Namespace of the Deployment; by default, that of kubectl's context
 """,
 )
 
 
 def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "labkit") -> int:
     """Run one command line. Raises LabkitError with a hint for what cannot be done."""
+    from labkit.targets.selection import current_namespace
     from labkit.targets.views import load_source
 
     words = list(words)
@@ -64,6 +66,10 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "
         raise InvalidParameter("missing service name or command", hint=f"{prog} load web")
     options = ("rate", "seconds", "timeout", "port", "path", "namespace")
     body = {name: flags[name] for name in options}
+    if not body["namespace"]:
+        body["namespace"] = "default"
+        with contextlib.suppress(CommandError):  # a Swarm service needs no valid kubeconfig
+            body["namespace"] = current_namespace()
     if command and not flags.given("seconds"):
         body["seconds"] = _SECONDS_OF_A_COMMAND
     lab, _, note = load_source(operands[0], lambda: lab, is_sending=True)

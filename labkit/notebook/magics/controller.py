@@ -94,9 +94,12 @@ def control(notebook: Notebook, words: list[str], surface: NotebookSurface) -> i
     from labkit.client.kubeconfig import read_context
     from labkit.controller import Running
     from labkit.notebook.magics.kubectl import ensure_cluster
+    from labkit.targets.selection import other_cluster
 
     ensure_cluster(notebook)
     context = read_context(LabPaths.from_environment())
+    if cluster := other_cluster():
+        surface.out(f"Using {cluster.description}.\n")
 
     def newest(*arguments: Any) -> Any:
         """Call the function's latest definition, so that a cell can redefine it."""

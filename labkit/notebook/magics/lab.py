@@ -383,6 +383,7 @@ def run_kube(notebook: Notebook, words: list[str], surface: NotebookSurface) -> 
     code = run(words, lab, output, prog="%lab kube")
     if output.stdout.startswith("http"):
         _frame(output.stdout.partition("\n")[0])
+    surface.err(output.stderr)
     surface.out(output.stdout)
     return code
 

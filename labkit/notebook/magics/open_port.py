@@ -13,6 +13,7 @@ import importlib.util
 import os
 import re
 import socket
+from contextlib import closing
 from html import escape
 from shlex import quote
 from typing import TYPE_CHECKING, Any
@@ -28,6 +29,7 @@ from labkit.notebook.magics.exited import exit_error
 from labkit.notebook.magics.kube_forward import forward_port
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.surface import show
+from labkit.targets.selection import ClusterTarget, current_namespace, other_cluster
 from labkit.views.common.style import as_code, with_style
 
 if TYPE_CHECKING:
@@ -44,12 +46,14 @@ def open_port(notebook: Notebook, words: list[str]) -> int:
     """Show the URL of `NAME:PORT`. The port may be omitted if the container has only one."""
     name, _, text = words[0].partition(":")
     if "/" in name.lstrip("/") and text:
-        note = "the link leads to one Pod: if it stops working, run this line again"
-        return _show_port(forward_port(name, text, words[1:]), host_name(name), words[0], [note])
+        return _open_forward(name, text, words[1:])
+    kind, _, service = name.partition("/")
+    is_service = service and kind in ("service", "services", "svc")
+    if is_service and len(words) == 3 and words[1] in ("-n", "--namespace"):
+        return _open_service(notebook, f"{words[2]}/{service}")
     if len(words) > 1:
         raise InvalidParameter("%lab open: too many arguments", hint="%lab open web:80")
-    kind, _, service = name.partition("/")
-    if service and kind in ("service", "services", "svc"):
+    if is_service:
         return _open_service(notebook, service)
     if kind and service:
         raise InvalidParameter(f"which port of {name}?", hint=f"%lab open {quote(name)}:80")
@@ -89,12 +93,36 @@ def open_port(notebook: Notebook, words: list[str]) -> int:
     return 0
 
 
+def _open_forward(resource: str, port: str, options: list[str]) -> int:
+    """Show the URL of a `kubectl port-forward` to TYPE/NAME. Raises CommandError."""
+    note = "the link leads to one Pod: if it stops working, run this line again"
+    local_port = forward_port(resource, port, options)
+    return _show_port(local_port, host_name(resource), f"{resource}:{port}", [note])
+
+
+def _first_tcp_port(cluster: ClusterTarget, namespace: str, name: str) -> int:
+    """Return a Service's first TCP port other than that of HTTPS. Raises CommandError."""
+    with closing(cluster.client):
+        service = cluster.client.get(f"/api/v1/namespaces/{namespace}/services/{name}")
+    for port in service["spec"].get("ports") or ():
+        if port["protocol"] == "TCP" and port["port"] != 443:
+            return int(port["port"])
+    raise CommandError(
+        f"cannot open service {name}: it has no HTTP port",
+        hint=f"%kubectl -n {quote(namespace)} get service {quote(name)}",
+    )
+
+
 def _open_service(notebook: Notebook, service: str) -> int:
     """Show the URL of the first HTTP port of `[NAMESPACE/]NAME`. Raises CommandError."""
     from labkit.commands.lab.kube import service_urls
 
     namespace, _, name = service.rpartition("/")
-    urls = service_urls(notebook.session.lab(), namespace or "default", name)
+    namespace = namespace or current_namespace()
+    if cluster := other_cluster():  # its nodes may be out of reach, but its API server is not
+        port = _first_tcp_port(cluster, namespace, name)
+        return _open_forward(f"service/{name}", str(port), ["-n", namespace])
+    urls = service_urls(notebook.session.lab(), namespace, name)
     ports = [int(url.rpartition(":")[2]) for url in urls if url.startswith("http:")]
     if not ports:
         raise CommandError(

@@ -19,6 +19,8 @@ def _headline(report: Report) -> str:
         return f"There is no container or workload in {report.subject}"
     lead = "No further fault" if report.has_fault else "No fault"
     text = f"{lead} was found in {report.subject}"
+    if report.unexamined:
+        return f"{text}, but not everything could be examined"
     return f"{text}, unless one of these facts is unintended" if report.findings else text
 
 

@@ -178,10 +178,10 @@ def newest(client: LabClient, word: str) -> str:
     ]
     if not load_ids:
         name = quote(word or "web")
-        raise NotFound(
-            f"no requests were sent to {word or 'a service'} yet",
-            hint=f"%lab load {name} -- docker service update --force {name}",
-        )
+        hint = f"%lab load {name} -- docker service update --force {name}"
+        if word.startswith(("deploy/", "deployment/")):
+            hint = f"%lab load {name}"
+        raise NotFound(f"no requests were sent to {word or 'a service'} yet", hint=hint)
     return str(load_ids[-1])
 
 

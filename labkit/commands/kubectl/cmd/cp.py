@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import io
 import os
 import posixpath
@@ -14,7 +15,7 @@ from labkit.base.types import JsonDict
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.pod_selection import get_pod, select_container
-from labkit.commands.kubectl.remote_command import ContainerStream
+from labkit.commands.kubectl.remote_command import ContainerStream, StreamError
 
 __all__ = ["COMMANDS", "copy"]
 
@@ -77,8 +78,9 @@ def _copy_to_pod(call: Call, path: str, common: JsonDict, source: Path, target: 
     probe = ContainerStream(call.client, path, {**common, "command": ["test", "-d", target or "."]})
     while probe.read_frame() is not None:
         pass
-    if probe.exit_code == 0:
-        directory, name = target, source.name
+    with contextlib.suppress(StreamError):  # an image may have tar without test
+        if probe.exit_code == 0:
+            directory, name = target, source.name
     probe.close()
     tar_data = io.BytesIO()
     with tarfile.open(fileobj=tar_data, mode="w") as archive:

@@ -60,7 +60,9 @@ def _fetch_metrics(call: Call, path: str, singular: str) -> list[JsonDict]:
             f"{_API}{path}" + (f"/{name}" if name else ""), labelSelector=call.flags["selector"]
         )
     except KubeError as error:
-        if error.code == 404 and "could not find the requested resource" in error.said:
+        # For an unknown API group, kube-apiserver sends plain text instead of a Status.
+        is_unknown = not error.reason or "could not find the requested resource" in error.said
+        if error.code == 404 and is_unknown:
             raise CommandError(
                 "error: Metrics API not available", hint="a real cluster needs metrics-server"
             ) from None
