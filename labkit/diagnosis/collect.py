@@ -223,7 +223,7 @@ class Facts:
             return list(self._from_lab(f"/v1/kube/objects/{resource}"))
         from labkit.targets.workload_history import list_objects
 
-        return list_objects(target.client, resource)
+        return list(list_objects(target.client, resource))
 
     @cached_property
     def cluster(self) -> Cluster | None:
