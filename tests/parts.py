@@ -102,15 +102,17 @@ DOCUMENTED = "notebooks/test_documented_commands.py"
 RECORDED = (
     "wire/test_buildkit.py::test_dockerfiles_build_as_docker_engine_was_recorded_building_them "
     "wire/test_swarm_failures.py::test_every_difference_from_the_recording_has_a_reason "
+    "wire/test_kube_real_nodes.py::test_every_difference_from_the_recording_has_a_reason "
     "wire/test_swarm_recorded.py"
 )
+NOT_FOR_LABS = (*PROSE, "tests/bench/", "tests/browser/")
 WITH_A_LAB = pytest(".", without=f"unit sim browser {DOCUMENTED}")
 
 # The first four contain the quick and long tiers, apart from the lessons.
 RELEASE = [
     Part("check", "make check WERROR=ON", programs=(), unread=()),
     Part("unit", pytest(f"unit sim {DOCUMENTED}"), unread=()),
-    Part("labs", f"{WITH_A_LAB} --tier quick,long -m 'not online'"),
+    Part("labs", f"{WITH_A_LAB} --tier quick,long -m 'not online'", unread=NOT_FOR_LABS),
     Part("walks", f"{pytest('browser')} --tier long", targets=("packages-browser",)),
     *map(lessons, SETTINGS),
     Part("readme", pytest("readme", workers=0), unread=MANUAL + OTHER_TESTS),

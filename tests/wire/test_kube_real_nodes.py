@@ -40,6 +40,7 @@ def test_a_crash_a_hook_a_probe_and_a_claim_agree_with_the_recording(kubeconfig)
 
 
 @pytest.mark.slow
+@pytest.mark.alone
 @pytest.mark.timeout(1200)
 def test_every_difference_from_the_recording_has_a_reason(kubeconfig):
     cases = {name: case for name, case in read_cases().items() if name not in SAMPLE}

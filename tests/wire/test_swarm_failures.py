@@ -33,6 +33,7 @@ def swarm() -> Iterator[LabSwarm]:
         yield swarm
 
 
+@pytest.mark.alone
 def test_a_manager_and_a_worker_behind_a_partition_lose_their_tasks(swarm: LabSwarm) -> None:
     name = "cut off a minority"
     expected = recording.read(RECORDED)[name]
