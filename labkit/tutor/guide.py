@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import contextlib
 import io
+import time
 from dataclasses import replace
 from typing import Any
 
@@ -50,6 +51,8 @@ _ATTRIBUTE = "_labkit_guide"
 _UNFILLED = f"Replace {BLANK} with your answer, then run the cell again."
 _IN_EDITOR = "If you answered in the editor instead, click Check or run `%check`."
 _DOUBTFUL_WAIT_S = 10
+_FILE_CLOCK_TICK_S = 0.01
+"""How far a file's modification time can lag behind the clock."""
 
 
 class UnfilledGap(Exception):
@@ -161,6 +164,8 @@ class Guide(Stage):
             run.failure = describe_failure(error)
             cell_run.rejection = cell_run.rejection or NotRunError(run.failure)
         cell_run.is_skipped = run.instead is not None
+        # Undoing an earlier attempt may have changed a file, which is not this cell's edit.
+        run.started_s = time.time() - _FILE_CLOCK_TICK_S
 
     def _prepare_added_cell(self, run: StepRun, cell_id: str | None) -> None:
         if any(part.id == cell_id for part in self.lesson.parts):

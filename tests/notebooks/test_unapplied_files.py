@@ -66,3 +66,14 @@ def test_in_a_chapter(tmp_path, task, file):
         notebook.add(f"{header}\n{wrong}")
         notebook.add(f"%%writefile {file}\n{body}")
         assert "Correct." in follow_advice(notebook, file)
+
+
+def test_undoing_an_appended_text_is_not_an_unapplied_edit(tmp_path):
+    opened, parts, steps = open_chapter(tmp_path, "18")
+    step = steps["task 18.3"]
+    with opened as notebook:
+        notebook.run(parts[step.part - 1].id)
+        for other in list(steps.values())[: list(steps).index(step.title) + 1]:
+            if other.part == step.part:
+                notebook.run(other.id, typed=other.gap.text if other.gap else "")
+        assert "Correct." in notebook.run(step.id, typed=step.gap.right[0])
