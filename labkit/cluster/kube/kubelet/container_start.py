@@ -351,19 +351,19 @@ def _kill_container(
 
 def _on_probe_result(sync: PodSync, container: ContainerState, kind: str, result: Any) -> None:
     spec = sync.spec(container)
-    has_passed: bool | None
+    answer: str | None
     if isinstance(result, ActionFailure):
-        has_passed, problem = None, f"errored and resulted in unknown state: {result.message}"
+        answer, problem = None, f"errored and resulted in unknown state: {result.message}"
     elif not result:
-        has_passed, problem = True, ""
+        answer, problem = "", ""
     elif any(check.kind == kind and check.is_early for check in container.checks):
-        has_passed, problem = None, ""
+        answer, problem = None, ""
     else:
-        has_passed, problem = False, f"failed: {result}"
+        answer, problem = str(result), f"failed: {result}"
     if problem and container.is_probed_for(kind):
         message = f"{kind.capitalize()} probe {problem}"
         sync.record_event("Unhealthy", message, container.name, warning=True)
-    container, must_restart = after_probe(container, kind, has_passed, spec, sync.now)
+    container, must_restart = after_probe(container, kind, answer, spec, sync.now)
     container = sync.put(container)
     if must_restart:
         grace = spec[f"{kind}Probe"].get("terminationGracePeriodSeconds")

@@ -75,11 +75,11 @@ class ProbeState(NamedTuple):
     kind: str
     at: float
     """The time of the next run."""
-    first_tick: float = 0.0
-    """The time of a real kubelet's first run. A failure of an earlier run does not count."""
     passes: int = 0
     failures: int = 0
     is_asking: bool = False
+    first_tick: float = 0.0
+    """The time of a real kubelet's first run. A failure of an earlier run does not count."""
 
     @property
     def is_early(self) -> bool:
@@ -110,19 +110,19 @@ class ContainerState:
     """The terminated states of this attempt and of the previous one."""
     last_id: str = ""
     not_before: float = 0.0
-    backoff_s: float = 0.0
     delay_s: float = 0.0
-    """The back-off after the last exit, and the one after the next."""
     pull_delay_s: float = 0.0
     checks: tuple[ProbeState, ...] = ()
     grace_s: float = 0.0
     """The grace period with which it was asked to stop."""
     is_outdated: bool = False
     """True if it was stopped for a new spec, so that it restarts whatever the restartPolicy."""
-    is_unhealthy: bool = False
-    """True if it was stopped because its liveness or startup probe failed."""
     is_replacement: bool = False
     """True if this attempt follows an outdated or unhealthy one."""
+    is_unhealthy: bool = False
+    """True if it was stopped because its liveness or startup probe failed."""
+    backoff_s: float = 0.0
+    """The back-off after the last exit. `delay_s` is the one after the next."""
     start_failure: ActionFailure | None = None
     """The RunContainerError or PostStartHookError of this attempt."""
     exit_shown_until: float | None = None
@@ -245,7 +245,8 @@ def _first_run(kind: str, probe: Json, now: float) -> ProbeState:
     if kind == "readiness":
         return ProbeState(kind, now + delay_s)
     first_tick = now + (delay_s // period_s + 1) * period_s
-    return ProbeState(kind, now + delay_s if kind == "startup" else first_tick, first_tick)
+    at = now + delay_s if kind == "startup" else first_tick
+    return ProbeState(kind, at, first_tick=first_tick)
 
 
 def _after_startup(check: ProbeState, spec: Json, now: float) -> ProbeState:
@@ -285,19 +286,19 @@ def next_probe(part: ContainerState) -> ProbeState | None:
 
 
 def after_probe(
-    part: ContainerState, kind: str, has_passed: bool | None, spec: Json, now: float
+    part: ContainerState, kind: str, answer: str | None, spec: Json, now: float
 ) -> tuple[ContainerState, bool]:
     """Apply a probe's result. Return the container, and whether it must be restarted.
 
-    `has_passed` is None for a run that does not count.
+    `answer` is "" for a success, the message of a failure, or None for a run that does not count.
     """
     probe = spec.get(f"{kind}Probe") or {}
     previous = next((check for check in part.checks if check.kind == kind), None)
     if previous is None or not part.is_probed_for(kind):
         return part, False
     passes, failures = previous.passes, previous.failures
-    if has_passed is not None:
-        passes, failures = (passes + 1, 0) if has_passed else (0, failures + 1)
+    if answer is not None:
+        passes, failures = (0, failures + 1) if answer else (passes + 1, 0)
     # Count from the due time, so that slow responses do not make probes less frequent.
     at = previous.first_tick if previous.is_early else previous.at + _period_s(probe)
     updated = ProbeState(kind, max(now, at), passes=passes, failures=failures)
