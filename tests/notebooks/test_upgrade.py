@@ -48,7 +48,7 @@ import nbformat
 from labkit.authoring.course.kernel import Kernel
 from labkit.authoring.course.walkthrough import Walkthrough
 from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.progress import parts_done, steps_done
+from labkit.tutor.progress import chosen_route, parts_done, steps_done
 
 number, note = sys.argv[1:]
 [path] = pathlib.Path.cwd().glob(f"{number}-*.ipynb")
@@ -75,6 +75,7 @@ notebook.cells.insert(3, nbformat.v4.new_markdown_cell(note))
 nbformat.write(notebook, path)
 answers = [step.gap.text for step in lesson.steps if step.gap and step.id in sources]
 progress = {"steps": steps_done(number), "parts": sorted(parts_done(number))}
+progress["route"] = chosen_route()
 print(json.dumps({"sources": sources, "answers": answers, "part": part.id, **progress}))
 """
 
@@ -135,7 +136,7 @@ def assert_work_is_kept(copy, number, before):
     assert before["parts"]
     assert set(before["parts"]) <= parts_done(number)
     assert set(before["steps"]) <= set(steps_done(number))
-    assert chosen_route() == ""
+    assert chosen_route() == before["route"]
 
 
 def finish_part(copy, number, before):
