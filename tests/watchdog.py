@@ -40,4 +40,5 @@ def pytest_runtest_logfinish():
 
 
 def pytest_unconfigure(config):
-    arm(config)
+    if not hasattr(config, "workerinput"):  # a worker waits for the others, and xdist then ends it
+        arm(config)
