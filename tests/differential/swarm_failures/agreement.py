@@ -10,6 +10,7 @@ from tests.differential import recording
 from tests.differential.recording import Answers
 
 RECORDED = Path(__file__).with_name("recorded.json")
+_SPARE_NODE = "worker-2"  # the only node that starts without a task of `web`
 _INTENDED = {
     r"^force a new cluster.*: 5 look: nodes .*down active manager -": (
         "the lost managers are stored as workers, so that they can return as such"
@@ -33,7 +34,8 @@ def comparable(answer: dict[str, Any]) -> dict[str, Any]:
     """Return a step's answer without what chance decides.
 
     That is who wins an election, and so the message of a node that is down; which of the healthy
-    nodes gets a task of `web`; and the finished tasks, of which Docker has more from its retries.
+    nodes gets a task of `web`; the finished tasks, of which Docker has more from its retries; and
+    which of two failed nodes is noticed first.
     """
     nodes = [row.split()[:5] for row in answer.get("nodes", ())]
     healthy = {name for name, *cells in nodes if cells[:2] == ["ready", "active"]}
@@ -56,6 +58,8 @@ def _unfinished_tasks(rows: list[str], healthy: set[str]) -> list[str]:
     tasks = []
     for row in rows:
         node, service, version, desired, state = row.split()[:5]
+        if (node, service, desired, state) == (_SPARE_NODE, "web", "shutdown", "assigned"):
+            continue  # it received another node's task before its own heartbeat expired
         if state not in ("shutdown", "failed", "rejected", "complete", "orphaned"):
             node = "healthy" if service == "web" and node in healthy else node
             tasks.append(f"{node} {service} {version} {desired} {state}")
