@@ -132,8 +132,12 @@ def _files_set_aside(directory: Path) -> Iterator[None]:
 def _put_back(aside: Path, directory: Path) -> None:
     """Make `directory` equal to `aside`. It is changed in place, as containers may mount it."""
     for path in list(directory.rglob("*")):
-        if path.is_file() and not (aside / path.relative_to(directory)).exists():
+        # The student may have deleted a path, or replaced it with a link or another type of file.
+        own = aside / path.relative_to(directory)
+        if path.is_file() and (own.is_symlink() or not own.is_file()):
             path.unlink()
+        elif path.is_dir() and (own.is_symlink() or own.is_file()):
+            shutil.rmtree(path)
     shutil.copytree(aside, directory, symlinks=True, dirs_exist_ok=True)
     # A half-removed directory must never be taken for the student's version.
     copied = aside.with_suffix(".copied")

@@ -118,6 +118,25 @@ def test_a_build_keeps_the_students_files(tmp_path, was_killed):
     assert kept == (["edited after the kill"] if was_killed else [])
 
 
+@pytest.mark.parametrize("given", ["entry", "entry/file"])
+@pytest.mark.parametrize("own_kind", ["link", "file", "directory"])
+def test_a_build_keeps_what_the_student_put_in_place_of_a_given_path(tmp_path, given, own_kind):
+    directory = tmp_path / "drill-shop1"
+    directory.mkdir()
+    own = directory / "entry"
+    if own_kind == "link":
+        own.symlink_to(tmp_path / "elsewhere")
+    elif own_kind == "directory":
+        own = own / "mine"
+        own.parent.mkdir()
+    own.write_text("mine")
+    with _files_set_aside(directory):
+        (directory / given).parent.mkdir(parents=True)
+        (directory / given).write_text("original")
+    assert (own.read_text(), own.is_symlink()) == ("mine", own_kind == "link")
+    assert not (directory / "entry/file").exists()
+
+
 def test_a_build_removes_the_copy_that_a_killed_one_was_deleting(tmp_path):
     directory = tmp_path / "drill-shop1"
     for folder in (directory, tmp_path / ".drill-shop1.copied"):
