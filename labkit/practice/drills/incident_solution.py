@@ -84,7 +84,7 @@ def model_explanation(name: str, seed: int) -> str:
         drill.fill(f"**Report:** {fault.report or fault.breaks.symptom}"),
         drill.fill(f"**Cause:** {fault.cause}"),
         f"**Diagnosis.** {evidence_of(drill).question}",
-        *map(_fenced, ["\n".join(evidence_cells(name, drill))]),
+        _fenced("\n".join(evidence_cells(name, drill))),
         "**Repair.**",
         *map(_fenced, repair_cells(drill)),
     ]

@@ -15,13 +15,13 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     in_server,
     patch_pod,
     patch_server,
-    pod_spec,
     safeguard,
     scenario,
     variant,
     with_volume,
     wrong_value,
 )
+from labkit.practice.drills.catalog.incidents.small_apps import pod_spec_of
 from labkit.practice.drills.catalog.shop import READ_ONLY
 from labkit.practice.drills.model import App, Evidence, Goal, Incident, fill
 
@@ -77,7 +77,7 @@ _LOG = f"{KUBECTL} logs deployment/<web>"
 
 
 def _judge_permissions(app: App) -> Iterator[Verdict]:
-    account = pod_spec(app).get("serviceAccountName") or "default"
+    account = pod_spec_of(app, "web").get("serviceAccountName") or "default"
     granted = permissions_of(app.world, account, app["app"])
     needed = Permission(app["app"], "", "configmaps", "get", app["catalog"])
     is_allowed = any(permission.covers(needed) for permission in granted)

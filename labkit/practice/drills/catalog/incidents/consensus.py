@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from functools import partial
 from random import Random
 
 from labkit.cluster.raft_simulation.lost_write import play_lost_write
 from labkit.judging.checks import Verdict, expect
-from labkit.practice.drills.catalog.shop import container_shells
+from labkit.practice.drills.catalog.incidents.small_apps import IN_DOCKER
 from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident, Scenario
 
 __all__ = ["INCIDENTS"]
@@ -106,7 +107,8 @@ def _variant(mistake: str, cause: str, hint: str, pattern: str) -> Scenario:
             search,
         ),
     )
-    return Scenario(
+    return replace(
+        IN_DOCKER,
         name="swarm",
         description="A shop stored its prices in a Raft cluster of five servers. The container "
         "<app> has the prices of the last leader, and yesterday's trace in /trace.jsonl. These "
@@ -122,18 +124,12 @@ def _variant(mistake: str, cause: str, hint: str, pattern: str) -> Scenario:
             "trace.jsonl": "<trace>",
         },
         prepare="docker build -q -t <app>:1 .",
-        companion="",
         deploy="docker run -d --init --restart always --name <app> --label raft-trace <app>:1",
-        redeploy="",
-        url="",
-        visit="",
         first_hint="A client's write is a `propose`, and a note says if it was told `done`. Find "
         "the one that is lost. Then test the elections and commits around it against each rule.",
-        shells=lambda app, role: container_shells(app, [app.world.container(app[role])]),
         requirements=(_PRICES,),
         faults=(fault,),
         draw=partial(_draw, mistake),
-        needs_user_ids=False,
     )
 
 

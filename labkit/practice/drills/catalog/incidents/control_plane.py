@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from random import Random
 from typing import Any
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident, Scenario
+from labkit.practice.drills.catalog.incidents.small_apps import IN_KUBERNETES
+from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
 
 __all__ = ["INCIDENTS"]
 
@@ -162,8 +164,8 @@ _FAULTS = (
     ),
 )
 
-_SCENARIO = Scenario(
-    name="kubernetes",
+_SCENARIO = replace(
+    IN_KUBERNETES,
     description="The Deployment <web> is in the namespace <app>. The cluster has the upstream "
     "control plane, on the node kube-1.",
     files={"workload.yaml": _WORKLOAD, "rule.yaml": _RULE},
@@ -172,11 +174,7 @@ labkit kube start --upstream
 kubectl create namespace <app>
 labkit until serviceaccount/default -- kubectl -n <app> get serviceaccounts -o name
 """,
-    companion="",
     deploy="kubectl create -f rule.yaml",
-    redeploy="",
-    url="",
-    visit="",
     first_hint="From a Deployment to a running container, each step is the work of one component. "
     "Find the first step that is missing in the namespace <app>, and then look in kube-system.",
     shells=lambda _app, _role: [],
@@ -188,7 +186,6 @@ labkit until serviceaccount/default -- kubectl -n <app> get serviceaccounts -o n
     ),
     faults=_FAULTS,
     draw=_draw,
-    needs_user_ids=False,
 )
 
 INCIDENTS = (

@@ -23,13 +23,13 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     patch,
     patch_pod,
     patch_server,
-    pod_spec,
     safeguard,
     scenario,
     variant,
     with_variable,
     wrong_value,
 )
+from labkit.practice.drills.catalog.incidents.small_apps import pod_spec_of
 from labkit.practice.drills.catalog.shop import expect_none
 from labkit.practice.drills.model import App, Evidence, Goal, Incident
 
@@ -67,7 +67,7 @@ _STARTING = _NEEDS + edited(
 
 
 def _judge_needs(app: App) -> Iterator[Verdict]:
-    resources = pod_spec(app)["containers"][0].get("resources") or {}
+    resources = pod_spec_of(app, "web")["containers"][0].get("resources") or {}
     memory = resources.get("requests", {}).get("memory", "0")
     yield expect(
         exact(memory) >= exact(app["memory"]),
@@ -81,8 +81,9 @@ def _judge_needs(app: App) -> Iterator[Verdict]:
 
 def _judge_pool(app: App) -> Iterator[Verdict]:
     yield from _judge_needs(app)
+    selector = pod_spec_of(app, "web").get("nodeSelector") or {}
     yield expect(
-        (pod_spec(app).get("nodeSelector") or {}).get(f"{app['app']}.test/pool") == app["pool"],
+        selector.get(f"{app['app']}.test/pool") == app["pool"],
         expected="the Pod still runs only on nodes of its pool",
         found="its node selector was changed or removed",
     )
@@ -192,7 +193,7 @@ def _judge_timeout(app: App) -> Verdict:
 
 def _judge_verifier(app: App) -> Iterator[Verdict]:
     yield _judge_timeout(app)
-    containers = str(pod_spec(app).get("initContainers"))
+    containers = str(pod_spec_of(app, "web").get("initContainers"))
     yield expect(
         "wc -l" in containers and app["key"] in containers,
         expected="an init container that verifies the catalog's file",

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from random import Random
 
 from labkit.base.polling import wait_until
 from labkit.judging.checks import Verdict, expect
-from labkit.practice.drills.catalog import kube_requirements
+from labkit.practice.drills.catalog.incidents.small_apps import IN_KUBERNETES
 from labkit.practice.drills.catalog.shop import RECOVERY_S
 from labkit.practice.drills.model import (
     App,
@@ -17,7 +18,6 @@ from labkit.practice.drills.model import (
     Fault,
     Goal,
     Incident,
-    Scenario,
 )
 
 __all__ = ["INCIDENTS"]
@@ -260,27 +260,21 @@ _FAULTS = (
     ),
 )
 
-_SCENARIO = Scenario(
-    name="kubernetes",
+_SCENARIO = replace(
+    IN_KUBERNETES,
     description="The next town votes in the namespace <app>. Its Deployment vote puts each vote on "
     "a list in queue, and result takes the votes from there whenever someone asks for the totals. "
     "Monitoring has just cast some test votes. To vote, and to read the totals:\n"
     f"    {_K} exec deployment/vote -- wget -qO- 'vote/?coffee' result",
     files={"town.yaml": _MANIFEST, "server": _PROGRAM},
     prepare=f"kubectl create namespace <app>\n{_K} create configmap program --from-file server",
-    companion="",
     deploy=f"{_K} create -f town.yaml",
-    redeploy="",
-    url="",
-    visit="",
     first_hint="Follow a vote from end to end, in the logs of the Deployments in the namespace "
     "<app>. Where its trail ends, compare the settings of the two sides.",
-    shells=kube_requirements.shells,
     requirements=(_COUNTED, Goal("The town's rehearsal keeps running", "", _judge_rehearsal)),
     faults=_FAULTS,
     disturbance=Disturbance("All of this holds after the Pods are replaced", _replace_pods),
     draw=_draw,
-    needs_user_ids=False,
 )
 
 INCIDENTS = (Incident("election", _SCENARIO),)

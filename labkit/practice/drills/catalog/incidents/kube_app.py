@@ -20,6 +20,7 @@ from labkit.judging.checks import Missing, Verdict, expect
 from labkit.judging.state.commands import recording
 from labkit.judging.state.leaks import leaks_in_namespace
 from labkit.practice.drills.catalog import kube_requirements as must
+from labkit.practice.drills.catalog.incidents.small_apps import IN_KUBERNETES
 from labkit.practice.drills.catalog.shop import expect_none
 from labkit.practice.drills.model import (
     App,
@@ -59,7 +60,6 @@ __all__ = [
     "patch",
     "patch_pod",
     "patch_server",
-    "pod_spec",
     "refused_token",
     "safeguard",
     "scenario",
@@ -294,11 +294,6 @@ def _deployment_of(app: App, role: str) -> dict[str, Any]:
     return app.world.object("deployments.apps", app[role], seen_from(app, role)["app"])
 
 
-def pod_spec(app: App, role: str = "web") -> dict[str, Any]:
-    """Return the Pod spec of a tier's Deployment."""
-    return dict(_deployment_of(app, role)["spec"]["template"]["spec"])
-
-
 def _tiers(app: App) -> list[str]:
     return app["tiers"].split()
 
@@ -480,8 +475,8 @@ def scenario(
     has_api = "API_URL" in manifest
     calls = ", and gets its catalog from the Deployment <api>" if has_api else ""
     fixed = {"replicas": replicas, "tiers": "web api" if has_api else "web"}
-    shop = Scenario(
-        name="kubernetes",
+    shop = replace(
+        IN_KUBERNETES,
         description=f"In the namespace <app>, the Deployment <web> serves a shop{calls}. "
         f"The current catalog is `<item> <price>`. {description}".rstrip(),
         files={"shop.yaml": manifest, "client.yaml": _CLIENT, "server": _PROGRAM},
@@ -490,11 +485,8 @@ kubectl create namespace <app>
 {KUBECTL} create configmap program --from-file server
 {KUBECTL} create -f client.yaml
 {prepare}""",
-        companion="",
         deploy=f"{KUBECTL} create -f shop.yaml",
         history=f"{KUBECTL} wait pod/<client> --for condition=Ready --timeout 60s",
-        redeploy="",
-        url="",
         visit=VISIT,
         first_hint=first_hint,
         shells=_shells,
@@ -502,6 +494,5 @@ kubectl create namespace <app>
         faults=variants,
         disturbance=NEW_PODS,
         draw=partial(_draw, fixed, names or {}, draw),
-        needs_user_ids=False,
     )
     return replace(shop, **changes)

@@ -10,12 +10,12 @@ from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig, expect_output
 from labkit.judging.state.swarm import Node
 from labkit.practice.drills.catalog.incidents.swarm_services import (
+    IN_SWARM,
     UPDATE,
     manager,
     running_tasks,
-    task_shells,
 )
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident, Scenario
+from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
 
 __all__ = ["INCIDENTS"]
 
@@ -100,8 +100,8 @@ def _judge_next_task(app: App) -> Iterator[Verdict]:
 
 _SERVES = Goal("One task of <app> runs, and serves the earlier orders", "", _judge_orders)
 _NEXT_TASK = Goal("However it ends, its replacement will do the same", "", _judge_next_task)
-_SCENARIO = Scenario(
-    name="swarm",
+_SCENARIO = replace(
+    IN_SWARM,
     description="The service <app> keeps a shop's orders in /data/orders, in the local volume "
     "<volume>, and serves that file on port <port>. Do not copy or move the orders.",
     files={"Dockerfile": _DOCKERFILE, "shop": _PROGRAM},
@@ -111,18 +111,10 @@ docker build -q -t <app>:1 .
 docker --context <home> volume create <volume>
 {_ON_VOLUME} sh -c 'echo order <first_order> > /data/orders'
 """,
-    companion="",
-    deploy="",
-    redeploy="",
-    url="",
-    visit="",
     first_hint=f"Start with `{_TASKS}`. Then read the service's logs, its specification "
     f"(`{_SPECIFICATION}`) and that of the nodes (`docker node inspect --pretty NODE`).",
-    shells=task_shells,
     requirements=(_SERVES, _NEXT_TASK),
-    faults=(),
     draw=_draw,
-    needs_user_ids=False,
 )
 
 _LOST_LABEL = Fault(

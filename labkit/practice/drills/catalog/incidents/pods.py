@@ -7,14 +7,15 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from random import Random
 from typing import Any
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.commands import recording
 from labkit.practice.drills.catalog.incidents.kube_app import KUBECTL
-from labkit.practice.drills.catalog.kube_requirements import shells
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident, Scenario
+from labkit.practice.drills.catalog.incidents.small_apps import IN_KUBERNETES
+from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
 
 __all__ = ["INCIDENTS"]
 
@@ -241,24 +242,19 @@ _VARIANTS = (
     ),
 )
 
-_POD = Scenario(
-    name="kubernetes",
+_POD = replace(
+    IN_KUBERNETES,
     description="A shop runs as the Pod <web>, in the namespace <app>: add `-n <app>` to your "
     "commands. Its developers have delivered the new image <image>, without any notes.",
     files={"pod.yaml": _MANIFEST},
     prepare=f"kubectl create namespace <app>\n{_BUILD}",
-    companion="",
     deploy="kubectl apply --force -f pod.yaml",
     redeploy="kubectl apply --force -f <directory>/pod.yaml",
-    url="",
-    visit="",
     first_hint="Read the Pod's READY, STATUS and RESTARTS, and its events. Then compare the log of "
     "each container with the manifest.",
-    shells=shells,
     requirements=(_STAYS_UP, _KEEPS_DESIGN),
     faults=_VARIANTS,
     draw=_draw,
-    needs_user_ids=False,
 )
 
 INCIDENTS = (Incident("pod-manifest", _POD),)

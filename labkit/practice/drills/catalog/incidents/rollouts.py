@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from random import Random
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig
 from labkit.judging.state.leaks import leaks_in_swarm
 from labkit.practice.drills.catalog.incidents.swarm_services import (
+    IN_SWARM,
     UPDATE,
     manager,
     running_tasks,
-    task_shells,
 )
 from labkit.practice.drills.catalog.shop import expect_none, notices_outage
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident, Scenario
+from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
 
 __all__ = ["INCIDENTS"]
 
@@ -214,8 +215,8 @@ docker secret create --label serial=<new_serial> <app>-key-<new_secret> new-key
     ),
 )
 
-_SCENARIO = Scenario(
-    name="swarm",
+_SCENARIO = replace(
+    IN_SWARM,
     description="The service <app> runs a shop with two replicas. Its images, <app>:1 and "
     "<app>:2, come from another team, and you may not change them.",
     files={
@@ -229,14 +230,8 @@ _SCENARIO = Scenario(
         "test-key": "<test_serial>:<first_order>",
     },
     prepare=_PREPARE,
-    companion="",
-    deploy="",
-    redeploy="",
-    url="",
-    visit="",
     first_hint=f"`{_SPECIFICATION}` says how the update ended, `docker service ps --no-trunc "
     "<app>` what happened to each task, and `docker service logs <app>` why.",
-    shells=task_shells,
     requirements=(
         _RELEASED,
         Goal("Swarm would notice a task whose /healthz fails", "", _judge_health_check),
@@ -244,7 +239,6 @@ _SCENARIO = Scenario(
     ),
     faults=_FAULTS,
     draw=_draw,
-    needs_user_ids=False,
 )
 
 INCIDENTS = (Incident("rollouts", _SCENARIO),)

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from random import Random
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig, expect_output
-from labkit.practice.drills.catalog.incidents.swarm_services import UPDATE, manager, task_shells
+from labkit.practice.drills.catalog.incidents.swarm_services import IN_SWARM, UPDATE, manager
 from labkit.practice.drills.catalog.shop import CATALOG, GENUINE, SERVER
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident, Scenario
+from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
 
 __all__ = ["INCIDENTS"]
 
@@ -115,8 +116,8 @@ _FAULTS = (
     ),
 )
 
-_SCENARIO = Scenario(
-    name="swarm",
+_SCENARIO = replace(
+    IN_SWARM,
     description="In the swarm of manager-1 and worker-1, customers reach the service <web> through "
     "the routing mesh. It calls the service <api>, at the address in its variable API_URL, over "
     "the overlay <back>. Monitoring has just requested the page.",
@@ -132,18 +133,12 @@ docker build -q -t <app>:1 .
 docker network create -d overlay --attachable --subnet <subnet> <back>
 docker network create -d overlay <trial>
 """,
-    companion="",
     deploy="sh deploy.sh",
-    redeploy="",
-    url="",
-    visit="",
     first_hint="Follow a request. `docker service logs` shows how far it got, and `docker service "
     "inspect --pretty` a service's ports, networks and variables.",
-    shells=task_shells,
     requirements=(_PAGE, _SURVIVES, GENUINE),
     faults=_FAULTS,
     draw=_draw,
-    needs_user_ids=False,
 )
 
 INCIDENTS = (Incident("discovery", _SCENARIO, suffix="b"),)

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from functools import partial
 from random import Random
 
 from labkit.judging.checks import Verdict, expect
+from labkit.practice.drills.catalog.incidents.swarm_services import IN_SWARM
 from labkit.practice.drills.model import (
     App,
     Evidence,
@@ -14,7 +16,6 @@ from labkit.practice.drills.model import (
     Goal,
     Incident,
     Relapse,
-    Scenario,
     Shell,
 )
 
@@ -183,19 +184,13 @@ _FAULTS = (
     ),
 )
 
-_SCENARIO = Scenario(
-    name="swarm",
+_SCENARIO = replace(
+    IN_SWARM,
     description="A hand-made overlay with the VNI <vni> connects the container <client> "
     "(10.9.1.11) on the node <left> with <web> (10.9.1.12) on the node <right>. Each node has the "
     "bridge shop0 and the VTEP tunnel0. The VTEPs use the underlay addresses <left_ip> and "
     "<right_ip>, in that order, which are the same when your work is graded.",
-    files={},
     prepare=_PREPARE + _LINKS,
-    companion="",
-    deploy="",
-    redeploy="",
-    url="",
-    visit="",
     first_hint="Ping with `docker --context <left> exec`, and see with `%lab capture underlay` how "
     f"far the packets get. Then compare the nodes with `%host --node`: `{_SHOW_VTEP}` and "
     f"`{_SHOW_FDB}`.",
@@ -206,7 +201,6 @@ _SCENARIO = Scenario(
     ),
     faults=_FAULTS,
     draw=_draw,
-    needs_user_ids=False,
 )
 
 INCIDENTS = (Incident("tunnel", _SCENARIO, suffix="a"),)
