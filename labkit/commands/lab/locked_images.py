@@ -28,6 +28,7 @@ from labkit.coursefiles.image_lock import (
     lock_key,
     read_lock,
 )
+from labkit.dockerapi.labels import STAND_IN_LABEL
 from labkit.lesson_labs.labs import current_lab
 
 __all__ = [
@@ -39,8 +40,6 @@ __all__ = [
     "prefer_locked",
     "renew_lock",
 ]
-
-_STAND_IN_LABEL = "org.labkit.stand-in"
 
 
 def fetch_image(
@@ -205,7 +204,7 @@ def _describe_local(client: Client, image: LockedImage) -> str:
     if image.by_digest.familiar in details["RepoDigests"]:
         return f"{image.version}, as locked"
     replacement = f"to replace it, docker rmi {image.name} and fetch again"
-    if _STAND_IN_LABEL in (details["Config"].get("Labels") or {}):
+    if STAND_IN_LABEL in (details["Config"].get("Labels") or {}):
         return f"a stand-in; {replacement} with a network"
     if image.by_version.familiar in details["RepoTags"]:
         return f"{image.version}, with another digest than the locked one"

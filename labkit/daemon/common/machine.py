@@ -89,8 +89,3 @@ def _lower_oom_score() -> None:
     with contextlib.suppress(OSError), open("/proc/self/oom_score_adj", "w") as file:
         # dockerd's systemd unit has the same score.
         file.write("-500" if os.geteuid() == 0 else "0")
-
-
-def hostname_of(node: str) -> str:
-    """Return the name that `docker node ls` shows for a node. The lab host has the machine's."""
-    return os.uname().nodename if node == DEFAULT_NODE else node

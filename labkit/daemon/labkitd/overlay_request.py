@@ -9,9 +9,9 @@ from ipaddress import ip_address, ip_interface
 from typing import TYPE_CHECKING
 
 from labkit.base.types import JsonDict
-from labkit.daemon.common.machine import hostname_of
 from labkit.daemon.labkitd.overlay_endpoints import Endpoint
 from labkit.daemon.labkitd.view_request import STARTING_NS, Route, Sender
+from labkit.host.isolation.anchor import host_name
 from labkit.host.network.capture.sample_request import (
     listening_ports,
 )
@@ -131,9 +131,7 @@ def _sender(entry: JsonDict, target: Endpoint, endpoints: Sequence[Endpoint]) ->
 
 def _same_node_note(lab: Lab, target: Endpoint) -> str:
     network = target.table["network"]
-    note = (
-        f"Only {hostname_of(target.node)} has the network {network}, so no packet enters a tunnel."
-    )
+    note = f"Only {host_name(target.node)} has the network {network}, so no packet enters a tunnel."
     if target.service and len(lab.commons.overlays) > 1:
         note += " Another node gets it with its first task on that network."
     return note

@@ -22,7 +22,8 @@ from typing import TYPE_CHECKING, Protocol
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, Unavailable
 from labkit.base.tasks import supervise
 from labkit.base.types import JsonDict
-from labkit.daemon.common.machine import DEFAULT_NODE, hostname_of
+from labkit.daemon.common.machine import DEFAULT_NODE
+from labkit.host.isolation.anchor import host_name
 
 if TYPE_CHECKING:
     from labkit.daemon.controlplane.members.admin import MemberAdmin
@@ -136,7 +137,7 @@ class Chaos:
         return entry
 
     async def _resolve_target(self, target: str) -> str:
-        if target == hostname_of(DEFAULT_NODE) and target not in self._fleet.names():
+        if target == host_name(DEFAULT_NODE) and target not in self._fleet.names():
             return DEFAULT_NODE
         if target != "leader":
             return target

@@ -313,9 +313,10 @@ def _comparison_state(data: Mapping[str, Any]) -> State:
         same = "no layer is the same from the bottom up"
     else:
         same = f"the lowest {shared} layer{' is' if shared == 1 else 's are'} the same"
+    subject = f"the image of {other['name']}" if "writable" in other else other["name"]
     return {
         "name": other["name"],
-        "title": f"Compared with {'the image of ' * ('writable' in other)}{other['name']}: {same}",
+        "title": f"Compared with {subject}: {same}",
         "counts": ", ".join(counts) or "no file differs",
         "pairs": pairs,
         # Only a comparison with a container is about the writable layers.

@@ -13,7 +13,6 @@ from labkit.base.errors import NotFound
 from labkit.base.listing import abbreviate
 from labkit.base.port_argument import port_in
 from labkit.base.types import JsonDict
-from labkit.daemon.common.machine import hostname_of
 from labkit.daemon.http.call import Call, json_response, run_shielded
 from labkit.daemon.http.routing import Route, delete, get, post
 from labkit.daemon.labkitd import view_request
@@ -27,6 +26,7 @@ from labkit.daemon.labkitd.overlay_endpoints import (
     underlay_addresses,
 )
 from labkit.host.engine.networks.captures import PODS, UNDERLAY
+from labkit.host.isolation.anchor import host_name
 from labkit.host.network.overlay.underlay import GATEWAY
 
 if TYPE_CHECKING:
@@ -260,13 +260,13 @@ async def flow(call: Call[Lab]) -> web.Response:
 def _use_hostnames(report: JsonDict) -> None:
     """Name the nodes of a capture across a swarm as `docker node ls` does."""
     for table in report["tables"]:
-        table["node"] = hostname_of(table["node"])
+        table["node"] = host_name(table["node"])
         if table["host"] == str(GATEWAY):
             report["names"][table["host"]] = table["node"]
     for packet in report["flows"]:
         for hop in packet["hops"]:
             node, slash, container = hop["place"]["name"].partition("/")
-            hop["place"]["name"] = hostname_of(node) + slash + container
+            hop["place"]["name"] = host_name(node) + slash + container
 
 
 async def list_tunnels(call: Call[Lab]) -> web.Response:

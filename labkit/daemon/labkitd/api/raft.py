@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 from aiohttp import web
 
 from labkit.base.errors import InvalidParameter, Unsupported
-from labkit.daemon.common.machine import hostname_of
 from labkit.daemon.http.call import Call, json_response
 from labkit.daemon.http.routing import Route, get, post
+from labkit.host.isolation.anchor import host_name
 
 if TYPE_CHECKING:
     from labkit.daemon.controlplane.members.admin import MemberAdmin
@@ -99,7 +99,7 @@ async def elections(call: Call[Lab]) -> web.Response:
 async def table(call: Call[Lab]) -> web.Response:
     """GET /v1/raft: return each manager's role, term, vote, commit index and log."""
     admin = await _member_admin(call.state)
-    return json_response([row | {"name": hostname_of(row["name"])} for row in await admin.table()])
+    return json_response([row | {"name": host_name(row["name"])} for row in await admin.table()])
 
 
 async def live(call: Call[Lab]) -> web.Response:
@@ -110,7 +110,7 @@ async def live(call: Call[Lab]) -> web.Response:
     limit = _number(call, "limit", 1, _TRACE_EVENTS_MAX) or _TRACE_EVENTS_MAX
     wait_s = _number(call, "wait_s", 0, _WAIT_S_MAX) or 0
     page = await admin.trace(after, limit, wait_s)
-    names = {number: hostname_of(name) for number, name in page["meta"]["names"].items()}
+    names = {number: host_name(name) for number, name in page["meta"]["names"].items()}
     return json_response(page | {"meta": page["meta"] | {"names": names}})
 
 
@@ -126,7 +126,7 @@ async def propose(call: Call[Lab]) -> web.Response:
         raise InvalidParameter("value, key and node must be strings")
     admin = await _member_admin(call.state)
     result = await admin.propose(node, key or "/requests", value)
-    return json_response(result | {"node": hostname_of(result["node"])})
+    return json_response(result | {"node": host_name(result["node"])})
 
 
 ROUTES: tuple[Route, ...] = (

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Any
 from aiohttp import web
 
 from labkit.base.errors import NotFound
-from labkit.daemon.common.machine import hostname_of
 from labkit.daemon.common.namespace_contents import namespace_contents
 from labkit.daemon.common.procfs import ProcessOwner, describe_all, namespaces_of
 from labkit.daemon.http.call import Call, json_response
 from labkit.daemon.http.routing import Route, get
 from labkit.daemon.labkitd.api.confinement import confinements
 from labkit.daemon.labkitd.testbed_processes import owners_on_testbeds
+from labkit.host.isolation.anchor import host_name
 
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
@@ -73,7 +73,7 @@ async def namespaces(call: Call[Lab]) -> web.Response:
 
     lab = call.state
     node, engines = call.text("node") or lab.node, _engines(lab)
-    hostnames = {name: hostname_of(name) for name in engines}
+    hostnames = {name: host_name(name) for name in engines}
     if node not in engines and node == hostnames[lab.node]:
         node = lab.node
     if node not in engines:
