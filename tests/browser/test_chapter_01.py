@@ -68,7 +68,8 @@ def test_a_learner_fills_gaps_and_answers_questions_in_chapter_01(chapter):
     page.page.evaluate(f"window.jupyterapp.shell.currentWidget.content.scrollToItem({gap})")
     page.page.evaluate(f"window.jupyterapp.shell.currentWidget.content.activeCellIndex = {gap}")
     page.page.evaluate(run)
-    page.page.get_by_text("with your answer").wait_for()
+    outputs = page.page.locator(".jp-Notebook .jp-OutputArea")  # the announcer repeats a verdict
+    outputs.get_by_text("with your answer").wait_for()
     page.page.evaluate(
         "gap => { const cell = window.jupyterapp.shell.currentWidget.content.widgets[gap];"
         " const model = cell.model.sharedModel;"
@@ -78,8 +79,8 @@ def test_a_learner_fills_gaps_and_answers_questions_in_chapter_01(chapter):
     page.page.evaluate(f"window.jupyterapp.shell.currentWidget.content.activeCellIndex = {gap}")
     page.page.evaluate(run)
     # Another command than the chapter's own, and as right.
-    page.page.get_by_text("Correct.").wait_for()
-    page.page.get_by_text("The result is the lab host").wait_for()
+    outputs.get_by_text("Correct.").wait_for()
+    outputs.get_by_text("The result is the lab host").wait_for()
     page.shoot(".jp-Notebook", "chapter-01-gap.png")
     page.execute("%lab leave 01")
     assert page.errors() == []
