@@ -117,12 +117,14 @@ def _stopped_pod(line: TypedLine, output: str, kubectl: _Kubectl) -> str | None:
     if not line.operands:  # a selector chose the Pods
         return None
     name = line.operands[0] if "/" in line.operands[0] else f"pod/{line.operands[0]}"
-    obj = json.loads(kubectl(["get", name, *_namespace(line), "-o", "json"]))
-    if obj["kind"] != "Pod":
-        labels = obj["spec"]["selector"]["matchLabels"]
+    obj = json.loads(kubectl(["get", name, *_namespace(line), "-o", "json"]) or "{}")
+    if obj.get("kind") != "Pod":
+        labels = obj.get("spec", {}).get("selector", {}).get("matchLabels")
+        if not labels:  # the object does not exist, or is not a workload
+            return None
         selector = ",".join(f"{key}={value}" for key, value in labels.items())
         pods = kubectl(["get", "pods", "-l", selector, *_namespace(line), "-o", "json"])
-        items = json.loads(pods)["items"]
+        items = json.loads(pods or "{}").get("items", [])
         if len(items) != 1:  # of several, the line's Pod is not known
             return None
         obj = items[0]

@@ -248,3 +248,16 @@ def test_the_magic_runs_a_shell_line_that_asks_a_question(shell, docker):
 def test_a_shell_line_expands_the_variables_of_its_function(shell, tmp_path):
     shell.run_cell("def write(line):\n    !echo {line} > out\nwrite('mine')")
     assert (tmp_path / "out").read_text() == "mine\n"
+
+
+@pytest.mark.parametrize(
+    "answer",
+    [
+        "",
+        '{"kind": "Service", "spec": {"selector": {"app": "web"}}}',
+        '{"kind": "CronJob", "spec": {}}',
+    ],
+)
+def test_a_target_that_is_no_workload_gets_no_advice_and_logs_no_error(answer):
+    line = "logs kind/web"
+    assert advise_on_kubectl(line, tuple(line.split()), "error: no", lambda _: answer) is None
