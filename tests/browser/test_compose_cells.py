@@ -41,3 +41,4 @@ def test_compose_cells_show_progress_and_open_a_terminal(notebook: Callable[...,
     page.shoot(".jp-Notebook", "compose-page.png")
     terminal.type("exit")
     terminal.wait_state("ended")
+    page.execute("%compose down --volumes")  # later tests share this lab

@@ -132,10 +132,8 @@ def test_a_kubernetes_part(course, browser):
         assert low_contrast(page.locator(".jp-Cell.jp-mod-active .cm-content")) == []
         shortcut(student, "E", ".jp-FileEditor")
         shortcut(student, "N", ".jp-Cell")
-        advance(student, "____", "Shift+Enter")
-        answer(student, "localhost")
 
-        advance(student, "15-pod.svg", "Shift+Enter")
+        advance(student, "15-manifest.svg", "Shift+Enter")
         page.keyboard.press("Enter")
         assert page.locator(".lk-enlarged img").bounding_box()["width"] >= 860
         student.picture("diagram-enlarged")
@@ -143,12 +141,15 @@ def test_a_kubernetes_part(course, browser):
         page.keyboard.press("Escape")
         page.locator(".jp-Cell:focus").wait_for()
 
+        advance(student, "____", "Shift+Enter")
+        answer(student, "localhost")
+
         advance(student, "# Task 15.1", "Shift+Enter")
         answer(student, "%kubectl exec shop -c sidecar -- ls /tmp")
         advance(student, "kubectl delete -f", "Shift+Enter")
         student.hear(re.compile(r"Not yet.*Hint: \w+"))
         student.bar.get_by_text("Part 1 of").wait_for()
-        task = page.locator(".jp-Cell p", has_text="Task. The containers of a Pod")
+        task = page.locator(".jp-Cell p", has_text="Task. Create the file")
         check_in_every_window(student, "part", "Not yet", task)
         resize(student, "zoomed")
         shell(student, "kubectl exec shop -c web -- touch /tmp/checked")
