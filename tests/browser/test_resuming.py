@@ -51,8 +51,9 @@ def test_run_all_stops_at_the_first_gap(notebook, tmp_path):
     cells = learners_form(chapter_document("01"))["cells"]
     page = open_cells(notebook, tmp_path, "run-all.ipynb", cells)
     page.page.evaluate("void window.jupyterapp.commands.execute('notebook:run-all-cells')")
-    page.page.get_by_text("with your answer").wait_for(timeout=60_000)
+    outputs = page.page.locator(".jp-Notebook .jp-OutputArea")  # the announcer repeats a verdict
+    outputs.get_by_text("with your answer").wait_for(timeout=60_000)
     page.execute("%lab leave 01")
-    assert page.page.get_by_text("This cell was not run").count() == 1
+    assert outputs.get_by_text("This cell was not run").count() == 1
     assert page.page.get_by_text("NameError").count() == 0
     page.shoot(".jp-Notebook", "run-all.png")

@@ -140,7 +140,8 @@ def test_buttons_answer_while_a_cell_runs_and_the_chapter_ends(course, browser):
         student.click("Check")
         student.see("You have finished chapter 00")
         student.button("Next 02").wait_for()
-        assert not student.page.get_by_text("Not yet").count()
+        # The announcer lies outside #main, and keeps the earlier verdict for a while.
+        assert not student.page.locator("#main").get_by_text("Not yet").count()
         student.picture("finished")
 
 
