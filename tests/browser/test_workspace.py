@@ -1,5 +1,7 @@
 """A lesson beside its files and its terminal, on a laptop's screen."""
 
+import re
+
 import pytest
 
 from labkit.base.polling import wait_until
@@ -10,6 +12,7 @@ pytestmark = pytest.mark.slow
 
 CHAPTER = "notebooks/09-compose.ipynb"
 EXERCISE = "exercises/02-running-containers/02-running-containers.ipynb"
+OUTLINE = re.compile(r"/labkit/api/course\?")
 COMPOSE = """\
 name: counter
 services:
@@ -153,11 +156,17 @@ def test_a_renamed_exercise_hands_in_its_work_in_the_terminal(course, browser):
         student.click("Terminal")
         shell(student, "docker rename bluebell billing")
         renamed = EXERCISE.replace("containers.ipynb", "mine.ipynb")
+        held = []  # on a slow server, Check comes before the outline with the new name
+        student.page.route(OUTLINE, lambda route: held.append(route))
         student.page.evaluate(
             "paths => jupyterapp.serviceManager.contents.rename(...paths)", [EXERCISE, renamed]
         )
         student.page.locator(".lm-TabBar-tab", has_text="mine").click()
         student.click("Check")
+        assert held
+        student.page.route(OUTLINE, lambda route: route.continue_())
+        for route in held:
+            route.continue_()
         student.see_result("1 of")
         student.picture("exercise")
         student.click("Hand in")

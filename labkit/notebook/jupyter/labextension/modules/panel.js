@@ -32,12 +32,14 @@ class CoursePanel {
     this.course = new Course(request, () => this.#draw());
     this.workspace = new Workspace(app, this.course, database);
     this.actions = new Actions(app, this.course, jupyter, this.workspace, rendermime);
+    this.followedRename = Promise.resolve();
   }
 
   act(name, ...args) {
     return async (event) => {
       if (event?.detail > 1) return; // the second click of a double click
       try {
+        await this.followedRename; // until then, the open lesson has its old path
         await this.actions[name](...args);
       } catch (error) {
         this.jupyter.showErrorMessage("The course panel could not do that", error);
@@ -211,7 +213,9 @@ export async function makePlugin(loadShared) {
         notebook.context.pathChanged.connect((_, renamed) => {
           workspace.rename(path, renamed);
           path = renamed;
-          Promise.resolve(course.outline && course.reload()).then(follow, console.warn);
+          panel.followedRename = Promise.resolve(course.outline && course.reload())
+            .then(follow)
+            .catch(console.warn);
         });
       });
       const { executionScheduled, executed } = jupyter.NotebookActions;
