@@ -51,6 +51,8 @@ class Goal:
     symptom: str
     function: Callable[[App], Verdict | Iterable[Verdict]]
     wait_s: float = 0.0
+    added_after: str = ""
+    """The last release whose incident did not have this goal, such as "0.8.0"."""
 
     @property
     def check(self) -> Check:
@@ -228,6 +230,8 @@ class Scenario:
     """Returns further values for the placeholders, or others, given those that every drill has."""
     needs_user_ids: bool = True
     """Whether anything in it runs as, or belongs to, another user than root."""
+    loss: Callable[[App], str] | None = None
+    """Returns a sentence on what a goal needs and the learner has destroyed for good, or ""."""
 
     def variant(self, fault: str, name: str, evidence: Evidence, **changes: Any) -> Scenario:
         """Return the scenario with only one of its faults, as the variant `name` of an incident."""
