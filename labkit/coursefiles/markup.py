@@ -4,6 +4,7 @@
     #| gap: --memory               the text that the learner types
     #| begin gap … #| end gap      the same for several lines
     #| exit 1: cat /data           a command that is meant to fail, and its status
+    #| action: chaos kill *        a command of the cell that the learner may run in a view instead
     #| needs: memory-limit         what the machine must have
     #| ordered                     on a question: do not shuffle the choices
     - [x] CHOICE                   on a question: the choice that the explanation describes
@@ -25,6 +26,7 @@ from copy import deepcopy
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
+from labkit.coursefiles.action_marks import action_lines
 
 __all__ = ["OPTIONAL", "is_on_route", "read_marks", "source_of", "without_marks"]
 
@@ -39,7 +41,7 @@ _NO_WORK = re.compile(
 )
 _USAGE = (
     "name: NAME, gap: TEXT, begin gap and end gap, exit STATUS: TEXT, needs: NEED…, ordered, "
-    "minutes: NUMBER, pulls: IMAGE…, lab: own, names: KIND NAME…"
+    "action: COMMAND, minutes: NUMBER, pulls: IMAGE…, lab: own, names: KIND NAME…"
 )
 
 
@@ -102,6 +104,8 @@ def _read_cell(source: str, marks: dict[str, Any]) -> None:
                 pass
             case ["exit", *statuses] if words and "".join(statuses).isdecimal():
                 marks.setdefault("exit_status", {})[value.strip()] = list(map(int, statuses))
+            case ["action"] if words:
+                marks.setdefault("actions", []).append(value.strip())
             case ["needs" | "pulls" as name] if words:
                 marks.setdefault(name, []).extend(value.replace(",", " ").split())
             case ["lab"] if words == ["own"]:
@@ -116,6 +120,9 @@ def _read_cell(source: str, marks: dict[str, Any]) -> None:
                 marks.setdefault("names", {}).setdefault(words[0], []).extend(words[1:])
             case _:
                 raise ValueError(f"cannot read the mark `#| {line}`")
+    patterns = marks.get("actions", ())
+    for index in set(range(len(patterns))) - action_lines(patterns, code).keys():
+        raise ValueError(f"the action {patterns[index]!r} matches no command of the cell")
     if len(gaps) > 1:
         raise ValueError("a cell can have only one gap")
     for text in gaps:

@@ -157,6 +157,8 @@ class Step:
     read_outcome: Callable[[Any], str | None] | None = None
     name: str = ""
     resumes: bool = False
+    actions: tuple[str, ...] = ()
+    """The patterns of the commands that the learner may run in a view instead."""
 
     @property
     def title(self) -> str:
@@ -451,6 +453,7 @@ def _step(
         _waits(cell),
         name=_labkit_metadata(cell).get("name", ""),
         resumes="resume" in _tags(cell),
+        actions=tuple(_labkit_metadata(cell).get("actions", ())),
     )
 
 

@@ -36,7 +36,9 @@ from labkit.tutor.part_change import enter_part, prepare_part
 from labkit.tutor.persistent_state import PersistentState
 from labkit.tutor.questions import question_of
 from labkit.tutor.verdicts import StepRun, Verdicts
+from labkit.tutor.view_steps import ViewSteps
 from labkit.tutor.waits import WaitTimeoutError, run_wait, with_waits
+from labkit.views.common import actions
 from labkit.views.common.display import has_frontend
 
 if TYPE_CHECKING:
@@ -86,14 +88,17 @@ class Guide(Stage):
         self.entry = self.state.entry
         self.verdicts = Verdicts(self.state, tells=tells)
         self.checker = Checker(self.verdicts)
+        self.view_steps = ViewSteps(self.state)
 
     def install(self) -> None:
         """Add the stage."""
         pipeline_of(self.shell).add(self)
+        actions.lesson[:] = [self.view_steps]
 
     def uninstall(self) -> None:
         """Remove the stage."""
         pipeline_of(self.shell).remove(self.slot)
+        actions.lesson.clear()
         if self.verdicts.run is not None:
             self.verdicts.run.exit_stack.close()
 
@@ -107,6 +112,7 @@ class Guide(Stage):
         if self.verdicts.run is not None:  # the call may stand in any cell, which is not judged
             self.verdicts.run.exit_stack.close()
             self.verdicts.run.cell, self.verdicts.run.starts_part = None, True
+        self.view_steps.forget()
         return prepare_part(self.checker, part, again=again)
 
     def start_again(self) -> None:
@@ -115,6 +121,7 @@ class Guide(Stage):
             self.verdicts.run.exit_stack.close()
         self.entry.enter(self.state.owner)
         self.state.load()
+        self.view_steps.forget()
         enter_part(
             self.checker, self.state.current_part or self.state.journal.part or 1, again=True
         )
@@ -133,7 +140,7 @@ class Guide(Stage):
             if self._is_unfilled(cell.step, text):
                 return [f"from {__name__} import UnfilledGap\n", "raise UnfilledGap\n"]
             text = cell.step.source if cell.step.gap and BLANK in text else text
-            text = with_waits(text, cell.step)
+            text = with_waits(self.view_steps.without_taken(cell.step, text), cell.step)
         return without_task_label(text).splitlines(keepends=True)
 
     def _cell_id(self, source: str) -> str | None:
@@ -216,10 +223,12 @@ class Guide(Stage):
         elif not self._is_unfilled(step, run.source):
             self.checker.accept_repair_above(step)
             self.verdicts.evidence.pop(step.id, None)
-            self.verdicts.begin_step()
+            taken = self.view_steps.begin(step)
+            self.verdicts.begin_step(taken)
             self.state.prepare_step(step)
             run.exit_stack.enter_context(self.state.acting(step.id))
-            self._run_waits(step, "before")
+            if not taken:  # the state that it waits for is the one before the action
+                self._run_waits(step, "before")
             self.state.note_source(step, without_marks(run.source))
             advice = run.advice if step.gap and self.tells else None
             run.recording = run.exit_stack.enter_context(record(self.shell, advice=advice))

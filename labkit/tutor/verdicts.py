@@ -79,9 +79,12 @@ class Verdicts:
         self._finished_part = 0
         """A part that was just finished, until that has been shown."""
 
-    def begin_step(self) -> None:
-        """Forget the learner's own cells and commands, which belong to the step before."""
-        if self.terminal.finished():
+    def begin_step(self, actions: int = 0) -> None:
+        """Forget the learner's own cells and commands, which belong to the step before.
+
+        `actions` of those commands are the new step's own, and ran in a view.
+        """
+        if len(self.terminal.finished()) > actions:
             self.state.mark_disturbed()
         self.terminal.begin_step()
         self.added_cells.clear()

@@ -3,6 +3,8 @@
 
 export const SVG = "http://www.w3.org/2000/svg";
 const BEAT_MS = 10_000;
+const RESIZE_MS = 120;
+const MARGIN_PX = 26; // a view's padding, and room for a scroll bar
 
 // Declarations for a view's own first rule: the colours of VS Code, of JupyterLab, or light ones. VS Code's come first,
 // because its widget support defines JupyterLab's too, with light colours in every theme.
@@ -134,15 +136,22 @@ export function restoreMessageHandler(model) {
 // animations pause, and the functions in `redraws`, by the trait that they show, wait. Returns a function that ends it.
 export function whileVisible(model, el, redraws, onVisibility = (_isVisible) => {}) {
   restoreMessageHandler(model);
+  el.style.display = "block"; // an inline element has no width
   const view = newId();
   const pending = new Set();
   let isInViewport = false;
   let isVisible = false;
   let timer = 0;
+  let resizeTimer = 0;
+  let width = 0;
+
+  // Python lays a drawing out for this width (`Pane` in base.py). In steps, so that not every pixel is a new drawing.
+  const paneWidth = () => Math.floor((el.clientWidth - MARGIN_PX) / 20) * 20;
 
   function sendPresence(type) {
     try {
-      model.send({ type, view });
+      width = paneWidth();
+      model.send({ type, view, width });
     } catch {
       // the kernel that drew this view has exited, and the new one does not know it
       clearInterval(timer);
@@ -189,10 +198,16 @@ export function whileVisible(model, el, redraws, onVisibility = (_isVisible) => 
   });
   // A view in full screen leaves its container, which may then scroll away.
   intersections.observe(el.querySelector(":scope > :not(style)"));
+  const sizes = new ResizeObserver(() => {
+    clearTimeout(resizeTimer);
+    resizeTimer = setTimeout(() => isVisible && paneWidth() !== width && sendPresence("beat"), RESIZE_MS);
+  });
+  sizes.observe(el);
   document.addEventListener("visibilitychange", update);
   return () => {
     for (const [event, listener] of listeners) model.off(event, listener);
     intersections.disconnect();
+    sizes.disconnect();
     document.removeEventListener("visibilitychange", update);
     isInViewport = false;
     update();

@@ -8,6 +8,7 @@ import threading
 import time
 import weakref
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -15,18 +16,20 @@ import anywidget
 import traitlets
 
 from labkit.base.errors import LabkitError, NotFound
+from labkit.views.common.actions import run_action, terminal_environment
 from labkit.views.common.linker import link
 from labkit.views.common.still import picture_data, picture_metadata
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = ["LiveView", "View", "end_views", "module_file", "view_module"]
+__all__ = ["LiveView", "Pane", "View", "end_views", "module_file", "view_module"]
 
 _POLL_S = 0.7
 _QUIET_POLL_S = 3.0
 _QUIET_AFTER_S = 10.0
 _HEARTBEAT_TIMEOUT_S = 25.0
+_MIN_WIDTH, _MAX_WIDTH = 360, 940
 
 
 def module_file(name: str) -> Path:
@@ -40,6 +43,13 @@ def view_module(*names: str) -> str:
     Code that is appended to it can use the exports of these files and of base.js.
     """
     return link(module_file(name) for name in ("base.js", *names))
+
+
+@dataclass
+class Pane:
+    """The room that a view has in the browser. A drawing of this `width` is shown unscaled."""
+
+    width: int = _MAX_WIDTH
 
 
 class View(anywidget.AnyWidget):
@@ -127,10 +137,18 @@ class LiveView(View):
     Each rendering in the browser sends a `beat` at once and every ten seconds while visible, and
     `gone` when it is out of sight. A browser that disappears is detected by a timeout. Polling
     slows down while nothing changes and no cell runs.
+
+    The state may offer `actions` (actions.py). If `fetch` lays a drawing out, it reads `pane`, and
+    is called again when that changes.
     """
 
-    def __init__(self, fetch: Callable[[], Mapping[str, Any]], **kwargs: Any) -> None:
+    def __init__(
+        self, fetch: Callable[[], Mapping[str, Any]], *, pane: Pane | None = None, **kwargs: Any
+    ) -> None:
         self._fetch = fetch
+        self._pane = pane
+        self._environment = terminal_environment()
+        """An action is for the lab and the engine that the view shows, whatever is selected now."""
         self._lock = threading.Lock()
         self._last_heartbeats: dict[str, float] = {}
         self._thread: threading.Thread | None = None
@@ -172,7 +190,7 @@ class LiveView(View):
         self.refresh()
         with self._refresh_lock:
             self._stopped.set()
-            self.state = {**self.state, "error": reason}
+            self.state = {**self.state, "error": reason, "actions": []}
 
     def close(self) -> None:
         """Remove the view and end its thread."""
@@ -187,19 +205,43 @@ class LiveView(View):
             with self._lock:
                 self._last_heartbeats[view_id] = time.monotonic()
                 self._start_polling()
+            self._resize(content.get("width"))
+        elif content.get("type") == "action":
+            self._in_background(self._act, content.get("id"), view_id)
         elif content.get("type") == "gone":
             with self._lock:
                 self._last_heartbeats.pop(view_id, None)
 
-    def _start_polling(self) -> None:
-        if self.is_polling or self._stopped.is_set():
+    def _resize(self, width: object) -> None:
+        if self._pane is None or not isinstance(width, int) or width <= 0:
             return
+        width = max(_MIN_WIDTH, min(_MAX_WIDTH, width))
+        if width != self._pane.width:
+            self._pane.width = width
+            self._in_background(self.refresh)
+
+    def _act(self, action_id: object, view_id: str) -> None:
+        offered = self.state.get("actions", ())
+        command = next((entry["command"] for entry in offered if entry["id"] == action_id), "")
+        if command and not self._stopped.is_set():
+            reply = run_action(command, self._environment)
+        else:
+            reply = {"objection": "That action is no longer offered, because the lab has changed."}
+        self.refresh()
+        self.send({**reply, "type": "action", "view": view_id})
+
+    def _in_background(self, work: Callable[..., None], *arguments: object) -> threading.Thread:
         # The copied context keeps the thread's messages attributed to this view's cell.
         context = contextvars.copy_context()
-        self._thread = threading.Thread(
-            target=context.run, args=(self._poll,), name="labkit-view", daemon=True
+        thread = threading.Thread(
+            target=context.run, args=(work, *arguments), name="labkit-view", daemon=True
         )
-        self._thread.start()
+        thread.start()
+        return thread
+
+    def _start_polling(self) -> None:
+        if not self.is_polling and not self._stopped.is_set():
+            self._thread = self._in_background(self._poll)
 
     def _has_viewers(self) -> bool:
         self._last_heartbeats = {

@@ -4,10 +4,13 @@
 //
 // A view may also provide: state.narrow, a second drawing for narrow layouts; state.details, the content that a click
 // opens below, keyed by data-id; and a trait `live`, with texts for data-live elements (and animated data-flow lines)
-// that change too often to redraw; and state.code, the engine's functions to offer below. All are optional.
+// that change too often to redraw; and state.code, the engine's functions to offer below; state.actions (actions.py); and
+// state.change (change.js). All are optional.
 
 import { SOURCE_CSS, SourcePanel } from "../source/panel.js";
+import { ActionPanel, ACTIONS_CSS } from "./actions.js";
 import { h, onTheme, styleElement, themed, whileVisible } from "./base.js";
+import { CHANGE_CSS, ChangeNote } from "./change.js";
 import { focusedIn } from "./controls.js";
 import CSS from "./drawing.css" with { type: "text" };
 
@@ -29,7 +32,9 @@ class DrawingView {
     this.more = h("div");
     this.scroll = h("div", { class: "lkd-scroll", tabindex: 0 });
     this.source = new SourcePanel(model);
-    this.root = h("section", { class: "lkd" }, this.source.element);
+    this.change = new ChangeNote();
+    this.actions = new ActionPanel(model, { drawing: this.scroll });
+    this.root = h("section", { class: "lkd" }, this.change.element, this.actions.element, this.source.element);
     this.root.addEventListener("keydown", (event) => {
       if (event.key === "Escape" && this.selected) this.leave();
     });
@@ -80,8 +85,14 @@ class DrawingView {
   }
 
   draw() {
-    const { root, el, scroll } = this;
     const state = this.model.get("state");
+    this.drawPicture(state);
+    this.change.draw(this.scroll, state.change);
+    this.actions.draw();
+  }
+
+  drawPicture(state) {
+    const { root, el, scroll } = this;
     const svg = state.narrow && el.clientWidth && el.clientWidth < NARROW_PX ? state.narrow : state.svg;
     this.unfold();
     this.source.offer(state.code);
@@ -91,16 +102,16 @@ class DrawingView {
     const focused = focusedIn(root)?.dataset.id;
     root.setAttribute("aria-label", `${state.name} view`);
     const { scrollTop } = scroll;
-    const code = this.source.element; // it stays in place, to keep its focus and its scroll position
-    while (root.firstChild !== code) root.firstChild.remove();
-    if (state.error) code.before(h("div", { class: "lkd-warn", role: "status" }, `Not live: ${state.error}`));
+    const rest = this.change.element; // it and what follows stay in place, to keep the focus and scroll positions
+    while (root.firstChild !== rest) root.firstChild.remove();
+    if (state.error) rest.before(h("div", { class: "lkd-warn", role: "status" }, `Not live: ${state.error}`));
     const drawn = themed(svg || "", root);
     if (drawn) {
       scroll.replaceChildren(drawn);
-      code.before(scroll);
+      rest.before(scroll);
       scroll.scrollTop = scrollTop;
     }
-    code.before(this.more, h("div", { class: "lkd-sr" }, state.text || ""));
+    rest.before(this.more, h("div", { class: "lkd-sr" }, state.text || ""));
     for (const group of root.querySelectorAll("[data-id]")) this.makeInteractive(group, state);
     if (this.picked) this.pick(this.picked);
     this.flow();
@@ -133,7 +144,7 @@ class DrawingView {
 
 function render({ model, el }) {
   const view = new DrawingView(model, el);
-  el.replaceChildren(styleElement(CSS + SOURCE_CSS), view.root);
+  el.replaceChildren(styleElement(CSS + SOURCE_CSS + CHANGE_CSS + ACTIONS_CSS), view.root);
   const unthemed = onTheme(() => {
     view.last = "";
     view.draw();
@@ -145,6 +156,7 @@ function render({ model, el }) {
   return () => {
     unthemed();
     sizes.disconnect();
+    view.actions.dispose();
     gone();
   };
 }

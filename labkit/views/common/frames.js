@@ -2,7 +2,9 @@
 // and a frame lists its parts and their positions.
 
 import { SOURCE_CSS, SourcePanel } from "../source/panel.js";
+import { ActionPanel, ACTIONS_CSS } from "./actions.js";
 import { h, placeParts, s, styleElement, whileVisible } from "./base.js";
+import { CHANGE_CSS, markChanged } from "./change.js";
 import { showWarning } from "./controls.js";
 import { stepFrame, STEPS_CSS } from "./steps.js";
 import CSS from "./frames.css" with { type: "text" };
@@ -33,19 +35,22 @@ class FramePlayer {
     this.svg.addEventListener("keydown", this.steps.keys);
   }
 
-  // [name, time, say, height, placements], where a placement is [key, part, x, y]
+  // [name, time, say, height, placements, changed], where a placement is [key, part, x, y]
   frames() {
     return this.model.get("state").frames;
   }
 
   go(to) {
     this.at = Math.max(0, Math.min(this.frames().length - 1, to));
-    const [, time, say, , placements] = this.frames()[this.at];
+    const [, time, say, , placements, changed] = this.frames()[this.at];
     const height = Math.max(...this.frames().map((entry) => entry[3])); // the buttons stay where they are
-    const parts = this.model.get("state").parts;
-    this.svg.setAttribute("viewBox", `0 0 ${WIDTH} ${height}`);
+    const { parts, width } = this.model.get("state");
+    this.svg.setAttribute("viewBox", `0 0 ${width ?? WIDTH} ${height}`);
+    this.svg.classList.toggle("lkfr-fitted", Boolean(width));
+    this.svg.style.setProperty("--width", `${width ?? WIDTH}px`);
     this.svg.setAttribute("aria-label", say);
     placeParts(this.svg, parts, placements);
+    markChanged(this.svg, changed);
     this.slider.max = this.frames().length - 1;
     this.slider.value = this.at;
     this.slider.setAttribute("aria-valuetext", `${time} ${say}`);
@@ -94,6 +99,7 @@ function render({ model, el }) {
   head.append(title, facts, full);
   const player = new FramePlayer(model);
   const source = new SourcePanel(model);
+  const actions = new ActionPanel(model, { drawing: player.svg, onRun: () => player.steps.jump(Infinity) });
 
   function draw() {
     const state = model.get("state");
@@ -102,16 +108,19 @@ function render({ model, el }) {
     showWarning(warning, state.error);
     root.setAttribute("aria-label", `${state.name} view`);
     player.draw(state);
+    actions.draw();
     source.offer(state.code);
   }
 
-  root.append(head, warning, h("div", { class: "lkfr-scroll" }, player.svg), player.steps.bar, source.element);
-  el.replaceChildren(styleElement(CSS + STEPS_CSS + SOURCE_CSS), root);
+  const scroll = h("div", { class: "lkfr-scroll" }, player.svg);
+  root.append(head, warning, scroll, player.steps.bar, actions.element, source.element);
+  el.replaceChildren(styleElement(CSS + STEPS_CSS + SOURCE_CSS + CHANGE_CSS + ACTIONS_CSS), root);
   draw();
   const gone = whileVisible(model, el, { state: draw });
   return () => {
     player.steps.play(false);
     document.removeEventListener("fullscreenchange", rename);
+    actions.dispose();
     gone();
   };
 }

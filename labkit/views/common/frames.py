@@ -39,13 +39,17 @@ class Placed(NamedTuple):
 
 
 class Frame(NamedTuple):
-    """One moment. `name` identifies it even after earlier frames are dropped."""
+    """One moment. `name` identifies it even after earlier frames are dropped.
+
+    `changed` has the keys of the things to mark, and `say` tells who changed them and why.
+    """
 
     name: str
     time: str
     say: str
     height: float
     things: Sequence[Placed]
+    changed: Sequence[str] = ()
 
 
 class ShapePool:
@@ -67,7 +71,8 @@ class ShapePool:
 class FramesView(LiveView):
     """A live view with a browsable history.
 
-    `state` is {name, title, facts, parts, frames, start, step_ms, error}, and may have `code`.
+    `state` is {name, title, facts, parts, frames, start, step_ms, error}. It may have `code`,
+    `actions`, and the `width` that the frames are laid out for, which is `WIDTH` otherwise.
     """
 
     _esm = view_module("frames.js")
@@ -105,7 +110,8 @@ def show_frames(state: Mapping[str, Any]) -> None:
 def still(state: Mapping[str, Any], lines: int = 0) -> str:
     """Return the frame `start` as an SVG document, with the last `lines` captions."""
     title, facts = state["title"], " · ".join(state["facts"])
-    drawing = Drawing(WIDTH, title, facts)
+    width = state.get("width", WIDTH)
+    drawing = Drawing(width, title, facts)
     drawing.heading(_PAD, 26, title, facts, 16)
     frame = Frame(*state["frames"][state["start"]])
     for _, part, x, y in frame.things:
@@ -114,7 +120,9 @@ def still(state: Mapping[str, Any], lines: int = 0) -> str:
     before = state["frames"][max(0, state["start"] + 1 - lines) : state["start"] + 1]
     for _, time, say, *_ in before if lines else [frame]:
         drawing.text(_PAD, y, time, size=11.5, classes="m s")
-        for line in wrap(say, 124, max_lines=3, break_on_hyphens=False) or [""]:
+        for line in wrap(
+            say, 124 * (width - 124) // (WIDTH - 124), max_lines=3, break_on_hyphens=False
+        ) or [""]:
             drawing.text(_PAD + 96, y, line, size=12)
             y += 18
     return drawing.document(y)

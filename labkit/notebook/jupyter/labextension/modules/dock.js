@@ -3,6 +3,7 @@
 
 import { loadStyles } from "./elements.js";
 import { hasRoomForSidebar, isNarrow, onColumnsChanged, sharesTabBar } from "./layout.js";
+import { indexOfCell } from "./place.js";
 
 const WIDGET = "application/vnd.jupyter.widget-view+json";
 
@@ -23,6 +24,19 @@ export async function makePlugin(loadShared) {
   const docks = new WeakMap(); // notebook → its docked view; a new one takes the place of the old
   const watched = new WeakSet();
 
+  // The cell of a step that was taken in a view judges it, and does not repeat its commands (tutor/view_steps.py).
+  function judgeSteps(node, notebook) {
+    node.addEventListener("labkit:step-taken", async ({ detail: id }) => {
+      const index = indexOfCell(notebook, id);
+      const cell = notebook.content.widgets[index];
+      if (!cell || cell.model.executionState === "running") return;
+      await NotebookActions.runCells(notebook.content, [cell], notebook.sessionContext);
+      if (node === notebook.node || cell.isDisposed) return; // a view in its cell must stay in sight
+      notebook.content.activeCellIndex = index + 1;
+      await notebook.content.scrollToItem(index, "start");
+    });
+  }
+
   function dock(shell, notebook, cell, output) {
     const { outputs } = cell.model;
     const previous = docks.get(notebook);
@@ -34,6 +48,7 @@ export async function makePlugin(loadShared) {
     panel.node.tabIndex = 0;
     panel.onCloseRequest = () => panel.dispose();
     panel.onActivateRequest = () => panel.node.focus();
+    judgeSteps(panel.node, notebook);
     const renderer = notebook.content.rendermime.createRenderer(WIDGET);
     panel.addWidget(renderer);
     renderer.renderModel(output);
@@ -63,6 +78,7 @@ export async function makePlugin(loadShared) {
     requires: [INotebookTracker],
     optional: [ILabShell],
     activate(_, tracker, shell) {
+      tracker.widgetAdded.connect((_, notebook) => judgeSteps(notebook.node, notebook));
       if (!shell) return; // Jupyter Notebook has no panels
       onColumnsChanged(() => {
         tracker.forEach((notebook) => {

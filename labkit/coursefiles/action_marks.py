@@ -1,0 +1,46 @@
+"""The lines of a step that a view's actions can stand for, from its marks `#| action: PATTERN`.
+
+Pure: nothing in here touches a kernel or a disk.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Sequence
+from fnmatch import fnmatchcase
+
+__all__ = ["action_lines", "logical_lines", "matches"]
+
+_PREFIX = re.compile(r"^\s*(%lab |[%!]?labkit |[%!])")
+
+
+def _words(command: str) -> str:
+    """Return a command without its quotes, and without what differs in a cell and a terminal."""
+    command = _PREFIX.sub("", command.replace("\\\n", " "))
+    try:
+        return " ".join(shlex.split(command, comments=True))
+    except ValueError:  # a line of Python
+        return command
+
+
+def matches(pattern: str, command: str) -> bool:
+    """Return whether a command is the one of a pattern, in which only `*` is special."""
+    return fnmatchcase(_words(command), re.sub(r"[\[?]", r"[\g<0>]", _words(pattern)))
+
+
+def logical_lines(source: str) -> list[str]:
+    """Split a cell after each line break that no backslash precedes."""
+    return re.split(r"(?<=\n)(?<!\\\n)", source)
+
+
+def action_lines(patterns: Sequence[str], source: str) -> dict[int, int]:
+    """Return the position among `logical_lines` of each pattern's command, by the pattern's."""
+    positions: dict[int, int] = {}
+    for index, pattern in enumerate(patterns):
+        for position, line in enumerate(logical_lines(source)):
+            is_free = position not in positions.values()
+            if is_free and line.startswith(("%", "!")) and matches(pattern, line):
+                positions[index] = position
+                break
+    return positions

@@ -1,0 +1,152 @@
+// The controls for the actions that a view's state offers (actions.py), and the command that ran last with its output.
+
+import { h, newId } from "./base.js";
+import { button, focusedIn } from "./controls.js";
+import CSS from "./actions.css" with { type: "text" };
+
+export const ACTIONS_CSS = CSS;
+
+function groupBy(actions, field) {
+  const groups = new Map();
+  for (const action of actions) groups.set(action[field], [...(groups.get(action[field]) ?? []), action]);
+  return groups;
+}
+
+export class ActionPanel {
+  selected = ""; // the drawn object whose actions are shown
+  #id = newId();
+  #shown = "";
+  #choices = new Map(); // the chosen action of each menu
+  #isRunning = false;
+  #rows = h("div", { class: "lka-rows" });
+  #result = h("div", { class: "lka-result", role: "status" });
+
+  /**
+   * @param {any} model
+   * @param {object} [view]
+   * @param {Element} [view.drawing] holds the objects that actions are attached to, by `data-id` or `data-key`
+   * @param {() => void} [view.onRun] is called when an action is sent
+   */
+  constructor(model, { drawing, onRun } = {}) {
+    this.model = model;
+    this.drawing = drawing;
+    this.onRun = onRun;
+    this.element = h(
+      "div",
+      // JupyterLab would take the keys of a list for its own shortcuts.
+      { class: "lka", role: "group", "aria-label": "Actions", "data-lm-suppress-shortcuts": true, tabindex: -1 },
+      this.#rows,
+      this.#result,
+    );
+    drawing?.addEventListener("click", ({ target }) => {
+      const object = /** @type {Element} */ (target).closest(".lka-object");
+      if (object) this.select(object.getAttribute("data-id") ?? object.getAttribute("data-key"));
+    });
+    model.on("msg:custom", this.#receive);
+  }
+
+  dispose() {
+    this.model.off("msg:custom", this.#receive);
+  }
+
+  get offered() {
+    const { actions, error } = this.model.get("state");
+    return error ? [] : (actions ?? []);
+  }
+
+  select(key) {
+    this.selected = key;
+    this.draw();
+  }
+
+  // Runs an offered action. A view may call this from a control in its drawing.
+  run(action) {
+    if (this.#isRunning) return;
+    this.#show({ command: action.command, output: "Running…" }, true);
+    this.model.send({ type: "action", id: action.id, view: this.#id });
+    this.onRun?.();
+  }
+
+  #receive = (message) => {
+    if (message.type !== "action" || message.view !== this.#id) return;
+    this.#show(message, false);
+    // labkit's JupyterLab extension then runs that cell, which judges the step.
+    if (message.cell)
+      this.element.dispatchEvent(new CustomEvent("labkit:step-taken", { bubbles: true, detail: message.cell }));
+  };
+
+  #show({ command = "", output = "", status = 0, objection = "" }, isRunning) {
+    this.#isRunning = isRunning;
+    this.element.classList.toggle("lka-running", isRunning);
+    this.#result.classList.toggle("lka-failed", Boolean(status || objection));
+    const text = [output, status ? `(exit code ${status})` : ""].filter(Boolean).join("\n");
+    this.#result.replaceChildren(objection || h("code", {}, `$ ${command}`));
+    if (text) this.#result.append(h("pre", { tabindex: 0 }, text));
+  }
+
+  // Call this after each drawing of the state.
+  draw() {
+    const objects = groupBy(this.offered, "on");
+    const general = objects.get("") ?? [];
+    objects.delete("");
+    if (!objects.has(this.selected)) this.selected = objects.size === 1 ? [...objects.keys()][0] : "";
+    for (const node of this.drawing?.querySelectorAll("[data-id], [data-key]") ?? []) {
+      const key = node.getAttribute("data-id") ?? node.getAttribute("data-key");
+      node.classList.toggle("lka-object", objects.has(key));
+      node.classList.toggle("lka-selected", objects.size > 1 && key === this.selected);
+    }
+    this.element.hidden = !this.offered.length && !this.#result.hasChildNodes();
+    const shown = JSON.stringify([this.offered, this.selected]);
+    if (shown === this.#shown) return;
+    this.#shown = shown;
+    const rows = [...groupBy(general, "group")].map(([caption, actions]) => [
+      caption ? h("b", {}, caption) : null,
+      this.#controls(actions),
+    ]);
+    if (objects.size) rows.unshift([this.#objectList(objects), this.#controls(objects.get(this.selected) ?? [])]);
+    this.#replaceRows(rows.map((row) => h("div", { class: "lka-row" }, row)));
+  }
+
+  // A control that is gone passes the focus to the one in its place, as Switch off does to Switch on.
+  #replaceRows(rows) {
+    const controls = () => [...this.#rows.querySelectorAll("button, select")];
+    const focused = focusedIn(this.#rows);
+    const position = controls().indexOf(focused);
+    this.#rows.replaceChildren(...rows);
+    if (!focused) return;
+    const same = controls().find((control) => control.dataset.control === focused.dataset.control);
+    (same ?? controls()[position] ?? controls().at(-1) ?? this.element).focus({ preventScroll: true });
+  }
+
+  #objectList(objects) {
+    const nameOf = (key) => objects.get(key)[0].group || key;
+    if (objects.size === 1) return h("b", {}, nameOf(this.selected));
+    return h(
+      "select",
+      { "aria-label": "Object to act on", "data-control": "object", onchange: ({ target }) => this.select(target.value) },
+      h("option", { value: "" }, "Choose here or in the picture…"),
+      [...objects.keys()].map((key) => h("option", { value: key, selected: key === this.selected }, nameOf(key))),
+    );
+  }
+
+  #controls(actions) {
+    return [...groupBy(actions, "menu")].map(([menu, members]) => {
+      if (menu) return this.#menu(menu, members);
+      return members.map((action) =>
+        button(action.label, () => this.run(action), { title: action.command, "data-control": action.id }),
+      );
+    });
+  }
+
+  // Choosing runs nothing, because the arrow keys choose each entry that they pass.
+  #menu(text, actions) {
+    const key = JSON.stringify([actions[0].on, actions[0].group, text]);
+    const list = h(
+      "select",
+      { "aria-label": text, "data-control": `list ${key}`, onchange: () => this.#choices.set(key, list.value) },
+      actions.map(({ id, label }) => h("option", { value: id, selected: id === this.#choices.get(key) }, label)),
+    );
+    const run = button(text, () => this.run(actions[list.selectedIndex]), { "data-control": key });
+    return h("span", { class: "lka-menu" }, list, run);
+  }
+}
