@@ -456,32 +456,54 @@ def refuses_unsafe_plans(world: Attempt) -> Verdict:
 
 
 # %swarm up --managers 3 --workers 0 --clock fast
-chapter.step("three managers", waits=[FOR_LEADER_AND_TWO_FOLLOWERS.before_line("%lab raft")])
+def roles_and_terms(world: Attempt) -> dict[str, tuple[str, int]]:
+    rows = re.findall(r"^(manager-\d) +([\w-]+) +(\d+)", world.output, re.MULTILINE)
+    return {name: (role, int(term)) for name, role, term in rows}
+
+
+chapter.step("three managers", waits=[FOR_LEADER_AND_TWO_FOLLOWERS.after_cell()])
 
 
 # The leader of three managers crashes. What happens?
 step = chapter.step(
     "leader crash",
     waits=[
-        FOR_LEADER_AND_TWO_FOLLOWERS.before_line("# before"),
-        Wait("the election", "lab raft", until=" leader ", timeout_s=30).before_line("# after"),
+        FOR_LEADER_AND_TWO_FOLLOWERS.before_line("kill leader"),
+        Wait("the election", "lab raft", until=" leader ", timeout_s=30).before_line("--short"),
     ],
 )
 
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    rows = re.findall(r"^(manager-\d) +([\w-]+) +(\d+)", world.output, re.MULTILINE)
-    before, after = ({role: int(term) for _, role, term in table} for table in (rows[:3], rows[3:]))
-    if "leader" not in before or not {"down", "leader"} <= set(after):
+    terms = dict(roles_and_terms(world).values())
+    if not {"down", "leader"} <= terms.keys():
         return None
-    if after["leader"] > before["leader"]:
+    if terms["leader"] > terms["down"]:
         return "another manager becomes leader, in a higher term"
     return "another manager becomes leader, in the same term"
 
 
-# %lab nodes start manager-1 manager-2 manager-3
-chapter.step("restart managers", waits=[FOR_LEADER_AND_TWO_FOLLOWERS.before_line("%lab raft")])
+chapter.step("restart managers", waits=[FOR_LEADER_AND_TWO_FOLLOWERS.before_line("--short")])
+
+
+# You cut the link between the leader and one of its two followers. What does the leader do?
+step = chapter.step(
+    "broken link",
+    waits=[
+        FOR_LEADER_AND_TWO_FOLLOWERS.before_line("follower ="),
+        Wait(
+            "the follower to time out", "lab raft", until=" pre-candidate ", timeout_s=30
+        ).before_line("--short"),
+    ],
+)
+
+
+@step.outcome
+def _(world: Attempt) -> str | None:
+    leader = world.search(r"(?m)^partition (manager-\d)")[1]
+    role, _ = roles_and_terms(world)[leader]
+    return "it stays" if role == "leader" else "it steps down"
 
 
 # A partition isolates the leader from both followers. Which manager is the leader a moment …
@@ -495,9 +517,9 @@ step = chapter.step(
             "lab raft",
             until=r"^(manager-\d) +pre-candidate +\d+ +\1 ",
             timeout_s=30,
-        ).before_line("%lab raft"),
+        ).before_line("--short"),
         Wait("the election", "lab raft", until=" leader ", count=1, timeout_s=30).before_line(
-            "%lab raft"
+            "--short"
         ),
     ],
 )
@@ -505,14 +527,16 @@ step = chapter.step(
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    rows = re.findall(r"^(manager-\d) +([\w-]+) +(\d+)", world.output, re.MULTILINE)
     isolated = re.search(r"^partition (manager-\d)", world.output, re.MULTILINE)
-    leaders = [name for name, role, _ in rows if role == "leader"]
+    leaders = [name for name, (role, _) in roles_and_terms(world).items() if role == "leader"]
     if not isolated or len(leaders) != 1:
         return None
     if leaders == [isolated[1]]:
         return "only the isolated one"
     return "only one of the other two"
+
+
+chapter.step("heal", waits=[FOR_LEADER_AND_TWO_FOLLOWERS.before_line("--short")])
 
 
 # Two managers crash, and only `manager-1` keeps running. Is it the leader a moment later?
@@ -521,16 +545,18 @@ step = chapter.step(
     waits=[
         FOR_LEADER_AND_TWO_FOLLOWERS.before_line("kill manager-2"),
         Wait(
-            "manager-1 to notice", "lab raft", until=r"^manager-1 +\S*candidate ", timeout_s=30
-        ).before_line("%lab raft"),
+            "the last manager to notice",
+            "lab raft",
+            until=r"^manager-\d +\S*candidate ",
+            timeout_s=30,
+        ).before_line("--short"),
     ],
 )
 
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    rows = re.findall(r"^(manager-\d) +([\w-]+) +(\d+)", world.output, re.MULTILINE)
-    roles = [role for _, role, _ in rows]
+    roles = [role for role, _ in roles_and_terms(world).values()]
     if len(roles) != 3 or roles.count("down") != 2:
         return None
     return "yes" if "leader" in roles else "no"
@@ -546,7 +572,12 @@ step = chapter.step(
         ),
         "resume": "resume continues a paused node. A crashed node must be started again.",
     },
-    undo=["lab chaos heal", "lab chaos kill manager-2", "lab chaos kill manager-3"],
+    undo=[
+        "lab chaos heal",
+        "lab nodes start manager-1",
+        "lab chaos kill manager-2",
+        "lab chaos kill manager-3",
+    ],
     right=["%lab nodes start manager-3"],
     failing=["%lab chaos restart leader", "%lab chaos resume manager-2"],
 )
@@ -565,8 +596,10 @@ def _(world: Attempt) -> None:
 @step.check(title="A quorum of managers is running", wrong=["%lab chaos heal"])
 def has_quorum(world: Attempt) -> Iterator[Verdict]:
     running = sum(manager["up"] for manager in world.raft())
-    faults = [(entry["action"], *entry["nodes"]) for entry in world.chaos()["log"]]
-    has_crashed = (("kill", "manager-2"), ("kill", "manager-3")) in pairwise(faults)
+    has_crashed = any(
+        first["action"] == second["action"] == "kill" and first["nodes"] != second["nodes"]
+        for first, second in pairwise(world.chaos()["log"])
+    )
     yield expect(
         has_crashed,
         expected="two crashed managers before your answer",
@@ -617,22 +650,3 @@ def has_leader(world: Attempt) -> Verdict:
         look="%lab raft",
         hint="The running managers must reach each other. `%lab chaos ls` lists the faults.",
     )
-
-
-# You cut the link between the leader and one of its two followers. What does the leader do?
-step = chapter.step(
-    "broken link",
-    waits=[
-        FOR_LEADER_AND_TWO_FOLLOWERS.before_line("follower ="),
-        Wait(
-            "the follower to time out", "lab raft", until=" pre-candidate ", timeout_s=30
-        ).before_line("# after"),
-    ],
-)
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    roles = dict(re.findall(r"^(manager-\d) +([\w-]+) +\d", world.output, re.MULTILINE))
-    leader = world.search(r"(?m)^partition (manager-\d)")[1]
-    return "it stays" if roles[leader] == "leader" else "it steps down"

@@ -218,15 +218,15 @@ def _(world: Attempt) -> str | None:
     return "a new task with a new container" if has_failed and len(used) == 5 else None
 
 
-# %lab chaos kill worker-1
-chapter.step(
+# `web` has five replicas, one of them on `worker-1`. That node loses power, so four nodes …
+step = chapter.step(
     "kill worker",
     waits=[
         Wait(
             "the leader to miss the heartbeats of worker-1",
             "docker node ls",
             until="worker-1 +Down",
-        ).before_line("node ls"),
+        ).before_line("service ps"),
         Wait(
             "the task to be replaced",
             "docker service ps -f desired-state=running web",
@@ -237,12 +237,22 @@ chapter.step(
 )
 
 
+def nodes_of_running_tasks(world: Attempt) -> list[str]:
+    return re.findall(r"(?m)^web\.\d+ +(\S+) +Running", world.output)
+
+
+@step.outcome
+def _(world: Attempt) -> str | None:
+    used = [node for node in nodes_of_running_tasks(world) if node != "worker-1"]
+    return {4: "four, until worker-1 is back", 5: "five, on the four nodes"}.get(len(used))
+
+
 # `worker-1` is Ready again and has no task of `web`. Another node has two. Where do the five …
 step = chapter.step(
     "worker returns",
     waits=[
         Wait("worker-1 to be Ready", "docker node ls", until="worker-1 +Ready").before_line(
-            "# after"
+            "service ps"
         )
     ],
 )
@@ -250,13 +260,10 @@ step = chapter.step(
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    used = re.findall(r"web\.\d+ +\S+ +(\S+) +Running +Running", world.output)
-    before, after = used[:5], used[5:]
-    if len(used) != 10 or "worker-1" in before:
+    used = nodes_of_running_tasks(world)
+    if len(used) != 5:
         return None
-    if after == before:
-        return "where they were"
-    return "on all five nodes again" if len(set(after)) == 5 else None
+    return "on all five nodes again" if "worker-1" in used else "where they were"
 
 
 step = chapter.step(

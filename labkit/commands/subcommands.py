@@ -299,6 +299,7 @@ MORE = {
         "Show each manager's Raft state",
         terminal="commands.swarm:main raft",
         magic="lab:run_cluster_command raft",
+        operands="[--short]",
     ),
     "separate": Entry(
         "Use a second lab in this notebook, beside your own",

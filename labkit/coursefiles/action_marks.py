@@ -12,6 +12,7 @@ from fnmatch import fnmatchcase
 
 __all__ = ["action_lines", "logical_lines", "matches"]
 
+_OR = re.compile(r""" \| (?=(?:[^'"]|'[^']*'|"[^"]*")*$)""")  # outside quotes
 _PREFIX = re.compile(r"^\s*(%lab |[%!]?labkit |[%!])")
 
 
@@ -25,8 +26,9 @@ def _words(command: str) -> str:
 
 
 def matches(pattern: str, command: str) -> bool:
-    """Return whether a command is the one of a pattern, in which only `*` is special."""
-    return fnmatchcase(_words(command), re.sub(r"[\[?]", r"[\g<0>]", _words(pattern)))
+    """Return whether a command fits a pattern, in which only `*` and ` | ` (or) are special."""
+    alternatives = [re.sub(r"[\[?]", r"[\g<0>]", _words(text)) for text in _OR.split(pattern)]
+    return any(fnmatchcase(_words(command), alternative) for alternative in alternatives)
 
 
 def logical_lines(source: str) -> list[str]:

@@ -28,6 +28,7 @@ from labkit.tutor.cell_identity import Cell, CellMatcher
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.chapter_state import ChapterState, describe_failure
 from labkit.tutor.checker import Checker
+from labkit.tutor.docked_view import DockedView
 from labkit.tutor.edited_files import answer_from_file
 from labkit.tutor.gaps import judge_gap
 from labkit.tutor.journal import Journal, journal_path
@@ -89,6 +90,7 @@ class Guide(Stage):
         self.verdicts = Verdicts(self.state, tells=tells)
         self.checker = Checker(self.verdicts)
         self.view_steps = ViewSteps(self.state)
+        self.docked_view = DockedView(self.state)
 
     def install(self) -> None:
         """Add the stage."""
@@ -140,7 +142,7 @@ class Guide(Stage):
             if self._is_unfilled(cell.step, text):
                 return [f"from {__name__} import UnfilledGap\n", "raise UnfilledGap\n"]
             text = cell.step.source if cell.step.gap and BLANK in text else text
-            text = with_waits(self.view_steps.without_taken(cell.step, text), cell.step)
+            text = self.view_steps.without_taken(cell.step, with_waits(text, cell.step))
         return without_task_label(text).splitlines(keepends=True)
 
     def _cell_id(self, source: str) -> str | None:
@@ -226,6 +228,7 @@ class Guide(Stage):
             taken = self.view_steps.begin(step)
             self.verdicts.begin_step(taken)
             self.state.prepare_step(step)
+            self.docked_view.follow(step.part, step)
             run.exit_stack.enter_context(self.state.acting(step.id))
             if not taken:  # the state that it waits for is the one before the action
                 self._run_waits(step, "before")

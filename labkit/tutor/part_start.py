@@ -75,6 +75,7 @@ def start_part(place: str, *, tells: bool) -> None:
     except KeyboardInterrupt:
         raise NotRunError("it was interrupted. Run it again before you continue") from None
     show(part_banner(lesson, part, steps_done(number), restored=bool(restored)))
+    guide.docked_view.follow(part.number)
     if tells:
         prepare_next_images(guide.state, part.number)
     if warning:

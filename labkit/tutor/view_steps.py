@@ -14,6 +14,7 @@ from labkit.coursefiles.action_marks import action_lines, logical_lines, matches
 from labkit.outline.lesson import Step
 from labkit.progress.store import expected_for
 from labkit.tutor.chapter_state import ChapterState
+from labkit.tutor.waits import WAIT_CALL
 from labkit.views.common import actions
 from labkit.views.common.actions import ActionResult
 
@@ -60,16 +61,25 @@ class ViewSteps:
         return step.id if newest in claims and len(claims) == len(step.actions) else ""
 
     def without_taken(self, step: Step, source: str) -> str:
-        """Return a step's source, with a call of `replay` for each command that a view has run."""
+        """Return a step's source, with a call of `replay` for each command that a view has run.
+
+        The commands above the first of those, and the waits above the last, prepare for something
+        that has already happened. They are left out.
+        """
         if not step.actions:
             return source
         with actions.running:  # the learner may not have waited for it
             claims = self._claims(step)
         lines = logical_lines(source)
-        for index, position in action_lines(step.actions, source).items():
-            if index in claims:
-                call = f"view_steps.replay({step.id!r}, {index})"
+        positions = action_lines(step.actions, source)
+        taken = {position: index for index, position in positions.items() if index in claims}
+        for position, line in enumerate(lines[: max(taken, default=-1) + 1]):
+            is_preparation = position < min(positions.values()) and line.startswith(("%", "!"))
+            if position in taken:
+                call = f"view_steps.replay({step.id!r}, {taken[position]})"
                 lines[position] = f"get_ipython()._labkit_guide.{call}\n"
+            elif is_preparation or line.startswith(WAIT_CALL):
+                lines[position] = "\n"
         return "".join(lines)
 
     def begin(self, step: Step) -> int:

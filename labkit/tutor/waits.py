@@ -15,8 +15,9 @@ from labkit.tutor.attempt import Attempt
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = ["WaitTimeoutError", "run_wait", "run_waits", "with_waits"]
+__all__ = ["WAIT_CALL", "WaitTimeoutError", "run_wait", "run_waits", "with_waits"]
 
+WAIT_CALL = "get_ipython()._labkit_guide.wait_in_cell"
 _SHOWN_LINES = 15
 
 
@@ -38,7 +39,7 @@ def with_waits(source: str, step: Step) -> str:
         while at and lines[at - 1].rstrip().endswith("\\"):
             at -= 1
         margin = lines[at][: -len(lines[at].lstrip())]
-        calls[at] += f"{margin}get_ipython()._labkit_guide.wait_in_cell({step.id!r}, {index})\n"
+        calls[at] += f"{margin}{WAIT_CALL}({step.id!r}, {index})\n"
     return "".join(call + line for call, line in zip(calls, lines, strict=True))
 
 

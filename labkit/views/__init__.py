@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 __all__ = [
     "VIEWS",
     "ViewEntry",
+    "docked_id",
     "make_view",
     "picture_data",
     "render_page",
@@ -33,6 +34,7 @@ __all__ = [
     "show_panel",
     "show_timeline",
     "show_view",
+    "undock",
     "view_help",
 ]
 
@@ -131,6 +133,9 @@ VIEWS: dict[str, ViewEntry] = {
 }
 
 
+_docked: list[Any] = []
+"""The view that is beside the notebook, if any."""
+
 _OPTIONS = {
     "%lab": "      --still   Freeze the view, to compare it with a later one\n"
     "      --dock    Show it beside the notebook in JupyterLab",
@@ -182,7 +187,9 @@ def make_view(name: str, client: LabClient, words: Sequence[str] = ()) -> Any:
     Raises NotFound for an unknown view and InvalidParameter for invalid arguments.
     """
     _entry(name, words)
-    return import_module(f"{__name__}.{name}.view").make(client, list(words))
+    view = import_module(f"{__name__}.{name}.view").make(client, list(words))
+    view.lab = client
+    return view
 
 
 def render_static(name: str, client: LabClient, words: Sequence[str] = ()) -> tuple[str, str]:
@@ -211,9 +218,25 @@ def show_view(name: str, client: LabClient, words: Sequence[str] = ()) -> None:
         view = make_view(name, client, words)
         if still and hasattr(view, "end"):
             view.end(f"as it was at {time.strftime('%H:%M:%S')}")
+        if dock:
+            _docked[:] = [view]
         _display(view, {"labkit": {"dock": " ".join([name, *words])}} if dock else None)
     else:
         show_static(*render_static(name, client, words))
+
+
+def undock(reason: str) -> None:
+    """Freeze the docked view, if there is one, and send it back to its cell."""
+    while _docked:
+        view = _docked.pop()
+        view.send({"type": "undock"})
+        if hasattr(view, "end"):
+            view.end(reason)
+
+
+def docked_id() -> str:
+    """Return the docked widget's model ID or "". A page that was reloaded asks for it."""
+    return str(_docked[0].model_id) if _docked else ""
 
 
 def show_timeline(state: dict[str, Any]) -> None:

@@ -15,6 +15,31 @@ RUN_AXE = """async root => {
         ({id, nodes}) => nodes.map(({html}) => `${id}: ${html.slice(0, 200)}`));
 }"""
 
+SMALLEST_TEXT = """root => {
+    const walker = document.createTreeWalker(root, NodeFilter.SHOW_TEXT);
+    let smallest = [Infinity, ''];
+    while (walker.nextNode()) {
+        const {data, parentElement: element} = walker.currentNode;
+        const {width, height} = element.getBoundingClientRect();
+        if (!data.trim() || !element.checkVisibility() || width <= 1 || height <= 1) continue;
+        const matrix = element.getScreenCTM?.();
+        const scale = matrix ? Math.hypot(matrix.a, matrix.b) : 1;
+        const px = Math.round(parseFloat(getComputedStyle(element).fontSize) * scale * 10) / 10;
+        if (px < smallest[0]) smallest = [px, data.trim()];
+    }
+    return smallest;
+}"""
+
+
+def smallest_text(locator):
+    """Return the size on the screen, in pixels, of the smallest text in an element, and that text.
+
+    Compare it with `>= (12,)`, so that a failure names the text.
+    """
+    size, text = locator.evaluate(SMALLEST_TEXT)
+    assert text, f"{locator} shows no text"
+    return size, text
+
 
 def load_scripts(page):
     if not page.evaluate("'lowContrast' in window"):

@@ -92,6 +92,9 @@ class Learner(Page):
 
     def select(self, pattern):
         """Select the first cell that matches `pattern`, and return it."""
+        if self.page.evaluate("jupyterapp.shell.currentWidget.hasClass('lk-dock')"):
+            self.page.locator(".lm-TabBar-tab[data-lesson]:visible").first.click()
+            self.page.wait_for_function(f"{NOTEBOOK}?.widgets")
         cell = self.page.evaluate_handle(
             f"""async pattern => {{
               const notebook = {NOTEBOOK};

@@ -53,7 +53,8 @@ def test_raft_opens_on_the_last_election_until_the_next_fault(notebook):
         sentence = view.locator(".lkr-sentence")
         sentence.get_by_text("2 of 6").wait_for()  # it plays by itself
         buttons = view.locator("button:visible").all_inner_texts()
-        assert buttons == ["More controls", "◀ Back", "❚❚ Pause", "Next ▶", "● Now", "campaign"]
+        replay = ["◀ Back", "❚❚ Pause", "Next ▶", "● Now"]
+        assert buttons == ["More controls", *replay, "Repair all links", "campaign"]
         view.get_by_role("button", name="Next ▶").press("End")
         assert "With 3 of 5 votes" in sentence.inner_text()
         view.get_by_role("button", name="More controls").click()

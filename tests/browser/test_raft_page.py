@@ -7,11 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.browser.audit import audit
-
-SMALLEST_TEXT_PX = """view => Math.min(...[...view.querySelectorAll('svg text')]
-    .filter(text => text.checkVisibility())
-    .map(text => parseFloat(getComputedStyle(text).fontSize) * text.getScreenCTM().a))"""
+from tests.browser.audit import audit, smallest_text
 
 
 @pytest.mark.slow
@@ -133,7 +129,7 @@ def test_the_live_view_is_readable_on_half_a_laptop_screen(notebook: Callable[..
         for theme in ("Light", "Dark"):
             page.theme(f"JupyterLab {theme}")
             page.shoot("#main", f"raft-docked-{theme.lower()}.png")
-        assert dock.evaluate(SMALLEST_TEXT_PX) >= 11.9
+        assert smallest_text(dock) >= (12,)
         assert dock.evaluate(
             "d => [d.scrollWidth - d.clientWidth, d.scrollHeight - d.clientHeight]"
         ) == [0, 0]

@@ -84,6 +84,7 @@ def _become_candidate(node: State, *, transfer: bool) -> None:
 
 
 def _request_votes(node: State, term: int, *, pre: bool, transfer: bool) -> None:
+    """Count this server's own vote, and send a request to every other voter (3.4)."""
     node.granted = {node.id}
     node.refused = set()
     last_index, last_term = node.log.last_index, node.log.last_term

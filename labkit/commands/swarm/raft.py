@@ -19,7 +19,16 @@ if TYPE_CHECKING:
 
 __all__ = ["TABLE", "run", "run_clock"]
 
-_RAFT = Command("", "", "Show each manager's current Raft state", "", operands=(0, 0))
+_RAFT = Command(
+    "",
+    "[OPTIONS]",
+    "Show each manager's current Raft state",
+    "",
+    operands=(0, 0),
+    flags="""
+--short | Show only the role and the term
+""",
+)
 _CLOCK = Command(
     "",
     "[docker|fast]",
@@ -33,13 +42,15 @@ TABLE = Tree("labkit", "", (replace(_RAFT, path="raft"), replace(_CLOCK, path="c
 
 def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str) -> int:
     """Run `raft`: print a table of the managers' Raft state."""
-    if parse_command_line(prog, _RAFT, words, surface) is None:
+    line = parse_command_line(prog, _RAFT, words, surface)
+    if line is None:
         return 0
     managers = lab.json("GET", "/v1/raft")
     names = {manager["id"]: manager["name"] for manager in managers}
     rows = [_row(manager, names) for manager in managers]
     columns = ("NAME", "ROLE", "TERM", "VOTE", "LEADER", "LOG", "COMMIT", "APPLIED", "LAST TERM")
-    surface.table(Table.aligned(columns, rows, managers))
+    count = columns.index("TERM") + 1 if line[0]["short"] else len(columns)
+    surface.table(Table.aligned(columns[:count], [row[:count] for row in rows], managers))
     return 0
 
 

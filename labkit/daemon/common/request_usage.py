@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from aiohttp import web
 
+from labkit.base.changes import CHANGES
 from labkit.base.errors import NotFound
 from labkit.base.paths import LabPaths
 from labkit.base.usage import USAGE
@@ -28,7 +29,7 @@ _OWN_AGENTS = ("labkit", "kubectl-labkit")
 
 
 def count_usage(app: web.Application, engine: Engine | None = None) -> None:
-    """Count the commands that `app` serves, for as long as they run."""
+    """Count the commands that `app` serves, for as long as they run, and signal their changes."""
 
     @web.middleware
     async def count(request: web.Request, handler: Handler) -> web.StreamResponse:
@@ -38,6 +39,8 @@ def count_usage(app: web.Application, engine: Engine | None = None) -> None:
             with USAGE.busy():
                 return await handler(request)
         finally:
+            if engine and request.method not in ("GET", "HEAD"):  # a store signals for itself
+                CHANGES.notify()
             # The shim takes over the connection of an exec without a terminal.
             match = _EXEC_START.search(request.path)
             if engine and match and "Upgrade" in request.headers:

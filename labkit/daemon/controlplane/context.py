@@ -10,6 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from labkit.base.changes import CHANGES
 from labkit.base.errors import Conflict
 from labkit.base.paths import LabPaths
 from labkit.base.tasks import TaskFailure, failing_tasks
@@ -26,8 +27,20 @@ _SHUTDOWN_TIMEOUT_S = 0.5
 PULSE_S = 0.4
 """The interval of labkitd's heartbeat."""
 _LATE_S = 3 * PULSE_S
+_BETWEEN_REPORTS_S = 0.02
 _FAILURES_MAX = 20
 """The number of failing tasks that labkitd is sent, for `labkit status`."""
+
+
+async def _report_changes(writer: asyncio.StreamWriter) -> None:
+    """Send labkitd a line after each change in this process. It lists the failing tasks."""
+    seen = -1
+    with contextlib.suppress(ConnectionError):
+        while True:
+            seen = await CHANGES.wait(seen)
+            writer.write(json.dumps(failing_tasks()[:_FAILURES_MAX]).encode() + b"\n")
+            await writer.drain()
+            await asyncio.sleep(_BETWEEN_REPORTS_S)
 
 
 class Context:
@@ -123,19 +136,21 @@ class Context:
         if not self._connections:
             self._here_since = self._heard_at = time.monotonic()
         self._connections += 1
-        last_sent: list[TaskFailure] = []
+        last_failures: list[TaskFailure] = []
+        reporter = asyncio.create_task(_report_changes(writer))
         try:
             while await reader.read(100):
                 now = time.monotonic()
                 if now - self._heard_at >= _LATE_S:
                     self._here_since = now
                 self._heard_at = now
-                if (failures := failing_tasks()[:_FAILURES_MAX]) != last_sent:
-                    last_sent = failures
-                    writer.write(json.dumps(failures).encode() + b"\n")
+                if (failures := failing_tasks()[:_FAILURES_MAX]) != last_failures:
+                    last_failures = failures
+                    CHANGES.notify()
         except (ConnectionError, asyncio.CancelledError):
             pass  # Python 3.11's streams log a cancelled handler as an error
         finally:
+            reporter.cancel()
             self._connections -= 1
             self._away_since = time.monotonic()
             writer.close()

@@ -16,6 +16,7 @@ import shutil
 import time
 from typing import IO, TYPE_CHECKING, Any
 
+from labkit.base.changes import CHANGES
 from labkit.base.errors import (
     Conflict,
     LabkitError,
@@ -171,18 +172,19 @@ class ControlProcess:
                     while not reader.at_eof():
                         writer.write(b".")
                         await writer.drain()
-                        await self._receive_failures(reader)
+                        await self._receive_reports(reader)
                 finally:
                     self.failing_tasks = []
                     writer.close()
             await asyncio.sleep(_RETRY_DELAY_S)
 
-    async def _receive_failures(self, reader: asyncio.StreamReader) -> None:
-        """Read the process's reports of failing tasks until the next heartbeat is due."""
+    async def _receive_reports(self, reader: asyncio.StreamReader) -> None:
+        """Read the reports of changes and failing tasks until the next heartbeat is due."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(PULSE_S):
                 while line := await reader.readline():
                     self.failing_tasks = [TaskFailure(*fields) for fields in json.loads(line)]
+                    CHANGES.notify()
 
     async def _restart_loop(self) -> None:
         while True:

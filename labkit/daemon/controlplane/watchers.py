@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Iterable
+from collections.abc import AsyncGenerator, Iterable, Sequence
 
+from labkit.base.changes import CHANGES
 from labkit.base.errors import LabkitError
 from labkit.cluster.store.interface import Change, Changes
 from labkit.cluster.store.keyspace import Keyspace
@@ -14,6 +15,8 @@ __all__ = ["Watchers"]
 
 _BOOKMARK_S = 1.0
 """An idle watch receives a bookmark after this delay."""
+_LEASES = "leases.coordination.k8s.io/"
+"""An idle Kubernetes cluster renews these all the time, and no view shows them."""
 
 
 class Watchers:
@@ -45,9 +48,11 @@ class Watchers:
             self._wakeups.pop(reader, None)
             reader.close()
 
-    def tell(self, changes: Iterable[Change]) -> None:
+    def tell(self, changes: Sequence[Change]) -> None:
         """Publish changes that were just applied."""
         self._wake(self._feed.publish(changes, self._keyspace.revision))
+        if any(_LEASES not in change.key for change in changes):
+            CHANGES.notify()
         if self._bookmark is None and self._wakeups:
             loop = asyncio.get_running_loop()
             self._bookmark = loop.call_later(_BOOKMARK_S, self._bookmarks)

@@ -7,18 +7,22 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
+from textwrap import wrap
 from typing import NamedTuple
 
-from labkit.views.cluster.state import Moment, Row, Rows, of_kind, task_name, tasks_of
+from labkit.views.cluster.causes import replaced_task
+from labkit.views.cluster.rows import Row, Rows, node_name, of_kind, task_name, tasks_of
+from labkit.views.cluster.state import Moment
 from labkit.views.common.frames import WIDTH
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Shapes, fit, fit_name
 
-__all__ = ["Piece", "describe", "draw"]
+__all__ = ["Piece", "describe", "draw", "piece_key"]
 
-_PAD, _GAP, _COLUMNS = 8, 10, 3
-_CARD_W = (WIDTH - 2 * _PAD - (_COLUMNS - 1) * _GAP) / _COLUMNS
+_PAD, _GAP, _COLUMNS_MAX = 8, 10, 3
+_CARD_W_MIN, _WIDE_CARD_W = 180, 280
 _HEAD_H, _LINE_H, _TWO_H = 46, 19, 36
+_DETAIL_H, _CHARACTER_W = 15, 6.8
 _SERVICE_H, _DENSE_SERVICE_H, _SPACIOUS_MAX = 26, 17, 6
 _BOLD = 1.2
 """How much wider bold text is than `fit` assumes."""
@@ -39,8 +43,14 @@ class Piece(NamedTuple):
     shapes: Shapes
 
 
-def draw(moment: Moment) -> tuple[list[Piece], float]:
-    """Return the pieces of a moment and their total height."""
+def piece_key(row_key: str) -> str:
+    """Return the key of the piece that shows a row, such as `nodes/ID`."""
+    kind, _, row_id = row_key.partition("/")
+    return kind[0] + row_id
+
+
+def draw(moment: Moment, width: int = WIDTH) -> tuple[list[Piece], float]:
+    """Return the pieces of a moment, laid out for `width`, and their total height."""
     rows = moment.rows
     services, tasks = of_kind(rows, "services"), tasks_of(rows)
     stripes = {key: _STRIPES[number % len(_STRIPES)] for number, key in enumerate(services)}
@@ -53,19 +63,20 @@ def draw(moment: Moment) -> tuple[list[Piece], float]:
             y = _note(pieces, f"and {len(services) - number} more services", y)
             break
         service_tasks = [task for task in tasks.values() if task["service"] == key]
-        pieces.append(Piece(f"s{key}", _PAD, y, _service(service, service_tasks, stripes[key])))
+        pieces.append(
+            Piece(f"s{key}", _PAD, y, _service(service, service_tasks, stripes[key], width))
+        )
         y += _SERVICE_H if len(services) <= _SPACIOUS_MAX else _DENSE_SERVICE_H
     if not services:
         y = _note(pieces, "No service yet: docker service create --replicas 3 nginx", y)
-    y += 8
+    y = _nodes(pieces, moment, tasks, stripes, y + 8, width)
     unassigned = {key: task for key, task in tasks.items() if not task["node"]}
     for key, entry in sorted(unassigned.items(), key=lambda entry: task_name(entry[1], rows))[
         :_TASKS_MAX
     ]:
         stripe = stripes.get(entry["service"], "var(--soft)")
-        pieces.append(Piece(f"t{key}", _PAD, y, _draw_unassigned_task(entry, rows, stripe)))
+        pieces.append(Piece(f"t{key}", _PAD, y, _draw_unassigned_task(entry, rows, stripe, width)))
         y += _TWO_H + 4
-    y = _nodes(pieces, moment, tasks, stripes, y + (4 if unassigned else 0))
     return pieces, y
 
 
@@ -82,20 +93,24 @@ def _nodes(
     tasks: Mapping[str, Row],
     stripes: Mapping[str, str],
     y: float,
+    width: int,
 ) -> float:
-    """Draw node cards in rows of three, managers first, and return the next y position."""
+    """Draw node cards in rows, managers first, and return the next y position."""
+    room = width - 2 * _PAD + _GAP
+    columns = max(1, min(_COLUMNS_MAX, room // (_CARD_W_MIN + _GAP)))
+    card_w = room / columns - _GAP
     nodes = sorted(
         of_kind(moment.rows, "nodes").items(),
         key=lambda entry: (entry[1]["role"] != "manager", entry[1]["name"]),
     )
-    for begin in range(0, min(len(nodes), _NODES_MAX), _COLUMNS):
-        row_nodes = nodes[begin : begin + _COLUMNS]
-        lists = [_tasks(key, moment.rows, tasks, stripes) for key, _ in row_nodes]
+    for begin in range(0, min(len(nodes), _NODES_MAX), columns):
+        row_nodes = nodes[begin : begin + columns]
+        lists = [_tasks(key, moment.rows, tasks, stripes, card_w) for key, _ in row_nodes]
         height = _HEAD_H + max(12, *(sum(tall for *_, tall in entry) + 8 for entry in lists))
         for column, ((key, node), task_lines) in enumerate(zip(row_nodes, lists, strict=True)):
-            x = _PAD + column * (_CARD_W + _GAP)
+            x = _PAD + column * (card_w + _GAP)
             here = [entry for entry in tasks.values() if entry["node"] == key]
-            pieces.append(Piece(f"n{key}", x, y, _node(key, node, here, moment, height)))
+            pieces.append(Piece(f"n{key}", x, y, _node(key, node, here, moment, card_w, height)))
             at = y + _HEAD_H
             for name, shapes, tall in task_lines:
                 pieces.append(Piece(name, x, at, shapes))
@@ -132,19 +147,19 @@ def _progress(service: Row, tasks: list[Row]) -> str:
     return text
 
 
-def _service(service: Row, tasks: list[Row], stripe: str) -> Shapes:
-    drawing = Shapes()
+def _service(service: Row, tasks: list[Row], stripe: str, width: int) -> Shapes:
+    drawing, share = Shapes(), width / WIDTH
     drawing.rect(0, 6, 5, 14, fill=stripe, radius=2)
-    drawing.text(13, 18, fit(service["name"], 245 / _BOLD, 13), size=13, classes="b")
-    drawing.text(266, 18, fit(service["image"], 170, 12), size=12, classes="s")
+    drawing.text(13, 18, fit(service["name"], (258 * share - 13) / _BOLD, 13), size=13, classes="b")
+    drawing.text(266 * share, 18, fit(service["image"], 170 * share, 12), size=12, classes="s")
     desired = max(1, _desired_tasks(service, tasks))
     new = [task["version"] == service["version"] for task in tasks if task["state"] == "running"]
-    x, width = 450.0, 80.0
-    drawing.rect(x, 8, width, 9, fill="var(--panel)", stroke="var(--line)", radius=4)
+    x, bar_w = 450 * share, 80 * share
+    drawing.rect(x, 8, bar_w, 9, fill="var(--panel)", stroke="var(--line)", radius=4)
     for count, colour in ((len(new), OKABE_ITO["sky"]), (sum(new), _GOOD)):
         if count:
-            drawing.rect(x, 8, width * min(1.0, count / desired), 9, fill=colour, radius=4)
-    drawing.text(x + width + 12, 18, fit(_progress(service, tasks), 365, 12), size=12)
+            drawing.rect(x, 8, bar_w * min(1.0, count / desired), 9, fill=colour, radius=4)
+    drawing.text(x + bar_w + 12, 18, fit(_progress(service, tasks), 365 * share, 12), size=12)
     return drawing
 
 
@@ -179,43 +194,43 @@ def _resources(node: Row, tasks: list[Row]) -> str:
     return text
 
 
-def _node(key: str, node: Row, tasks: list[Row], moment: Moment, height: float) -> Shapes:
+def _node(
+    key: str, node: Row, tasks: list[Row], moment: Moment, card_w: float, height: float
+) -> Shapes:
     drawing = Shapes()
     is_up, role = node["state"] == "ready", _role_label(key, node, moment)
     drawing.rect(
         0.5,
         0.5,
-        _CARD_W - 1,
+        card_w - 1,
         height - 1,
-        fill="var(--panel)" if is_up else "none",
+        fill="var(--panel)" if is_up else "transparent",
         stroke="var(--line)" if is_up else _BAD,
         dash="" if is_up else "6 4",
         stroke_width=1 if is_up else 2,
         radius=9,
     )
+    if card_w < _WIDE_CARD_W:
+        role = role.removeprefix("manager, ")
     length = 7.0 * len(role) + 14
-    name = fit(node["name"], (_CARD_W - length - 30) / _BOLD, 14)
+    name = fit_name(node["name"], card_w - length - 22, 14)
     drawing.text(12, 20, name, size=14, classes="b")
     leads = role == "leader"
     fill = OKABE_ITO["blue"] if leads else "var(--back)"
     edge = fill if leads else "var(--soft)"
-    drawing.rect(_CARD_W - length - 9, 7, length, 18, fill=fill, stroke=edge, radius=9)
+    drawing.rect(card_w - length - 9, 7, length, 18, fill=fill, stroke=edge, radius=9)
     ink = "#ffffff" if leads else ""
-    drawing.text(_CARD_W - length / 2 - 9, 20, role, size=11.5, anchor="middle", fill=ink)
+    drawing.text(card_w - length / 2 - 9, 20, role, anchor="middle", fill=ink)
     state_text = _state(node, moment)
-    plain = state_text == "ready"
-    if not plain:
-        drawing.text(12, 37, state_text, size=11.5, classes="b", fill="" if is_up else _BAD_TEXT)
-    text_width = _CARD_W - 24 - (0 if plain else 7 * len(state_text) + 10)
-    facts = fit(_resources(node, tasks), text_width, 11)
-    drawing.text(
-        12 if plain else _CARD_W - 12,
-        37,
-        facts,
-        size=11,
-        classes="s",
-        anchor="start" if plain else "end",
-    )
+    resources = _resources(node, tasks)
+    if state_text != "ready":
+        fill = "" if is_up else _BAD_TEXT
+        drawing.text(12, 38, fit(state_text, card_w - 24, 12), classes="b", fill=fill)
+    elif card_w < _WIDE_CARD_W:
+        short = resources.removeprefix("reserved ").replace(" of ", "/")
+        drawing.text(12, 38, fit(short, card_w - 24, 12), classes="s")
+    else:
+        drawing.text(12, 38, fit(resources, card_w - 24, 12), classes="s")
     return drawing
 
 
@@ -223,7 +238,7 @@ def _node(key: str, node: Row, tasks: list[Row], moment: Moment, height: float) 
 
 
 def _tasks(
-    key: str, rows: Rows, tasks: Mapping[str, Row], stripes: Mapping[str, str]
+    key: str, rows: Rows, tasks: Mapping[str, Row], stripes: Mapping[str, str], card_w: float
 ) -> list[tuple[str, Shapes, float]]:
     """Return the name, shapes and height of each line in a node's card.
 
@@ -240,8 +255,8 @@ def _tasks(
     lines = [
         (
             f"t{name}",
-            _task(entry, rows, stripes.get(entry["service"], "var(--soft)")),
-            _task_height(entry),
+            _task(entry, rows, stripes.get(entry["service"], "var(--soft)"), card_w),
+            _task_height(entry, card_w),
         )
         for name, entry in order
     ]
@@ -250,29 +265,43 @@ def _tasks(
         rest.subtract(entry["name"] for _, entry in order)
         summary = ", ".join(f"{count} of {name}" for name, count in rest.items() if count)
         drawing = Shapes()
-        drawing.text(30, 15, fit(f"and {summary}", _CARD_W - 40, 11.5), size=11.5, classes="s")
+        drawing.text(30, 15, fit(f"and {summary}", card_w - 40, 12), classes="s")
         lines.append((f"m{key}", drawing, _LINE_H))
     return lines
 
 
-def _task_height(task: Row) -> float:
-    return _LINE_H if task["state"] == "running" else _TWO_H
+def _detail_lines(task: Row, card_w: float) -> list[str]:
+    if task["state"] == "running":
+        return []
+    return wrap(_condition(task), int((card_w - 42) / _CHARACTER_W), max_lines=2, placeholder="…")
 
 
-def _task(task: Row, rows: Rows, stripe: str) -> Shapes:
+def _task_height(task: Row, card_w: float) -> float:
+    return _LINE_H + _DETAIL_H * len(_detail_lines(task, card_w))
+
+
+def _origin(task: Row, rows: Rows) -> str:
+    """Return the node from which a task's slot has moved without an update, or ""."""
+    _, earlier = replaced_task(task, rows) or ("", None)
+    if earlier is None or earlier["node"] in ("", task["node"]):
+        return ""
+    return node_name(rows, earlier["node"]) if earlier["version"] == task["version"] else ""
+
+
+def _task(task: Row, rows: Rows, stripe: str, card_w: float) -> Shapes:
     drawing = Shapes()
-    drawing.rect(8, 2, 4, _task_height(task) - 4, fill=stripe, radius=2)
+    drawing.rect(8, 2, 4, _task_height(task, card_w) - 4, fill=stripe, radius=2)
     _mark(drawing, task["state"], 23, 10.5)
-    name = fit_name(task_name(task, rows), 185, 12.5)
+    name = fit_name(task_name(task, rows), card_w - 50, 12.5)
     drawing.text(34, 15, name, size=12.5, classes="b" if task["state"] != "running" else "")
-    text_width = _CARD_W - 50 - (7.4 if task["state"] == "running" else 8.4) * len(name)
-    drawing.text(
-        _CARD_W - 10, 15, fit(task["image"], text_width, 11), size=11, classes="s", anchor="end"
-    )
-    if task["state"] != "running":
-        fill = _BAD_TEXT if task["state"] in _FAILED else ""
-        condition = fit(_condition(task), _CARD_W - 44, 11.5)
-        drawing.text(34, 30, condition, size=11.5, fill=fill)
+    room = card_w - 46 - (7.2 if task["state"] == "running" else 8.2) * len(name)
+    origin = _origin(task, rows)
+    remark, classes = (f"← {origin}", "b") if origin else (task["image"], "s")
+    if room > 5 * _CHARACTER_W:
+        drawing.text(card_w - 8, 15, fit(remark, room, 12), classes=classes, anchor="end")
+    fill = _BAD_TEXT if task["state"] in _FAILED else ""
+    for number, line in enumerate(_detail_lines(task, card_w), 1):
+        drawing.text(34, 15 + number * _DETAIL_H, line, fill=fill)
     return drawing
 
 
@@ -285,12 +314,12 @@ def _condition(task: Row) -> str:
     return f"{task['state']}{error}"
 
 
-def _draw_unassigned_task(task: Row, rows: Rows, stripe: str) -> Shapes:
+def _draw_unassigned_task(task: Row, rows: Rows, stripe: str, width: int) -> Shapes:
     drawing = Shapes()
     drawing.rect(
         0.5,
         0.5,
-        WIDTH - 2 * _PAD - 1,
+        width - 2 * _PAD - 1,
         _TWO_H + 1,
         stroke=_BUSY,
         dash="6 4",
@@ -300,7 +329,7 @@ def _draw_unassigned_task(task: Row, rows: Rows, stripe: str) -> Shapes:
     drawing.rect(8, 5, 4, _TWO_H - 8, fill=stripe, radius=2)
     _mark(drawing, task["state"], 23, 13)
     drawing.text(34, 17, f"{task_name(task, rows)} waits for a node", size=12.5, classes="b")
-    drawing.text(34, 32, fit(task["error"] or task["state"], WIDTH - 70, 11.5), size=11.5)
+    drawing.text(34, 32, fit(task["error"] or task["state"], width - 70, 12))
     return drawing
 
 

@@ -5,9 +5,11 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Any
 
-from labkit.views.cluster.drawing import Piece, describe, draw
-from labkit.views.cluster.state import ClusterHistory, Moment, of_kind, tasks_of
-from labkit.views.common.frames import Frame, Placed, ShapePool, still
+from labkit.views.cluster.drawing import Piece, describe, draw, piece_key
+from labkit.views.cluster.rows import of_kind, tasks_of
+from labkit.views.cluster.state import ClusterHistory, Moment
+from labkit.views.common.actions import action
+from labkit.views.common.frames import WIDTH, Frame, Placed, ShapePool, still
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -16,7 +18,7 @@ __all__ = ["ClusterFrames", "picture"]
 
 _PLACES_MAX = 6000
 """The most pieces sent to a browser over all moments; the oldest moments are dropped."""
-_STEP_MS = 900
+_STEP_MS = 2000
 
 
 class ClusterFrames:
@@ -28,16 +30,21 @@ class ClusterFrames:
         self._query = {"node": words[0]} if words else {}
         self._drawn: dict[int, tuple[Moment, list[Piece], float]] = {}
         self._state: dict[str, Any] = {}
+        self._width = WIDTH
+        self._has_lab_nodes = False
 
-    def fetch(self) -> dict[str, Any]:
-        """Fetch the changes since the last call and return the view state."""
+    def fetch(self, width: int = WIDTH) -> dict[str, Any]:
+        """Fetch the changes since the last call and return the view state for a width."""
         query = {**self._query, "after": self.record.revision, "cluster": self.record.cluster}
-        self.record.apply_response(self._client.json("GET", "/v1/views/cluster", query=query))
-        previous, self._drawn = self._drawn, {}
+        response = self._client.json("GET", "/v1/views/cluster", query=query)
+        self.record.apply_response(response)
+        self._has_lab_nodes = "faults" in response
+        previous = self._drawn if width == self._width else {}
+        self._drawn, self._width = {}, width
         for moment in self.record.moments:
             rendered = previous.get(moment.number)
             if rendered is None or rendered[0] is not moment:
-                rendered = moment, *draw(moment)
+                rendered = moment, *draw(moment, width)
             self._drawn[moment.number] = rendered
         if not self._state or previous != self._drawn:
             self._state = self._build_state()
@@ -59,7 +66,10 @@ class ClusterFrames:
             ]
             at = time.strftime("%H:%M:%S", time.localtime(moment.began)) if moment.began else ""
             caption = moment.sentence or "the initial state"
-            frames.append(Frame(str(moment.number), at, caption, round(height), placements))
+            changed = sorted(map(piece_key, moment.changed))
+            frames.append(
+                Frame(str(moment.number), at, caption, round(height), placements, changed)
+            )
         rows = self.record.moments[-1].rows
         nodes = len(of_kind(rows, "nodes"))
         running = sum(task["state"] == "running" for task in tasks_of(rows).values())
@@ -71,9 +81,32 @@ class ClusterFrames:
             "frames": frames[::-1],
             "start": len(frames) - 1,
             "follows": True,
+            "width": self._width,
+            "actions": _actions(self.record.moments[-1]) if self._has_lab_nodes else [],
             "step_ms": _STEP_MS,
             "error": "",
         }
+
+
+def _actions(moment: Moment) -> list[dict[str, str]]:
+    """Return the faults and the repairs that apply to each node now."""
+    offered = []
+    for key, node in sorted(
+        of_kind(moment.rows, "nodes").items(), key=lambda item: item[1]["name"]
+    ):
+        name = node["name"]
+        fault = moment.faults.get(name, "")
+        choices = {"Switch off": ["kill", name], "Cut off": ["partition", name]}
+        if fault.startswith("cut off"):
+            choices = {"Switch off": ["kill", name], "Repair all links": ["heal"]}
+        elif fault == "paused":
+            choices = {"Resume": ["resume", name]}
+        elif fault:
+            choices = {"Switch on": ["restart", name]}
+        for label, words in choices.items():
+            on = piece_key(f"nodes/{key}")
+            offered.append(action(label, ["labkit", "chaos", *words], on=on, group=name))
+    return offered
 
 
 def picture(client: LabClient, words: list[str]) -> tuple[str, str]:

@@ -7,30 +7,18 @@ form one moment, so that starting twenty tasks does not take a hundred steps.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-__all__ = ["ClusterHistory", "Moment", "Rows", "of_kind", "task_name", "tasks_of"]
+from labkit.views.cluster.causes import News, news_of
+from labkit.views.cluster.rows import Row, Rows, node_name, of_kind, task_name, tasks_of
 
-Row = Mapping[str, Any]
-Rows = Mapping[str, Row]
-"""Nodes, services and tasks by the keys they have in the store."""
+__all__ = ["ClusterHistory", "Moment", "Row", "Rows", "of_kind", "task_name", "tasks_of"]
 
 _COALESCE_S = 0.25
 _MOMENTS_MAX = 160
 _NAMES_MAX = 3
-_STARTS, _RUNS = "starting: {}", "running: {}"
-_STARTING = ("assigned", "accepted", "preparing", "ready", "starting")
-_ALIVE = (*_STARTING, "running")
-_UPDATES = {
-    "updating": "update begins: {}",
-    "paused": "update has paused: {}",
-    "completed": "update complete: {}",
-    "rollback_started": "rollback started: {}",
-    "rollback_paused": "rollback paused: {}",
-    "rollback_completed": "rollback complete: {}",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,11 +37,13 @@ class Moment:
     """The nodes whose managers are unreachable."""
     faults: Mapping[str, str] = field(default_factory=dict)
     """What has really happened to nodes, by name. The swarm may not know it yet."""
+    changed: frozenset[str] = frozenset()
+    """The keys of the rows that `news` is about."""
 
     @property
     def sentence(self) -> str:
-        """A summary of the changes since the previous moment."""
-        return "; ".join(_format_change(what, list(who)) for what, who in self.news.items())
+        """Who has changed what since the previous moment, and why."""
+        return " ".join(f"{_format_change(what, list(who))}." for what, who in self.news.items())
 
 
 def _format_change(template: str, subjects: list[str]) -> str:
@@ -61,7 +51,7 @@ def _format_change(template: str, subjects: list[str]) -> str:
     more = len(subjects) - _NAMES_MAX
     names = [*subjects[:_NAMES_MAX], *([f"{more} more"] if more > 0 else [])]
     listed = " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
-    return template.format(listed)
+    return template.replace("{}", listed, 1)
 
 
 class ClusterHistory:
@@ -92,19 +82,34 @@ class ClusterHistory:
         if faults == last.faults:
             return
         news: Mapping[str, Mapping[str, None]] = {}
+        changed: list[str] = []
         for name in sorted({*faults, *last.faults}):
-            if faults.get(name) != last.faults.get(name):
-                news = _merge_summary(news, (faults.get(name, "back") + ": {}", name))
-        self._begin(last.rows, news, at)
+            if faults.get(name) == last.faults.get(name):
+                continue
+            template = "The lab has repaired {}"
+            if name in faults:
+                template = f"The lab reports {{}} as {faults[name]}, but does not tell the managers"
+            news = _merge_summary(news, News(template, name))
+            nodes = of_kind(last.rows, "nodes").items()
+            changed += [f"nodes/{key}" for key, node in nodes if node["name"] == name]
+        self._begin(last.rows, news, at, changed)
         self.moments[-1] = replace(self.moments[-1], faults=faults)
 
-    def _begin(self, rows: Rows, changes: Mapping[str, Mapping[str, None]], at: float) -> None:
+    def _begin(
+        self,
+        rows: Rows,
+        changes: Mapping[str, Mapping[str, None]],
+        at: float,
+        changed: Iterable[str] = (),
+    ) -> None:
         self._number += 1
         last = self.moments[-1] if self.moments else None
         leader, lost, faults = (last.leader, last.lost, last.faults) if last else ("", (), {})
         if last is not None and not last.news:
             self.moments.pop()  # drop the empty snapshot
-        self.moments.append(Moment(self._number, at, rows, changes, leader, lost, faults))
+        self.moments.append(
+            Moment(self._number, at, rows, changes, leader, lost, faults, frozenset(changed))
+        )
 
     def _change(self, key: str, row: Row | None, *, is_new: bool) -> None:
         last = self.moments[-1]
@@ -115,18 +120,21 @@ class ClusterHistory:
         }
         if row is not None:
             rows[key] = row
-        summary = _summarize_change(key, before, row, rows)
-        if is_new and last.news and at - last.began > _COALESCE_S:
-            self._begin(rows, _merge_summary({}, summary), at)
+        news = news_of(key, before, row, rows)
+        # Each step of one task has another actor, and a node's change is the cause of what follows.
+        is_consequence = key in last.changed or (
+            key.startswith("tasks/") and not all(k.startswith("tasks/") for k in last.changed)
+        )
+        is_later = at - last.began > _COALESCE_S
+        if news and is_new and last.news and (is_consequence or is_later):
+            self._begin(rows, _merge_summary({}, news), at, changed={key})
             return
-        self.moments[-1] = Moment(
-            last.number,
-            last.began if last.news else at,
-            rows,
-            _merge_summary(last.news, summary),
-            last.leader,
-            last.lost,
-            last.faults,
+        self.moments[-1] = replace(
+            last,
+            began=last.began if last.news else at,
+            rows=rows,
+            news=_merge_summary(last.news, news),
+            changed=last.changed | {key} if news else last.changed,
         )
 
     def _managers(self, leader: str, lost: tuple[str, ...], at: float) -> None:
@@ -135,134 +143,19 @@ class ClusterHistory:
         if (leader, lost) == (last.leader, last.lost):
             return
         if last.leader or last.lost:
-            name = _node_name(last.rows, leader)
-            summary = ("leads now: {}", name or "no node")
-            self._begin(
-                last.rows, _merge_summary({}, summary if leader != last.leader else None), at
-            )
+            news = News("The managers elected {}", node_name(last.rows, leader))
+            if not leader:
+                news = News("The managers have {}", "no leader")
+            if leader == last.leader:
+                news = News("The leader reaches {}", "not all managers" if lost else "all managers")
+            self._begin(last.rows, _merge_summary({}, news), at, [f"nodes/{leader}"])
             last = self.moments[-1]
         self.moments[-1] = replace(last, leader=leader, lost=lost)
 
 
 def _merge_summary(
-    changes: Mapping[str, Mapping[str, None]], summary: tuple[str, str] | None
+    changes: Mapping[str, Mapping[str, None]], news: News | None
 ) -> Mapping[str, Mapping[str, None]]:
-    if summary is None:
+    if news is None:
         return changes
-    template, subject = summary
-    merged = {**changes, template: {**changes.get(template, {}), subject: None}}
-    if template == _RUNS and _STARTS in changes:  # a running task need not be listed as starting
-        merged[_STARTS] = {name: None for name in changes[_STARTS] if name != subject}
-    return {key: names for key, names in merged.items() if names}
-
-
-# -- what a change means --------------------------------------------------------------------------
-
-
-def _summarize_change(
-    key: str, before: Row | None, now: Row | None, rows: Rows
-) -> tuple[str, str] | None:
-    kind = key.partition("/")[0]
-    if now is None:
-        gone = before is not None and kind != "tasks"
-        return ("removed: {}", before["name"]) if before and gone else None
-    return _SUMMARIZERS[kind](before, now, rows)
-
-
-def _summarize_node_change(before: Row | None, now: Row, _: Rows) -> tuple[str, str] | None:
-    if before is None:
-        return "joined: {}", now["name"]
-    if now["state"] != before["state"]:
-        return f"{now['state']}: {{}}", now["name"]
-    if now["availability"] != before["availability"]:
-        templates = {"drain": "drained: {}", "pause": "takes no new tasks: {}"}
-        return templates.get(now["availability"], "takes tasks again: {}"), now["name"]
-    if now["role"] != before["role"]:
-        return f"{now['role']} now: {{}}", now["name"]
-    return None
-
-
-def _summarize_service_change(before: Row | None, now: Row, _: Rows) -> tuple[str, str] | None:
-    if before is None:
-        return "new service: {}", now["name"]
-    if now["update"] != before["update"] and now["update"] in _UPDATES:
-        return _UPDATES[now["update"]], now["name"]
-    if now["wanted"] != before["wanted"]:
-        return f"{now['wanted']} tasks wanted: {{}}", now["name"]
-    return None
-
-
-def _summarize_task_change(before: Row | None, now: Row, rows: Rows) -> tuple[str, str] | None:
-    if _is_attachment(now):
-        return None
-    state, name = now["state"], task_name(now, rows)
-    was = before["state"] if before is not None else ""
-    if state == "pending" and now["error"] and (not before or before["error"] != now["error"]):
-        return "no node for: {}", name
-    if state == was or (state in _STARTING and was in _STARTING):
-        return None
-    if state in _STARTING:
-        return _STARTS, name
-    templates = {
-        "running": _RUNS,
-        "complete": "finished: {}",
-        "shutdown": "stopped: {}",
-        "failed": "failed: {}",
-        "rejected": "cannot start: {}",
-        "orphaned": "lost with its node: {}",
-    }
-    return (templates[state], name) if state in templates else None
-
-
-_SUMMARIZERS = {
-    "nodes": _summarize_node_change,
-    "services": _summarize_service_change,
-    "tasks": _summarize_task_change,
-}
-
-
-# -- looking things up ----------------------------------------------------------------------------
-
-
-def of_kind(rows: Rows, kind: str) -> dict[str, Row]:
-    """Return the rows of one kind, by ID."""
-    return {key[len(kind) + 1 :]: row for key, row in rows.items() if key.startswith(f"{kind}/")}
-
-
-def _node_name(rows: Rows, node_id: str) -> str:
-    return str(rows.get(f"nodes/{node_id}", {}).get("name", node_id[:12]))
-
-
-def _is_attachment(task: Row) -> bool:
-    """Return whether a task only holds the address of a plain container on an overlay network."""
-    return not task["service"]
-
-
-def task_name(task: Row, rows: Rows) -> str:
-    """Return a name such as `web.3`; a global service's tasks are named after their nodes."""
-    return f"{task['name']}.{task['slot'] or _node_name(rows, task['node'])}"
-
-
-def tasks_of(rows: Rows) -> dict[str, Row]:
-    """Return the tasks to show: active and stopping ones, and each slot's last failure.
-
-    The recorded state of a task on a down node is stale, so it becomes `unheard`.
-    """
-    down_nodes = {key for key, node in of_kind(rows, "nodes").items() if node["state"] == "down"}
-    tasks = {
-        key: {**task, "state": "unheard"}
-        if task["node"] in down_nodes and task["state"] in _ALIVE
-        else task
-        for key, task in of_kind(rows, "tasks").items()
-        if not _is_attachment(task)
-    }
-    latest: dict[tuple[str, Any], tuple[float, str]] = {}
-    for key, task in tasks.items():
-        if task["state"] in ("failed", "rejected", "orphaned"):
-            slot = task["service"], task["slot"] or task["node"]
-            latest[slot] = max(latest.get(slot, (0.0, "")), (task["made"], key))
-    failures = {key for _, key in latest.values()}
-    over = ("shutdown", "failed", "rejected", "orphaned")
-    return {
-        key: task for key, task in tasks.items() if task["state"] not in over or key in failures
-    }
+    return {**changes, news.template: {**changes.get(news.template, {}), news.subject: None}}

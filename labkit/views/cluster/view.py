@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from labkit.views.cluster.picture import ClusterFrames
+from labkit.views.common.base import Pane
 from labkit.views.common.frames import FramesView, still
 
 if TYPE_CHECKING:
@@ -18,7 +19,8 @@ class ClusterView(FramesView):
 
     def __init__(self, client: LabClient, words: list[str], **kwargs: Any) -> None:
         self._film = ClusterFrames(client, words)
-        super().__init__(self._film.fetch, **kwargs)
+        pane = Pane()
+        super().__init__(lambda: self._film.fetch(pane.width), pane=pane, **kwargs)
 
     def static(self) -> tuple[str, str]:
         """Return the SVG and text of the swarm's latest state."""

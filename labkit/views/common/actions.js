@@ -24,7 +24,7 @@ export class ActionPanel {
   /**
    * @param {any} model
    * @param {object} [view]
-   * @param {Element} [view.drawing] holds the objects that actions are attached to, by `data-id` or `data-key`
+   * @param {HTMLElement} [view.drawing] holds the objects that actions are attached to, by `data-id` or `data-key`
    * @param {() => void} [view.onRun] is called when an action is sent
    */
   constructor(model, { drawing, onRun } = {}) {
@@ -38,8 +38,10 @@ export class ActionPanel {
       this.#rows,
       this.#result,
     );
-    drawing?.addEventListener("click", ({ target }) => {
-      const object = /** @type {Element} */ (target).closest(".lka-object");
+    drawing?.addEventListener("click", ({ target, clientX, clientY }) => {
+      // Something else may be drawn on top of it, as a task is on its node.
+      const hits = [/** @type {Element} */ (target), ...document.elementsFromPoint(clientX, clientY)];
+      const object = hits.map((node) => node.closest(".lka-object")).find((node) => drawing.contains(node));
       if (object) this.select(object.getAttribute("data-id") ?? object.getAttribute("data-key"));
     });
     model.on("msg:custom", this.#receive);
@@ -123,7 +125,11 @@ export class ActionPanel {
     if (objects.size === 1) return h("b", {}, nameOf(this.selected));
     return h(
       "select",
-      { "aria-label": "Object to act on", "data-control": "object", onchange: ({ target }) => this.select(target.value) },
+      {
+        "aria-label": "Object to act on",
+        "data-control": "object",
+        onchange: ({ target }) => this.select(target.value),
+      },
       h("option", { value: "" }, "Choose here or in the picture…"),
       [...objects.keys()].map((key) => h("option", { value: key, selected: key === this.selected }, nameOf(key))),
     );

@@ -132,26 +132,44 @@ export function restoreMessageHandler(model) {
   model.off("change:hears", repair);
 }
 
+// Python lays a drawing out for this width (`Pane` in base.py). In steps, so that not every pixel is a new drawing.
+const paneWidth = (el) => Math.floor((el.clientWidth - MARGIN_PX) / 20) * 20;
+
+// Calls `onResize` when `paneWidth` has settled on a new value, and passes the kernel's request to leave the dock on to
+// labkit's JupyterLab extension. Returns a function that ends both.
+function followPane(model, el, onResize) {
+  el.style.display = "block"; // an inline element has no width
+  let width = paneWidth(el);
+  let timer = 0;
+  const sizes = new ResizeObserver(() => {
+    if (paneWidth(el) === width) return;
+    width = paneWidth(el);
+    clearTimeout(timer);
+    timer = setTimeout(onResize, RESIZE_MS);
+  });
+  sizes.observe(el);
+  const undock = ({ type }) =>
+    type === "undock" && el.dispatchEvent(new CustomEvent("labkit:undock", { bubbles: true }));
+  model.on("msg:custom", undock);
+  return () => {
+    sizes.disconnect();
+    model.off("msg:custom", undock);
+  };
+}
+
 // Keeps a view live only while `el` is on the screen. Out of sight, Python gets no heartbeat and stops polling, CSS
 // animations pause, and the functions in `redraws`, by the trait that they show, wait. Returns a function that ends it.
 export function whileVisible(model, el, redraws, onVisibility = (_isVisible) => {}) {
   restoreMessageHandler(model);
-  el.style.display = "block"; // an inline element has no width
   const view = newId();
   const pending = new Set();
   let isInViewport = false;
   let isVisible = false;
   let timer = 0;
-  let resizeTimer = 0;
-  let width = 0;
-
-  // Python lays a drawing out for this width (`Pane` in base.py). In steps, so that not every pixel is a new drawing.
-  const paneWidth = () => Math.floor((el.clientWidth - MARGIN_PX) / 20) * 20;
 
   function sendPresence(type) {
     try {
-      width = paneWidth();
-      model.send({ type, view, width });
+      model.send({ type, view, width: paneWidth(el) });
     } catch {
       // the kernel that drew this view has exited, and the new one does not know it
       clearInterval(timer);
@@ -198,16 +216,12 @@ export function whileVisible(model, el, redraws, onVisibility = (_isVisible) => 
   });
   // A view in full screen leaves its container, which may then scroll away.
   intersections.observe(el.querySelector(":scope > :not(style)"));
-  const sizes = new ResizeObserver(() => {
-    clearTimeout(resizeTimer);
-    resizeTimer = setTimeout(() => isVisible && paneWidth() !== width && sendPresence("beat"), RESIZE_MS);
-  });
-  sizes.observe(el);
+  const leavePane = followPane(model, el, () => isVisible && sendPresence("beat"));
   document.addEventListener("visibilitychange", update);
   return () => {
     for (const [event, listener] of listeners) model.off(event, listener);
     intersections.disconnect();
-    sizes.disconnect();
+    leavePane();
     document.removeEventListener("visibilitychange", update);
     isInViewport = false;
     update();

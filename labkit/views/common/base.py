@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, Any
 import anywidget
 import traitlets
 
-from labkit.base.errors import LabkitError, NotFound
+from labkit.base.errors import LabkitError, NotFound, Unsupported
+from labkit.views import undock
 from labkit.views.common.actions import run_action, terminal_environment
 from labkit.views.common.linker import link
 from labkit.views.common.still import picture_data, picture_metadata
@@ -23,9 +24,13 @@ from labkit.views.common.still import picture_data, picture_metadata
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
+    from labkit.client import LabClient
+
 __all__ = ["LiveView", "Pane", "View", "end_views", "module_file", "view_module"]
 
 _POLL_S = 0.7
+_MIN_PAUSE_S = 0.02
+_CHANGE_TIMEOUT_S = 40.0
 _QUIET_POLL_S = 3.0
 _QUIET_AFTER_S = 10.0
 _HEARTBEAT_TIMEOUT_S = 25.0
@@ -127,6 +132,7 @@ _live_views: weakref.WeakSet[LiveView] = weakref.WeakSet()
 
 def end_views(reason: str) -> None:
     """Refresh and freeze every live view, showing `reason`."""
+    undock(reason)
     for view in list(_live_views):
         view.end(reason)
 
@@ -136,7 +142,8 @@ class LiveView(View):
 
     Each rendering in the browser sends a `beat` at once and every ten seconds while visible, and
     `gone` when it is out of sight. A browser that disappears is detected by a timeout. Polling
-    slows down while nothing changes and no cell runs.
+    slows down while nothing changes and no cell runs. It is for what the lab does not notice, such
+    as a process that writes a file: of all other changes, `lab` notifies the view at once.
 
     The state may offer `actions` (actions.py). If `fetch` lays a drawing out, it reads `pane`, and
     is called again when that changes.
@@ -152,6 +159,9 @@ class LiveView(View):
         self._lock = threading.Lock()
         self._last_heartbeats: dict[str, float] = {}
         self._thread: threading.Thread | None = None
+        self._listener: threading.Thread | None = None
+        self._notified = threading.Event()
+        self.lab: LabClient | None = None
         self._stopped = threading.Event()
         self._refresh_lock = threading.Lock()
         """Held during a refresh, so that no older state is drawn after the view is frozen."""
@@ -242,6 +252,30 @@ class LiveView(View):
     def _start_polling(self) -> None:
         if not self.is_polling and not self._stopped.is_set():
             self._thread = self._in_background(self._poll)
+        if self.lab is not None and self._listener is None:
+            self._listener = self._in_background(self._listen, self.lab)
+
+    def _listen(self, lab: LabClient) -> None:
+        seen = -1
+        while True:
+            with self._lock:
+                if self._stopped.is_set() or not self.is_polling:
+                    self._listener = None
+                    return
+            try:
+                query = {"seen": seen}
+                count = lab.json(
+                    "GET", "/v1/views/changes", query=query, timeout_s=_CHANGE_TIMEOUT_S
+                )
+            except (NotFound, Unsupported):  # another engine, or the daemon of an earlier release
+                return
+            except (LabkitError, OSError):
+                self._stopped.wait(_QUIET_POLL_S)
+                continue
+            if count != seen:
+                seen = count
+                self._notified.set()
+                self._stopped.wait(_MIN_PAUSE_S)
 
     def _has_viewers(self) -> bool:
         self._last_heartbeats = {
@@ -264,7 +298,11 @@ class LiveView(View):
                 if not self._has_viewers():
                     self._thread = None
                     return
-            if not self._is_quiet() or time.monotonic() >= due_at:
+            began_at = time.monotonic()
+            if self._notified.is_set() or not self._is_quiet() or began_at >= due_at:
+                self._notified.clear()
                 self.refresh()
                 due_at = time.monotonic() + _QUIET_POLL_S
-            self._stopped.wait(_POLL_S)
+                # However fast the changes come, a view rests for as long as it has worked.
+                self._stopped.wait(min(_POLL_S, time.monotonic() - began_at))
+            self._notified.wait(_POLL_S)

@@ -42,8 +42,9 @@ class FramePlayer {
 
   go(to) {
     this.at = Math.max(0, Math.min(this.frames().length - 1, to));
-    const [, time, say, , placements, changed] = this.frames()[this.at];
-    const height = Math.max(...this.frames().map((entry) => entry[3])); // the buttons stay where they are
+    const [, time, say, ownHeight, placements, changed] = this.frames()[this.at];
+    // The buttons must stay where they are. A dock has them at its bottom.
+    const height = this.svg.closest(".lk-dock") ? ownHeight : Math.max(...this.frames().map((entry) => entry[3]));
     const { parts, width } = this.model.get("state");
     this.svg.setAttribute("viewBox", `0 0 ${width ?? WIDTH} ${height}`);
     this.svg.classList.toggle("lkfr-fitted", Boolean(width));

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from labkit.views.raft.messages import field_of
 from labkit.views.source.steps import STEPS
 
 __all__ = ["RAFT_STEPS", "RECEIVERS", "SENDERS", "TOUR_CODE", "event_code"]
@@ -84,11 +85,11 @@ def _campaign_code(before: Mapping[str, Any], changes: Mapping[str, Any]) -> lis
 
 
 def _send_code(message: Sequence[Any], received: Sequence[Any] | None) -> list[str]:
-    kind, term = message[0], message[1]
+    kind, term = field_of(message, "kind"), field_of(message, "term")
     if received and kind in ("VoteReply", "AppendReply"):
-        if received[1] < term:
+        if field_of(received, "term") < term:
             return ["term"]
-        if received[0] == "InstallSnapshot":
+        if field_of(received, "kind") == "InstallSnapshot":
             return ["snapshot"]
     return SENDERS.get(kind, [])
 
@@ -96,11 +97,11 @@ def _send_code(message: Sequence[Any], received: Sequence[Any] | None) -> list[s
 def _delivery_code(
     message: Sequence[Any], before: Mapping[str, Any], changes: Mapping[str, Any]
 ) -> list[str]:
-    kind, term = message[0], message[1]
+    kind, term = field_of(message, "kind"), field_of(message, "term")
     if kind not in RECEIVERS:
         return []
     own_term = before.get("term", term)
-    is_pre_vote = (kind == "Vote" and message[5]) or (kind == "VoteReply" and message[4])
+    is_pre_vote = kind in ("Vote", "VoteReply") and field_of(message, "pre")
     is_ignored = term > own_term and "term" not in changes and not is_pre_vote
     if term < own_term or is_ignored:
         return ["term"]

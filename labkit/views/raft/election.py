@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from labkit.base.types import JsonDict
-from labkit.views.raft.messages import message_colour
+from labkit.views.raft.messages import field_of, message_colour, message_name
 from labkit.views.raft.trace import Flight, RaftTrace, role_of
 
 __all__ = ["election_steps"]
@@ -72,12 +72,12 @@ def _exchange(
     requests: dict[int, Flight] = {}
     replies: dict[int, Flight] = {}
     for flight in trace.flights():
-        kind, message = flight.message[0], flight.message
+        kind, message = field_of(flight.message, "kind"), flight.message
         if kind == "Vote" and flight.sender == winner:
-            if (message[1], bool(message[5])) == (term, is_pre_vote):
+            if (field_of(message, "term"), field_of(message, "pre")) == (term, is_pre_vote):
                 requests[flight.receiver] = flight
         elif kind == "VoteReply" and flight.receiver == winner:
-            is_answer = flight.sender in requests and bool(message[4]) == is_pre_vote
+            is_answer = flight.sender in requests and field_of(message, "pre") == is_pre_vote
             if is_answer:
                 replies[flight.sender] = flight
     return sorted(requests.values(), key=lambda flight: flight.start), list(replies.values())
@@ -106,7 +106,9 @@ def _replies(trace: RaftTrace, replies: Sequence[Flight], agreement: str) -> str
     sentences = []
     for is_granted, verb in ((True, agreement), (False, "refused")):
         names = [
-            trace.name(reply.sender) for reply in replies if bool(reply.message[3]) == is_granted
+            trace.name(reply.sender)
+            for reply in replies
+            if field_of(reply.message, "granted") == is_granted
         ]
         if names:
             *others, last = sorted(names)
@@ -120,7 +122,7 @@ def _arrows(trace: RaftTrace, flights: Sequence[Flight], label: str) -> list[Jso
     for flight in flights:
         receiver = trace.state(flight.receiver, flight.start)
         is_away = receiver is None or role_of(receiver) in ("down", "paused")
-        is_refusal = flight.message[0] == "VoteReply" and not flight.message[3]
+        is_refusal = message_name(flight.message) == "rejected"
         arrows.append(
             {
                 "from": flight.sender,

@@ -1,10 +1,11 @@
 // Draws a Raft trace at any event: servers on a ring, their logs, messages in flight and a Lamport diagram.
 // A live cluster opens on the ring alone, and its elections on a replay. The rest is behind "More controls".
 
+import { ActionPanel } from "../common/actions.js";
 import { h } from "../common/base.js";
+import { ChangeNote } from "../common/change.js";
 import { button, consume, showWarning } from "../common/controls.js";
 import { SourcePanel } from "../source/panel.js";
-import { ActionBar } from "./actions.js";
 import { PlaybackControls } from "./controls.js";
 import { Entries } from "./entries.js";
 import { Header } from "./header.js";
@@ -14,19 +15,19 @@ import { Playback, REST_AFTER_MS } from "./playback.js";
 import { emptyPicture, paletteOf } from "./raftdrawing.js";
 import { Trace } from "./rafttrace.js";
 import { Replay } from "./replay.js";
+import { RequestBar } from "./requests.js";
 import { Ring } from "./ring.js";
 import { codeGroups } from "./source.js";
 
 const RESTING = "No server has changed for a while. Point at the view to watch the messages.";
 const TIMER_KEY = "The dark ring is the time left until a server’s election timeout.";
-const POWER_KEY = "Blue arrows are the leader’s heartbeats. Stop it with its small button to see an election.";
+const LIVE_KEY = "Blue arrows: the leader’s heartbeats. Dark ring: the time left until an election timeout.";
 const COLOUR_KEY = { leader: "leader", candidate: "candidate", follower: "follower", down: "failed" };
 const LAMPORT_INTERVAL_MS = 80;
 
 export class Explorer {
   constructor({ model, send, onTour }) {
     this.model = model;
-    this.picked = new Set();
     this.drawnEvent = -1;
     this.lamportDrawnAt = 0;
     this.reportedAt = 0;
@@ -39,11 +40,12 @@ export class Explorer {
       isOnElection: () => this.isOnElection,
       send,
     });
-    this.actions = new ActionBar(send);
+    this.requests = new RequestBar(send);
+    this.change = new ChangeNote();
     this.header = new Header({
       seed: () => this.trace?.meta.seed ?? 1,
       onLoad: (scenario) => {
-        this.actions.report("");
+        this.requests.report("");
         send({ type: "load", ...scenario });
       },
       onTour,
@@ -54,10 +56,8 @@ export class Explorer {
     this.electionButton = button("Replay the last election", () => send({ type: "election" }), {
       class: "lk-needs-kernel",
     });
-    this.ring = new Ring({
-      onPick: (node, keepsOthers) => this.pick(node, keepsOthers),
-      onPower: (action, node) => this.inject(action, node),
-    });
+    this.ring = new Ring((control) => this.useControl(control));
+    this.actions = new ActionPanel(model, { drawing: this.ring.element, onRun: () => this.controls.goToEnd() });
     this.lamport = new LamportDiagram((time) => this.controls.goToTime(time));
     this.logs = emptyPicture("0 0 460 240", "Logs");
     this.entries = new Entries(this.logs, () => this.draw());
@@ -85,17 +85,19 @@ export class Explorer {
       h("div", { class: "lkr-head" }, this.note, this.electionButton),
       h("div", { class: "lkr-main" }, this.ring.element, h("div", { class: "lkr-more" }, this.logs, this.legend)),
       this.key,
+      this.change.element,
+      this.actions.element,
       h(
         "div",
         { class: "lkr-more" },
         this.entries.line,
         this.controls.caption,
         this.controls.steps.bar,
-        this.actions.element,
+        this.requests.element,
         h("div", { class: "lkr-folds" }, this.history, this.entries.details),
       ),
       this.source.element,
-      this.actions.status,
+      this.requests.status,
       this.controls.spoken,
     );
   }
@@ -140,15 +142,16 @@ export class Explorer {
     const { isLive, isPlain } = this;
     const step = this.isReplaying ? this.replay.step : undefined;
     const palette = paletteOf(this.state);
-    return { trace, at: step?.at ?? at, time, speed, isPlaying, isFollowing, isLive, isPlain, step, palette };
+    // The picture has a button only for what the present offers.
+    const controls = new Set(
+      isFollowing && !this.isOnElection ? this.actions.offered.map(({ control }) => control) : [],
+    );
+    return { trace, at: step?.at ?? at, time, speed, isPlaying, isFollowing, isLive, isPlain, step, palette, controls };
   }
 
   load(piece) {
     const isSameSwarm = piece.meta.swarm && piece.meta.swarm === this.trace?.meta.swarm;
-    if (!isSameSwarm) {
-      this.ring.clearServers();
-      this.picked.clear();
-    }
+    if (!isSameSwarm) this.ring.clearServers();
     this.playback.trace = new Trace(piece);
     this.replay.load(piece.replay);
     if (!this.isPlain) this.replay.stop();
@@ -167,24 +170,19 @@ export class Explorer {
     this.resize(this.width);
   }
 
-  pick(node, keepsOthers) {
-    if (!keepsOthers) this.picked = new Set(this.picked.has(node) && this.picked.size === 1 ? [] : [node]);
-    else if (this.picked.has(node)) this.picked.delete(node);
-    else this.picked.add(node);
-    this.drawActions();
-    this.draw();
-  }
-
-  inject(action, node) {
-    this.actions.inject(action, [this.trace.name(node)]);
+  useControl(name) {
+    const action = this.actions.offered.find(({ control }) => control === name);
+    if (action) this.actions.run(action);
   }
 
   onKey(event) {
-    if (event.target.matches("input,select,summary")) return;
-    const { key, shiftKey } = event;
-    const node = Number(event.target.closest(".lkr-node")?.dataset.node);
-    if (node && ["Enter", " "].includes(key)) this.pick(node, shiftKey || key === " ");
-    else if (node && this.isLive && ["s", "r"].includes(key)) this.inject(key === "s" ? "kill" : "restart", node);
+    if (event.target.closest("input,select,summary,.lka")) return;
+    const { key } = event;
+    const server = event.target.closest(".lkr-node")?.dataset.id;
+    const verb = { s: "Switch off", r: "Switch on" }[key];
+    const power = this.actions.offered.find(({ on, label }) => on === server && label === verb);
+    if (server && ["Enter", " "].includes(key)) this.actions.select(server);
+    else if (power) this.actions.run(power);
     else if (this.isPlain && key !== "l") return this.isReplaying && this.replay.frame.keys(event);
     else if (key === "e") this.controls.goToElection(1);
     else if (key === "E") this.controls.goToElection(-1);
@@ -216,7 +214,7 @@ export class Explorer {
     const ringWidth = isStacked
       ? Math.max(Math.min(width, 570), 320)
       : Math.min(500, width - 250, Math.round(width * 0.6));
-    this.ring.resize(ringWidth);
+    this.ring.resize(ringWidth, this.isPlain && this.trace?.nodes.length <= 3);
     this.logsWidth = isStacked ? ringWidth : width - ringWidth - 10;
     this.logs.parentNode.style.width = `${this.logsWidth}px`;
     this.draw();
@@ -236,7 +234,8 @@ export class Explorer {
   }
 
   drawEvent(moment) {
-    this.ring.drawServers(moment, this.picked);
+    this.ring.drawServers(moment);
+    this.drawPresent();
     const { box, markup } = logsAt(moment, this.logsWidth);
     this.logs.setAttribute("viewBox", box);
     this.logs.innerHTML = markup;
@@ -270,12 +269,14 @@ export class Explorer {
     this.nowButton.hidden = !this.isLive;
     this.note.hidden = isReplaying;
     this.key.hidden = !isPlain;
-    this.key.textContent = isReplaying ? TIMER_KEY : `${TIMER_KEY} ${POWER_KEY}`;
-    this.drawActions();
+    this.key.textContent = isReplaying ? TIMER_KEY : LIVE_KEY;
+    this.requests.draw(this.state);
+    this.drawPresent();
   }
 
-  drawActions() {
-    const nodes = [...this.picked].sort((a, b) => a - b);
-    this.actions.draw(this.state, this.trace ? nodes.map((node) => this.trace.name(node)) : []);
+  drawPresent() {
+    const isPresent = this.isLive && this.playback.isFollowing && !this.isOnElection;
+    this.change.draw(this.ring.element, isPresent ? this.state.change : null);
+    this.actions.draw();
   }
 }

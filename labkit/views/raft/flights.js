@@ -11,12 +11,18 @@ export function flightsMarkup(moment, places) {
   const { trace, at, isPlaying } = moment;
   const parts = [];
   const labelled = [];
+  const deadEnds = new Set(); // what is sent there piles up, so only the newest message is drawn
   const newest = upTo(trace.flights, at, (flight) => flight.start);
   for (let i = newest; i >= 0 && i > newest - FLIGHTS_MAX; i--) {
     const flight = trace.flights[i];
     const arrow = arrowOf(moment, flight, places);
     if (!arrow) continue;
+    const isDeadEnd = !trace.state(flight.to, at)?.up || trace.isBlocked(flight, at);
+    const link = `${flight.from}:${flight.to}`;
+    if (deadEnds.has(link)) continue;
+    if (isDeadEnd) deadEnds.add(link);
     parts.push(arrowhead(arrow));
+    if (isDeadEnd && isPlaying) continue;
     if (isRoutine(flight.message) && (isPlaying || places.size > 5)) continue;
     if (arrow.name === "lost" && labelled.some(({ name }) => name === "lost")) continue; // they would hide the crosses
     if (labelled.every(({ x, y }) => Math.abs(x - arrow.x) > 108 || Math.abs(y - arrow.y) > 24)) {

@@ -1,7 +1,9 @@
 // The Raft view: it passes what Python sends to the guided tour and to the explorer, and shows one of them. There is no
 // Raft logic in the browser: every state, message and caption comes from the trace.
 
+import { ACTIONS_CSS } from "../common/actions.js";
 import { h, newId, styleElement, whileVisible } from "../common/base.js";
+import { CHANGE_CSS } from "../common/change.js";
 import { STEPS_CSS } from "../common/steps.js";
 import { SOURCE_CSS } from "../source/panel.js";
 import { Explorer } from "./explorer.js";
@@ -59,6 +61,7 @@ class RaftView {
   onState() {
     const state = this.model.get("state");
     this.explorer.drawControls();
+    this.explorer.draw();
     if (state.load === this.loadCount) return;
     this.loadCount = state.load;
     this.loadRun(state);
@@ -99,7 +102,7 @@ class RaftView {
   replayNewElection({ meta }) {
     if (meta.elected_at === this.electedAt) return;
     this.electedAt = meta.elected_at;
-    if (meta.elected_at === undefined || !this.explorer.isPlain) return;
+    if (meta.elected_at === undefined || !this.explorer.isPlain || this.explorer.state.stays_live) return;
     this.awaitsNewElection = true;
     this.send({ type: "election" });
   }
@@ -108,7 +111,8 @@ class RaftView {
   leaveElectionIfOutdated({ meta }) {
     const { trace, at } = this.explorer.playback;
     const isOver = this.explorer.isReplaying ? this.explorer.replay.isOver : at >= trace.last;
-    if (meta.disturbed_at === trace.meta.disturbed_at || !isOver || this.awaitsNewElection) return;
+    const mayLeave = isOver || this.explorer.state.stays_live;
+    if (meta.disturbed_at === trace.meta.disturbed_at || !mayLeave || this.awaitsNewElection) return;
     trace.meta.disturbed_at = meta.disturbed_at; // one request is enough
     this.send({ type: "pull" });
   }
@@ -118,7 +122,7 @@ class RaftView {
     if (message.type === "piece" && isForThisView) this.replayNewElection(message);
     if (message.type === "said") {
       this.awaitsNewElection &&= message.ok;
-      this.explorer.actions.report(message.text);
+      this.explorer.requests.report(message.text);
       this.tour.report(message.text);
       if (message.ok && this.explorer.isOnElection) this.send({ type: "pull" });
     } else if (message.type === "election" && isForThisView) {
@@ -150,6 +154,8 @@ class RaftView {
     if (!playback.extend(piece)) return this.send({ type: "pull" });
     if (trace.nodes.length !== serverCount) this.explorer.draw();
     if (piece.has_news) playback.wake();
+    // The picture must not be older than the sentence about it.
+    if (piece.has_news && playback.isFollowing) playback.seek(trace.last);
     if (!playback.isFollowing) controls.slider.max = String(trace.last);
     if (this.needsTrimming) this.send({ type: "pull" });
   }
@@ -157,7 +163,7 @@ class RaftView {
 
 function render({ model, el }) {
   const view = new RaftView(model);
-  el.replaceChildren(styleElement(CSS + STEPS_CSS + TOUR_CSS + SOURCE_CSS), view.element);
+  el.replaceChildren(styleElement(CSS + STEPS_CSS + TOUR_CSS + SOURCE_CSS + CHANGE_CSS + ACTIONS_CSS), view.element);
   const onMessage = (message) => view.onMessage(message);
   model.on("msg:custom", onMessage);
   view.layOut();
@@ -183,6 +189,7 @@ function render({ model, el }) {
   const gone = whileVisible(model, el, { state: () => view.onState() }, onVisibility);
   return () => {
     view.explorer.controls.pause();
+    view.explorer.actions.dispose();
     replay.stop();
     sentences.disconnect();
     view.tour.stop();

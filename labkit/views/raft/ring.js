@@ -2,13 +2,15 @@
 
 import { s } from "../common/base.js";
 import { flightsMarkup, stepMarkup } from "./flights.js";
-import { emptyPicture, n1, RING_HEIGHT } from "./raftdrawing.js";
+import { emptyPicture, esc, n1, RING_HEIGHT } from "./raftdrawing.js";
 import { describeServer, serverMarkup, serverRadius } from "./server.js";
 
+const LOW_HEIGHT = 280; // enough for three servers, beside a lesson on a laptop
+
 export class Ring {
-  constructor({ onPick, onPower }) {
-    this.onPick = onPick;
-    this.onPower = onPower;
+  // `onControl` gets the name of a button in the picture (present.py). The action panel has the same for the keyboard.
+  constructor(onControl) {
+    this.height = RING_HEIGHT;
     this.width = 520;
     this.groups = new Map(); // node → its element, which is kept so that it keeps the focus
     this.flightsMarkup = "";
@@ -16,12 +18,18 @@ export class Ring {
     this.servers = s("g", { class: "nodes" });
     this.flights = s("g", { class: "fly" });
     this.element = emptyPicture(`0 0 ${this.width} ${RING_HEIGHT}`, "Servers");
-    this.element.append(this.links, this.servers, this.flights);
+    this.scissors = s("g");
+    this.element.append(this.links, this.servers, this.flights, this.scissors);
+    this.element.addEventListener("click", ({ target }) => {
+      const control = target.closest("[data-control]");
+      if (control) onControl(control.dataset.control);
+    });
   }
 
-  resize(width) {
+  resize(width, isLow) {
     this.width = width;
-    this.element.setAttribute("viewBox", `0 0 ${width} ${RING_HEIGHT}`);
+    this.height = isLow ? LOW_HEIGHT : RING_HEIGHT;
+    this.element.setAttribute("viewBox", `0 0 ${width} ${this.height}`);
     this.element.style.width = `${width}px`;
   }
 
@@ -36,52 +44,54 @@ export class Ring {
   }
 
   drawFlights(moment) {
-    const places = placesOf(moment.trace.nodesAt(moment.at), this.width);
+    const places = placesOf(moment.trace.nodesAt(moment.at), this);
     const markup = moment.step ? stepMarkup(moment, places) : flightsMarkup(moment, places);
     // Replacing the same markup would restart the arrows' animation.
     if (markup !== this.flightsMarkup) this.flights.innerHTML = this.flightsMarkup = markup;
   }
 
-  drawServers(moment, picked) {
+  drawServers(moment) {
     const { trace, at } = moment;
-    const places = placesOf(trace.nodesAt(at), this.width);
+    const places = placesOf(trace.nodesAt(at), this);
     for (const [node, group] of this.groups) {
       if (places.has(node)) continue;
       group.remove();
       this.groups.delete(node);
     }
-    this.links.innerHTML = linksMarkup(places, trace.cutAt(at));
+    fill(this.links, linksMarkup(places, trace.cutAt(at)));
+    fill(this.scissors, places.size <= 3 ? scissorsMarkup(moment, places) : ""); // more would cover each other
     for (const [node, place] of places) {
       const group = this.groups.get(node) ?? this.addGroup(node);
       const server = trace.state(node, at);
-      group.setAttribute("aria-pressed", String(picked.has(node)));
+      group.dataset.id = trace.name(node);
       if (server) group.setAttribute("aria-label", describeServer(trace, node, server));
-      const markup = server ? serverMarkup(moment, node, place, serverRadius(places.size)) : "";
-      if (group.shown !== markup) group.innerHTML = group.shown = markup;
+      const pieces = server ? serverMarkup(moment, node, place, serverRadius(places.size)) : [];
+      for (const [index, piece] of [...group.children].entries()) fill(piece, pieces[index] ?? "");
     }
   }
 
   addGroup(node) {
-    const onclick = (event) => {
-      const power = event.target.closest(".lkr-off");
-      if (power) this.onPower(power.dataset.off, node);
-      else this.onPick(node, event.shiftKey || event.ctrlKey || event.metaKey);
-    };
-    const group = s("g", { class: "lkr-node", tabindex: "0", role: "button", "data-node": node, onclick });
+    const attributes = { class: "lkr-node", tabindex: "0", role: "button", "data-node": node };
+    const group = s("g", attributes, s("g"), s("g"), s("g"), s("g")); // the pieces of `serverMarkup`
     this.groups.set(node, group);
     this.servers.append(group);
     return group;
   }
 }
 
+// The same markup is left in place: a button that is replaced between press and release gets no click.
+function fill(group, markup) {
+  if (group.shown !== markup) group.innerHTML = group.shown = markup;
+}
+
 // Returns the servers' positions: a polygon, stretched to fill the picture.
-function placesOf(nodes, width) {
+function placesOf(nodes, { width, height }) {
   const radius = serverRadius(nodes.length);
-  const [marginX, marginY] = nodes.length <= 5 ? [68, radius + 26] : [radius + 12, radius + 12];
+  const [marginX, marginY] = nodes.length <= 5 ? [radius + 22, radius + 26] : [radius + 12, radius + 12];
   const angles = nodes.map((_, number) => (2 * Math.PI * number) / nodes.length);
   const xs = spread(angles.map(Math.sin), width, marginX);
   const heights = angles.map((angle) => -Math.cos(angle));
-  const ys = spread(heights, RING_HEIGHT, marginY);
+  const ys = spread(heights, height, marginY);
   return new Map(nodes.map((node, number) => [node, [xs[number], ys[number]]]));
 }
 
@@ -89,6 +99,27 @@ function spread(values, size, margin) {
   const low = Math.min(...values),
     extent = Math.max(...values) - low;
   return values.map((value) => (extent < 0.01 ? size / 2 : margin + ((value - low) / extent) * (size - 2 * margin)));
+}
+
+function scissors([x, y], control, title) {
+  const blades = "M-3 2.5L4 -6M3 2.5L-4 -6M-2 4.5a2.2 2.2 0 1 0 0 .1M6.4 4.5a2.2 2.2 0 1 0 0 .1";
+  return (
+    `<g class="lkr-cut" data-control="${esc(control)}" transform="translate(${n1(x)} ${n1(y)})"><title>${esc(title)}</title>` +
+    `<circle r="12" fill="var(--back)" stroke="var(--focus)" stroke-width="1.5"/>` +
+    `<path d="${blades}" fill="none" stroke="var(--fg)" stroke-width="1.4" stroke-linecap="round"/></g>`
+  );
+}
+
+function scissorsMarkup({ trace, at, controls }, places) {
+  const parts = [];
+  for (const [first, a] of places)
+    for (const [other, b] of places) {
+      const ends = [trace.name(first), trace.name(other)];
+      const control = `link ${ends.join(" ")}`;
+      if (first >= other || !controls.has(control) || !trace.state(other, at)?.up) continue;
+      parts.push(scissors([(a[0] + b[0]) / 2, (a[1] + b[1]) / 2], control, `Cut the link between ${ends.join(" and ")}`));
+    }
+  return parts.join("");
 }
 
 function linksMarkup(places, cuts) {

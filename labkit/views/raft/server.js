@@ -1,8 +1,8 @@
 // The SVG markup of one server on the ring. `server` is its state in the trace.
 
-import { esc, n1, RING_HEIGHT } from "./raftdrawing.js";
+import { esc, n1 } from "./raftdrawing.js";
 
-export const serverRadius = (count) => (count <= 5 ? 46 : count <= 7 ? 38 : 33);
+export const serverRadius = (count) => (count <= 5 ? 50 : count <= 7 ? 38 : 33);
 
 const isLeader = (server) => server.up && server.role === "leader";
 const isCandidate = (server) => server.up && server.role.endsWith("candidate");
@@ -34,16 +34,18 @@ export function describeServer(trace, node, server) {
   return `${name}: ${role}, term ${server.term}, ${vote || ownVote}, ${log}`;
 }
 
-export function serverMarkup({ trace, at, palette, isLive, step, isPlain }, node, place, radius) {
+// Returns four pieces. The timer changes at every tick, and the others must stay in place to be clicked.
+export function serverMarkup({ trace, at, palette, step, isPlain, controls }, node, place, radius) {
   const server = trace.state(node, at);
   // Without the details, the votes of earlier terms would only distract.
   const showsVote = !isPlain || (step && server.term === trace.state(trace.events.at(-1).node, trace.last).term);
-  return (
-    disc(server, place, radius, palette) +
-    electionTimer(server, place, radius + 5) +
-    labels(trace, node, server, place, radius, showsVote) +
-    (isLive && !step ? powerButton(trace.name(node), server, place, radius) : "")
-  );
+  const name = trace.name(node);
+  return [
+    disc(server, place, radius, palette),
+    electionTimer(server, place, radius + 5),
+    labels(trace, node, server, place, radius, showsVote),
+    controls.has(`power ${name}`) ? powerButton(name, server, place, radius) : "",
+  ];
 }
 
 function disc(server, place, radius, palette) {
@@ -73,10 +75,10 @@ function labels(trace, node, server, [x, y], radius, showsVote) {
   const { isLarge, name, role, vote } = shownLines(trace, node, server, radius);
   const sign = !server.up ? "✕ " : isLeader(server) && !server.paused ? "★ " : "";
   return (
-    text(-10, name.length < 4 ? 17 : 13, name, "b") +
-    text(7, isLarge ? 13 : 12, sign + role[0].toUpperCase() + role.slice(1), isLarge ? "b" : "") +
-    text(isLarge ? 24 : 21, isLarge ? 13 : 12, `term ${server.term}`) +
-    (vote && showsVote ? text(isLarge && y < RING_HEIGHT / 4 ? -radius - 13 : radius + 21, 12, vote, "h") : "")
+    text(isLarge ? -9 : -10, name.length < 4 ? 17 : 13, name, "b") +
+    text(isLarge ? 8 : 7, isLarge ? 13 : 12, sign + role[0].toUpperCase() + role.slice(1), isLarge ? "b" : "") +
+    text(isLarge ? 25 : 21, isLarge ? 13 : 12, `term ${server.term}`) +
+    (vote && showsVote ? text(isLarge && y < 2 * radius ? -radius - 13 : radius + 21, 12, vote, "h") : "")
   );
 }
 
@@ -86,12 +88,11 @@ function voteLabel(trace, server, isLarge) {
 }
 
 function powerButton(name, server, place, radius) {
-  const [x, y] = [place[0] + radius * 0.86, place[1] - radius * 0.86];
-  const [action, verb] = server.up ? ["kill", "stop"] : ["restart", "restart"];
+  const [x, y] = [place[0] + radius * 0.9, place[1] - radius * 0.9];
   const symbol = `M${n1(x)} ${n1(y - 6)}v5m3 -3.6a4.6 4.6 0 1 1 -6 0`;
   return (
-    `<g class="lkr-off" data-off="${action}"><title>${verb} ${esc(name)}</title>` +
-    circle([x, y], 11, 'fill="var(--back)" stroke="var(--fg)"') +
+    `<g class="lkr-off" data-control="power ${esc(name)}"><title>Switch ${server.up ? "off" : "on"} ${esc(name)}</title>` +
+    circle([x, y], 12, 'fill="var(--back)" stroke="var(--focus)" stroke-width="1.5"') +
     `<path d="${symbol}" fill="none" stroke="var(--fg)" stroke-width="1.6" stroke-linecap="round"/></g>`
   );
 }

@@ -21,6 +21,7 @@ from labkit.views.raft.picture import (
     parse_raft_args,
     still,
 )
+from labkit.views.raft.present import Present
 from labkit.views.raft.tour import is_tour, tour_state
 from labkit.views.raft.trace import RaftTrace, TraceNarrator, election_piece, is_significant
 from labkit.views.source.panel import panel_listings
@@ -37,7 +38,6 @@ _RECORDED = (
 _NEWS_FIELDS = frozenset(
     {"role", "term", "vote", "up", "paused", "log", "commit", "config", "left"}
 )
-_ACTIONS = frozenset({"kill", "restart", "pause", "resume", "partition", "heal"})
 
 
 def with_narration(piece: Mapping[str, Any], narrator: TraceNarrator) -> dict[str, Any]:
@@ -88,9 +88,15 @@ class RaftView(LiveView):
         piece: Mapping[str, Any],
         scenarios: list[Any],
         at: int | None = None,
+        *,
+        stays_live: bool = False,
         **kwargs: Any,
     ) -> None:
-        """Show `piece`, a recorded run or a swarm's trace, starting at step `at`."""
+        """Show `piece`, a recorded run or a swarm's trace, starting at step `at`.
+
+        With `stays_live`, an election is replayed only on request.
+        """
+        self._stays_live = stays_live
         self._client, self._scenarios, self._at = client, scenarios, at
         self._live_name = "" if piece.get("election") else "now"
         self._trace_lock = threading.Lock()
@@ -109,8 +115,11 @@ class RaftView(LiveView):
         self._trace = RaftTrace.of(piece)
         self._narrated_piece = self._start_narration(piece)
         live, meta = bool(piece["live"]), piece["meta"]
+        self._present = Present(piece) if live else None
         self._load_count += 1
         return {
+            **self._present_state(),
+            "stays_live": self._stays_live,
             "load": self._load_count,
             "tour": tour_state(self._trace) if is_tour(self._trace) else None,
             "election": _narrated_election(piece)
@@ -129,6 +138,11 @@ class RaftView(LiveView):
             "error": "",
         }
 
+    def _present_state(self) -> dict[str, Any]:
+        if self._present is None:
+            return {"actions": [], "change": None}
+        return {"actions": self._present.actions(), "change": self._present.change()}
+
     def _start_narration(self, piece: Mapping[str, Any]) -> dict[str, Any]:
         """Narrate a piece from its base state, and record where the next piece starts."""
         base = {int(node): dict(state) for node, state in piece["base"].items()}
@@ -138,16 +152,15 @@ class RaftView(LiveView):
 
     def refresh(self) -> None:
         """Fetch the new events and send them to every rendering."""
-        if self.state["mode"] != "live":
-            return
-        with self._trace_lock:
+        with self._refresh_lock, self._trace_lock:
+            if self.state["mode"] != "live" or self._stopped.is_set():
+                return
             try:
                 self._send_new_events()
                 error = ""
             except (LabkitError, OSError) as problem:
                 error = str(problem) or type(problem).__name__
-        if error != self.state["error"]:
-            self.state = {**self.state, "error": error}
+            self.state = {**self.state, **self._present_state(), "error": error}
 
     def _send_new_events(self) -> None:
         # After a rest there may be many pages, and the oldest events may be gone.
@@ -158,7 +171,8 @@ class RaftView(LiveView):
             if has_gap or piece["meta"].get("swarm") != self._swarm:
                 self._send_full_trace("")
                 return
-            if events:
+            if events and self._present is not None:
+                self._present.extend(piece)
                 self._after = int(piece["next"])
                 self.send({"type": "piece", "view": "", **with_narration(piece, self._narrator)})
             if len(events) < PAGE_EVENTS:
@@ -171,7 +185,7 @@ class RaftView(LiveView):
 
     def saved_traits(self) -> dict[str, Any]:
         """Return the run as a recording. A live view would ask the kernel for its events."""
-        state = {**self.state, "mode": "recorded", "why": ""}
+        state = {**self.state, "mode": "recorded", "why": "", "actions": [], "change": None}
         if election := state["election"]:
             state |= {"meta": {"title": "the last election"}, "at": len(election["events"]) - 1}
             state["election"] = None
@@ -185,8 +199,9 @@ class RaftView(LiveView):
         piece = fetch_live(self._client, -1)
         base = {int(node): dict(state) for node, state in piece["base"].items()}
         narrator, first = TraceNarrator(piece["meta"], base), True
-        after = -1
+        present, after = Present(piece), -1
         while piece["events"] or first:
+            present.extend(piece)
             self.send(
                 {"type": "piece", "view": view, "fresh": first, **with_narration(piece, narrator)}
             )
@@ -195,7 +210,7 @@ class RaftView(LiveView):
                 break  # a running swarm always has newer events, which `refresh` sends
             piece = fetch_live(self._client, after)
         if not view or piece["meta"].get("swarm") != self._swarm:
-            self._narrator, self._after = narrator, after
+            self._narrator, self._after, self._present = narrator, after, present
             self._swarm = str(piece["meta"].get("swarm", ""))
 
     def static(self) -> tuple[str, str]:
@@ -217,7 +232,6 @@ class RaftView(LiveView):
             "election": self._send_election,
             "load": self._load_scenario,
             "intervene": self._intervene,
-            "act": self._act,
             "propose": self._propose,
         }
         handler = handlers.get(str(content.get("type")))
@@ -270,24 +284,6 @@ class RaftView(LiveView):
         self.piece = {} if state["mode"] == "live" else self._narrated_piece
         self.state = state
 
-    def _act(self, content: dict[str, Any]) -> None:
-        action = str(content.get("action", ""))
-        nodes = [str(node) for node in content.get("nodes", ())]
-        if action not in _ACTIONS or self.state["mode"] != "live":
-            return
-        if action == "partition":
-            nodes = [",".join(nodes)]
-            self._inject_fault(action, nodes)
-        else:
-            for group in [[node] for node in nodes] if nodes else [[]]:
-                self._inject_fault(action, group)
-        self.refresh()
-
-    def _inject_fault(self, action: str, nodes: list[str]) -> None:
-        self._client.json("POST", "/v1/chaos", {"action": action, "nodes": nodes})
-        done = f"labkit chaos {action} {' '.join(nodes)}".rstrip()
-        self.send({"type": "said", "text": f"Done: {done}", "ok": True})
-
     def _propose(self, content: dict[str, Any]) -> None:
         if self.state["mode"] != "live":
             return
@@ -302,4 +298,5 @@ def make(client: LabClient, words: list[str]) -> RaftView:
     """Return the live widget."""
     name, numbers = parse_raft_args(words)
     piece = fetch_piece(client, name, numbers)
-    return RaftView(client, piece, client.json("GET", "/v1/raft/scenarios"), numbers.get("at"))
+    scenarios = client.json("GET", "/v1/raft/scenarios")
+    return RaftView(client, piece, scenarios, numbers.get("at"), stays_live=name == "now")

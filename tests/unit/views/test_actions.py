@@ -78,5 +78,7 @@ def test_a_pattern_matches_a_command_in_a_cell_and_in_a_view() -> None:
     assert matches("chaos kill *", "labkit chaos kill manager-2")
     assert matches("docker exec a sh -c 'echo [x]'", '%docker exec a sh -c "echo [x]"  # why')
     assert not matches("chaos kill leader", "labkit chaos kill manager-2")
+    assert matches("nodes start * | chaos restart *", "labkit chaos restart a")
+    assert matches("docker exec a sh -c 'ls | wc'", "docker exec a sh -c 'ls | wc'")
     source = "%lab raft\n%lab chaos kill \\\n  a\n%lab chaos kill b"
     assert action_lines(["chaos kill *", "chaos kill *", "chaos heal"], source) == {0: 1, 1: 2}

@@ -15,7 +15,7 @@ from labkit.cluster.swarm.objects import Node, Service, Task, TaskStatus, encode
 from labkit.cluster.swarm.states import TaskState
 from labkit.daemon.swarm.manager.history import history
 from labkit.views.cluster.drawing import describe
-from labkit.views.cluster.picture import picture
+from labkit.views.cluster.picture import ClusterFrames, picture
 from labkit.views.cluster.state import ClusterHistory
 from labkit.views.cluster.view import ClusterView
 from labkit.views.common.page import page_of
@@ -91,10 +91,11 @@ def test_events_before_the_view_opened_are_shown(swarm: Swarm) -> None:
     swarm.write(task(1, TaskState.RUNNING), after_s=0.1)
     swarm.write(task(2, TaskState.FAILED, err="task: non-zero exit (3)"))
     assert [moment.sentence for moment in recorded(swarm).moments] == [
-        "joined: host-1 and host-2",
-        "new service: web",
-        "starting: web.2; running: web.1",
-        "failed: web.2",
+        "The managers admitted host-1 and host-2.",
+        "A user created the service web.",
+        "The scheduler assigned web.1 to host-2 and web.2 to host-2.",
+        "An agent started web.1 on host-2.",
+        "An agent reported the failure of web.2 on host-2.",
     ]
 
 
@@ -104,10 +105,10 @@ def test_updates_are_merged_into_the_state(swarm: Swarm) -> None:
     swarm.write(replace(node(2), state="down"))
     recorded(swarm, record)
     assert list(record.moments)[: len(before)] == before
-    assert record.moments[-1].sentence == "down: host-2"
+    assert record.moments[-1].sentence == "The leader marked host-2 Down."
     swarm.leader, swarm.lost = "", ["n1"]
     recorded(swarm, record)
-    assert record.moments[-1].sentence == "leads now: no node"
+    assert record.moments[-1].sentence == "The managers have no leader."
     assert "host-1 (manager, away, ready" in describe(record.moments[-1])
 
 
@@ -118,7 +119,7 @@ def test_another_swarm_begins_a_new_record(swarm: Swarm) -> None:
     answer = fresh.json("GET", "", query={"after": record.revision})
     assert answer["base"] is not None
     record.apply_response({**answer, "cluster": "other"})
-    assert [moment.sentence for moment in record.moments] == ["joined: host-7"]
+    assert [moment.sentence for moment in record.moments] == ["The managers admitted host-7."]
 
 
 def test_tasks_that_do_not_run_say_why(swarm: Swarm) -> None:
@@ -152,6 +153,37 @@ def test_tasks_of_a_dead_machine_do_not_count_as_running(swarm: Swarm) -> None:
     view.close()
 
 
+def test_a_task_that_moves_is_marked_with_who_moved_it_and_why(swarm: Swarm) -> None:
+    swarm.write(service(1), task(1, TaskState.RUNNING))
+    swarm.write(replace(node(2), state="down", message="heartbeat failure"))
+    for state, where in (("NEW", ""), ("ASSIGNED", "n1"), ("RUNNING", "n1")):
+        swarm.write(task(1, TaskState[state], where, made=2.0), after_s=0.001)
+    state = ClusterFrames(swarm, []).fetch()  # type: ignore[arg-type]
+    assert [(frame.say, frame.changed) for frame in state["frames"][-4:]] == [
+        ("The leader marked host-2 Down, because the heartbeats stopped.", ["nn2"]),
+        ("The leader created a new task for web.1, because host-2 is Down.", ["tt1-2"]),
+        ("The scheduler assigned web.1 to host-1.", ["tt1-2"]),
+        (
+            "An agent started web.1 on host-1: the leader ordered it because host-2 is Down.",
+            ["tt1-2"],
+        ),
+    ]
+    moved = next(thing for thing in state["frames"][-1].things if thing.key == "tt1-2")
+    assert "← host-2" in state["parts"][moved.part]
+
+
+@pytest.mark.parametrize("width", [360, 600, 940])
+def test_the_drawing_fits_its_pane_without_small_text(swarm: Swarm, width: int) -> None:
+    swarm.write(node(3), node(4), task(1, TaskState.FAILED), task(2, TaskState.PENDING, where=""))
+    state = ClusterFrames(swarm, []).fetch(width)  # type: ignore[arg-type]
+    assert state["width"] == width
+    for _, part, x, _ in state["frames"][-1].things:
+        shapes = ElementTree.fromstring(f"<g>{state['parts'][part]}</g>")
+        assert all(float(text.attrib["font-size"]) >= 12 for text in shapes.iter("text"))
+        for box in shapes.iter("rect"):
+            assert x + float(box.attrib["x"]) + float(box.attrib["width"]) <= width
+
+
 def test_of_old_failures_each_slot_shows_the_last(swarm: Swarm) -> None:
     swarm.write(*(task(1, TaskState.FAILED, err=f"number {n}", made=n) for n in (1.0, 2.0, 3.0)))
     text = describe(recorded(swarm).moments[-1])
@@ -164,7 +196,7 @@ def test_a_running_update_shows_its_progress(swarm: Swarm) -> None:
     swarm.write(service(update={"State": "updating"}), old, task(2, TaskState.RUNNING))
     record = recorded(swarm)
     assert "2 of 2 run  ·  updating: 1 of 2 are new" in describe(record.moments[-1])
-    assert "update begins: web" in record.moments[-1].sentence
+    assert "began to update web" in record.moments[-1].sentence
     swarm.write(service(update={"State": "paused", "Message": "update paused due to failure"}))
     assert "paused: update paused due to failure" in describe(recorded(swarm, record).moments[-1])
 
@@ -183,7 +215,7 @@ def test_the_browser_is_sent_each_piece_once(swarm: Swarm) -> None:
     view = ClusterView(swarm, [])  # type: ignore[arg-type]
     state = view.state
     assert len(state["frames"]) == 7
-    used = [part for *_, objects in state["frames"] for _, part, _, _ in objects]
+    used = [part for frame in state["frames"] for _, part, _, _ in frame.things]
     assert set(used) == set(range(len(state["parts"])))
     assert len(state["parts"]) < len(used)
     view.refresh()

@@ -13,9 +13,11 @@ from xml.dom import minidom
 import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter
+from labkit.cluster.raft import types
 from labkit.cluster.raft_simulation.scenarios import SCENARIOS, play
 from labkit.cluster.raft_simulation.tour import play_tour
 from labkit.views.raft import view as raft_view
+from labkit.views.raft.messages import FIELDS
 from labkit.views.raft.picture import (
     describe,
     draw,
@@ -191,7 +193,7 @@ def test_a_recorded_view_has_a_caption_for_every_event() -> None:
     assert "recorded" in view.state["why"]
     assert all({"say", "stop"} <= event.keys() for event in view.piece["events"])
     assert "Step 155 of" in view.static()[1]
-    view._handle_message(view, {"type": "act", "action": "kill", "nodes": ["S1"]}, [])
+    assert view.state["actions"] == []
     view._handle_message(view, {"type": "load", "name": "latency", "servers": 5}, [])
     until(lambda: view.state["name"] == "latency")
     assert view.state["servers"] == 5
@@ -199,7 +201,7 @@ def test_a_recorded_view_has_a_caption_for_every_event() -> None:
     view.close()
 
 
-def test_a_live_view_sends_new_events_and_forwards_actions_to_the_lab(
+def test_a_live_view_sends_new_events_and_forwards_requests_to_the_lab(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     live = swarm()
@@ -219,17 +221,8 @@ def test_a_live_view_sends_new_events_and_forwards_actions_to_the_lab(
     view._handle_message(view, {"type": "pull", "view": "a"}, [])
     until(lambda: any(message.get("fresh") for message in sent))
     assert next(message for message in sent if message.get("fresh"))["view"] == "a"
-    view._handle_message(
-        view, {"type": "act", "action": "partition", "nodes": ["manager-1", "manager-2"]}, []
-    )
-    view._handle_message(view, {"type": "act", "action": "reboot the machine", "nodes": []}, [])
     view._handle_message(view, {"type": "propose", "value": "milk"}, [])
-    until(lambda: len(client.posted) == 2)
-    cut = {"action": "partition", "nodes": ["manager-1,manager-2"]}
-    assert sorted(client.posted, key=str) == [
-        ("/v1/chaos", cut),
-        ("/v1/raft/propose", {"value": "milk"}),
-    ]
+    until(lambda: client.posted == [("/v1/raft/propose", {"value": "milk"})])
     client.live = None
     view.refresh()
     assert "no swarm is up" in view.state["error"]
@@ -245,6 +238,46 @@ def test_a_live_view_sends_new_events_and_forwards_actions_to_the_lab(
     assert sent[-1]["meta"]["swarm"] == "x2"
     assert view.state["error"] == ""
     view.close()
+
+
+def test_a_live_view_offers_what_applies_and_says_who_reacted_and_why() -> None:
+    live = RollingTrace({"swarm": "x1", "names": {"1": "a", "2": "b", "3": "c"}})
+    states: dict[int, dict[str, Any]] = {}
+    for event in play("election", 3, 1).events:
+        states[event.node] = states.get(event.node, {}) | dict(event.changes)
+        live.record(event.time_ns, event.kind, event.node, event.detail, states[event.node] or None)
+    leader = next(node for node in (1, 2, 3) if states[node]["role"] == "leader")
+    first, second = (node for node in (1, 2, 3) if node != leader)
+    name = dict(enumerate("abc", 1))
+    view = raft_view.make(Client(live), ["now"])  # type: ignore[arg-type]
+
+    def commands(node: int) -> list[str]:
+        offered = [entry for entry in view.state["actions"] if entry["on"] == name[node]]
+        return [entry["command"].removeprefix("labkit chaos ") for entry in offered]
+
+    assert {"kill leader", f"partition leader {name[first]}"} <= set(commands(leader))
+    assert {f"kill {name[first]}", f"partition leader {name[first]}"} <= set(commands(first))
+
+    live.record(10**12, "crash", leader, {}, states[leader] | {"up": False})
+    won = {"role": "leader", "term": 9, "votes": [first, second]}
+    live.record(10**12 + 1, "deliver", first, {"from": second, "id": 0}, states[first] | won)
+    view.refresh()
+    assert commands(leader) == [f"restart {name[leader]}"]
+    assert view.state["change"] == {
+        "keys": [name[leader], name[first]],
+        "say": f"{name[leader]} has stopped. {name[first]} won term 9, because {name[second]} "
+        "voted for it: 2 of 3 votes with its own.",
+    }
+    assert view.saved_traits()["state"]["actions"] == []
+    view.end("as it was")
+    view.refresh()
+    assert (view.state["actions"], view.state["error"]) == ([], "as it was")
+    view.close()
+
+
+def test_the_fields_of_a_message_are_those_of_the_implementation() -> None:
+    for kind, fields in FIELDS.items():
+        assert getattr(types, kind)._fields == ("term", "sender", *fields)
 
 
 def test_the_static_tour_names_its_messages_and_shows_the_timers() -> None:

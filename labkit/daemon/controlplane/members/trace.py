@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
+from labkit.base.changes import CHANGES
 from labkit.base.types import JsonDict
 from labkit.cluster.raft.encoding import summarize_message
 from labkit.cluster.store.codec import Group
@@ -38,6 +39,7 @@ class Recorder:
         """The events of the last election, which heartbeats would soon push out of the trace."""
         self._campaigns: dict[int, int] = {}
         """The event at which each candidate stopped being a follower."""
+        self._roles: dict[int, str] = {}
         self._clock = MonotonicClock()
         self._began_ns = self._clock.now_ns()
         self._window_ns = 0
@@ -70,8 +72,12 @@ class Recorder:
         step = self.trace.record(self._clock.now_ns() - self._began_ns, kind, node, detail, state)
         if kind in _FAULTS:
             self.trace.meta["disturbed_at"] = step
+            CHANGES.notify()
         if state is not None:
             self._track_election(step, node, state)
+            if self._roles.get(node) != (role := state.get("role", "")):
+                self._roles[node] = role
+                CHANGES.notify()
         self._new_event.set()
 
     def _track_election(self, step: int, node: int, state: dict[str, Any]) -> None:

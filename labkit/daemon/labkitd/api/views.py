@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from aiohttp import web
 
+from labkit.base.changes import CHANGES
 from labkit.base.errors import NotFound
 from labkit.daemon.common.namespace_contents import namespace_contents
 from labkit.daemon.common.procfs import ProcessOwner, describe_all, namespaces_of
@@ -23,6 +24,8 @@ if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine
 
 __all__ = ["ROUTES", "engine_with", "owners_of"]
+
+_CHANGE_WAIT_S = 20.0
 
 
 def owners_of(lab: Lab, node: str = "") -> dict[int, ProcessOwner]:
@@ -124,6 +127,15 @@ async def disk(call: Call[Lab]) -> web.Response:
     return json_response({"usage": usage, "free_bytes": fs_stats.f_bavail * fs_stats.f_frsize})
 
 
+async def changes(call: Call[Lab]) -> web.Response:
+    """GET /v1/views/changes?seen=N: return the count of the lab's changes, once it is not N.
+
+    It returns N itself after a while. A view waits here between two reads of its state.
+    """
+    seen = call.integer("seen")
+    return json_response(await CHANGES.wait(-1 if seen is None else seen, _CHANGE_WAIT_S))
+
+
 async def container_timeline(call: Call[Lab]) -> web.Response:
     """GET /v1/containers/X/timeline: return the kernel steps of the container's last start."""
     return _with_clock(call.state.engine.views.timeline(call.params["id"]))
@@ -143,6 +155,7 @@ ROUTES: tuple[Route, ...] = (
     get("/v1/views/namespaces", namespaces),
     get("/v1/views/lifecycle", lifecycle),
     get("/v1/views/disk", disk),
+    get("/v1/views/changes", changes),
     get("/v1/containers/{id}/timeline", container_timeline),
     get("/v1/execs/{id}/timeline", exec_timeline),
 )

@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Self
 
+from labkit.base.changes import CHANGES
 from labkit.base.types import JsonDict
 from labkit.base.wall_clock import WallTimer
 from labkit.host.engine.core.records import EVENTS_KEPT, Records, Write
@@ -84,6 +85,7 @@ class EventLog:
             self._history.append(event)
             for listener in tuple(self._listeners.values()):
                 listener(event)
+        CHANGES.notify()
 
     async def emit(
         self, kind: str, action: str, identifier: str, attributes: Mapping[str, str]

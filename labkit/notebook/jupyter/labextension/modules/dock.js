@@ -1,11 +1,15 @@
 // `%lab view NAME --dock`: shows a cell's live view in a panel beside the notebook, where it stays visible while
-// later cells run. In a narrow window and in other front ends, the view stays in the cell.
+// later cells run, until its part ends. In a narrow window and in other front ends, the view stays in the cell.
 
 import { loadStyles } from "./elements.js";
 import { hasRoomForSidebar, isNarrow, onColumnsChanged, sharesTabBar } from "./layout.js";
 import { indexOfCell } from "./place.js";
 
 const WIDGET = "application/vnd.jupyter.widget-view+json";
+const DOCKED_ID = "__import__('importlib').import_module('labkit.views').docked_id()";
+
+const isOutputOf = (id) => (output) => output.data?.[WIDGET]?.model_id === id;
+const hasRoom = (shell) => shell.mode === "multiple-document" && !isNarrow();
 
 function place(shell, notebook, panel, previous) {
   const isBeside = (tab) => tab.hasClass("lkp-beside") && !sharesTabBar(tab, notebook);
@@ -16,6 +20,32 @@ function place(shell, notebook, panel, previous) {
   if (!previous && !hasRoomForSidebar()) shell.collapseLeft();
 }
 
+// The cell of a step that was taken in a view judges it, and does not repeat its commands (tutor/view_steps.py).
+function judgeSteps(NotebookActions, node, notebook) {
+  node.addEventListener("labkit:step-taken", async ({ detail: id }) => {
+    const index = indexOfCell(notebook, id);
+    const cell = notebook.content.widgets[index];
+    if (!cell || cell.model.executionState === "running") return;
+    await NotebookActions.runCells(notebook.content, [cell], notebook.sessionContext);
+    if (node === notebook.node || cell.isDisposed) return; // a view in its cell must stay in sight
+    notebook.content.activeCellIndex = index + 1;
+    await notebook.content.scrollToItem(index, "start");
+  });
+}
+
+// Returns the cell and the output of the view that the kernel of a reopened notebook has docked, or nothing.
+async function findDocked(notebook) {
+  await Promise.all([notebook.context.ready, notebook.sessionContext.ready]);
+  const outputsOf = (cell) => cell.model.outputs?.toJSON() ?? [];
+  const wasDocked = ({ metadata, data }) => metadata?.labkit?.dock && WIDGET in data;
+  const kernel = notebook.sessionContext.session?.kernel;
+  if (!kernel || !notebook.content.widgets.flatMap(outputsOf).some(wasDocked)) return [];
+  const reply = await kernel.requestExecute({ code: "", silent: true, user_expressions: { id: DOCKED_ID } }).done;
+  const isDocked = isOutputOf(reply.content.user_expressions?.id.data?.["text/plain"].slice(1, -1) ?? "");
+  const cell = !notebook.isDisposed && notebook.content.widgets.find((other) => outputsOf(other).some(isDocked));
+  return cell ? [cell, cell.model.outputs.get(outputsOf(cell).findIndex(isDocked))] : [];
+}
+
 export async function makePlugin(loadShared) {
   await loadStyles("dock");
   const { INotebookTracker, NotebookActions } = await loadShared("@jupyterlab/notebook");
@@ -24,21 +54,7 @@ export async function makePlugin(loadShared) {
   const docks = new WeakMap(); // notebook → its docked view; a new one takes the place of the old
   const watched = new WeakSet();
 
-  // The cell of a step that was taken in a view judges it, and does not repeat its commands (tutor/view_steps.py).
-  function judgeSteps(node, notebook) {
-    node.addEventListener("labkit:step-taken", async ({ detail: id }) => {
-      const index = indexOfCell(notebook, id);
-      const cell = notebook.content.widgets[index];
-      if (!cell || cell.model.executionState === "running") return;
-      await NotebookActions.runCells(notebook.content, [cell], notebook.sessionContext);
-      if (node === notebook.node || cell.isDisposed) return; // a view in its cell must stay in sight
-      notebook.content.activeCellIndex = index + 1;
-      await notebook.content.scrollToItem(index, "start");
-    });
-  }
-
   function dock(shell, notebook, cell, output) {
-    const { outputs } = cell.model;
     const previous = docks.get(notebook);
     const panel = new Panel();
     panel.id = `labkit-dock-${output.data[WIDGET].model_id}`;
@@ -48,21 +64,18 @@ export async function makePlugin(loadShared) {
     panel.node.tabIndex = 0;
     panel.onCloseRequest = () => panel.dispose();
     panel.onActivateRequest = () => panel.node.focus();
-    judgeSteps(panel.node, notebook);
+    judgeSteps(NotebookActions, panel.node, notebook);
     const renderer = notebook.content.rendermime.createRenderer(WIDGET);
     panel.addWidget(renderer);
     renderer.renderModel(output);
 
-    const inline = cell.outputArea.widgets.at(-1);
+    const inline =
+      cell.outputArea.widgets[cell.model.outputs.toJSON().findIndex(isOutputOf(output.data[WIDGET].model_id))];
     inline?.addClass("lk-docked");
     const close = () => panel.dispose();
-    const closeIfCleared = () => {
-      if (!outputs.length) close();
-    };
-    outputs.changed.connect(closeIfCleared);
+    panel.node.addEventListener("labkit:undock", close); // its part has ended
     cell.disposed.connect(close);
     panel.disposed.connect(() => {
-      outputs.changed.disconnect(closeIfCleared);
       cell.disposed.disconnect(close);
       if (!inline?.isDisposed) inline?.removeClass("lk-docked");
     });
@@ -78,8 +91,12 @@ export async function makePlugin(loadShared) {
     requires: [INotebookTracker],
     optional: [ILabShell],
     activate(_, tracker, shell) {
-      tracker.widgetAdded.connect((_, notebook) => judgeSteps(notebook.node, notebook));
+      tracker.widgetAdded.connect((_, notebook) => judgeSteps(NotebookActions, notebook.node, notebook));
       if (!shell) return; // Jupyter Notebook has no panels
+      tracker.widgetAdded.connect(async (_, notebook) => {
+        const [cell, output] = await findDocked(notebook).catch(() => []); // its kernel may be gone
+        if (cell && !docks.has(notebook) && hasRoom(shell)) dock(shell, notebook, cell, output);
+      });
       onColumnsChanged(() => {
         tracker.forEach((notebook) => {
           const panel = docks.get(notebook);
@@ -87,15 +104,14 @@ export async function makePlugin(loadShared) {
             place(shell, notebook, panel);
         });
       });
-      // Only cells that run are watched, so that opening a saved notebook docks nothing.
       NotebookActions.executionScheduled.connect((_, { notebook: content, cell }) => {
         const notebook = tracker.find((candidate) => candidate.content === content);
         if (!notebook || !cell.outputArea || watched.has(cell)) return;
         watched.add(cell);
         cell.model.outputs.changed.connect((_, { type, newValues }) => {
           const output = type === "add" ? newValues[0] : null;
-          const hasRoom = shell.mode === "multiple-document" && !isNarrow();
-          if (output?.metadata.labkit?.dock && WIDGET in output.data && hasRoom) dock(shell, notebook, cell, output);
+          if (output?.metadata.labkit?.dock && WIDGET in output.data && hasRoom(shell))
+            dock(shell, notebook, cell, output);
         }, cell);
       });
     },

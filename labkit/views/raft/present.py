@@ -1,0 +1,152 @@
+"""The present of a live Raft cluster: the actions on it, and what has just changed and why."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from labkit.base.types import JsonDict
+from labkit.views.common.actions import action
+from labkit.views.raft.trace import quorum, role_of
+
+__all__ = ["Present"]
+
+_FAULTS = {
+    "crash": "{} has stopped.",
+    "boot": "{} has started.",
+    "pause": "{} is paused.",
+    "resume": "{} runs again.",
+}
+_NETWORK = 0
+"""The node of an event that belongs to no server."""
+_SENTENCES_MAX = 3
+
+
+class Present:
+    """The servers' latest states, from the pieces of a live trace."""
+
+    def __init__(self, piece: Mapping[str, Any]) -> None:
+        self._states = {int(node): dict(state) for node, state in piece["base"].items()}
+        self._names: dict[int, str] = {}
+        self._step = -1
+        self._news: dict[int, str] = {}
+        """The latest fault, and then what each server has done since."""
+        self._cuts: set[frozenset[int]] = set()
+        for cut in piece.get("cuts", ()):
+            self._cut(cut)
+        self.extend(piece)
+
+    def extend(self, piece: Mapping[str, Any]) -> None:
+        """Take in the events of a piece that are new."""
+        self._names |= {int(node): name for node, name in piece["meta"].get("names", {}).items()}
+        for event in piece["events"]:
+            if event["step"] > self._step:
+                self._step = event["step"]
+                self._take(event)
+
+    def change(self) -> JsonDict:
+        """Return the state's `change`: the latest fault, and the servers' reactions to it."""
+        news = list(self._news.items())
+        del news[1 : 1 - _SENTENCES_MAX]
+        keys = [self._name(node) for node, _ in news if node != _NETWORK]
+        return {"keys": keys, "say": " ".join(sentence for _, sentence in news)}
+
+    def actions(self) -> list[dict[str, str]]:
+        """Return the faults and the repairs that apply now. They are attached to servers' names."""
+        offered = []
+        for node in self._members():
+            name = self._name(node)
+            for label, words, details in self._actions_on(node):
+                argv = ["labkit", "chaos", *words]
+                offered.append(action(label, argv, on=name, group=name) | details)
+        return [*offered, action("Repair all links", ["labkit", "chaos", "heal"])]
+
+    def _actions_on(self, node: int) -> Iterable[tuple[str, list[str], dict[str, str]]]:
+        """Yield labels and commands. `control` names the picture's button for the same action."""
+        state, name, target = self._states[node], self._name(node), self._target(node)
+        if not state["up"]:
+            yield "Switch on", ["restart", name], {"control": f"power {name}"}
+            return
+        yield "Switch off", ["kill", target], {"control": f"power {name}"}
+        if state["paused"]:
+            yield "Resume", ["resume", name], {}
+        else:
+            yield "Pause", ["pause", target], {}
+        others = [other for other in self._members() if other != node]
+        linked = [other for other in others if frozenset((node, other)) not in self._cuts]
+        for other in linked:
+            # The leader comes first, whichever end the learner has chosen.
+            ends = sorted((target, self._target(other)), key=lambda end: (end != "leader", end))
+            details = {"menu": "Cut", "control": f"link {name} {self._name(other)}"}
+            yield f"link to {self._name(other)}", ["partition", *ends], details
+        if len(linked) > 1:
+            yield "all its links", ["partition", target], {"menu": "Cut"}
+        for other in linked if len(others) > 2 else ():
+            label = f"it and {self._name(other)} from the rest"
+            yield label, ["partition", f"{name},{self._name(other)}"], {"menu": "Cut"}
+
+    def _members(self) -> list[int]:
+        nodes = [
+            n for n, state in self._states.items() if "role" in state and not state.get("left")
+        ]
+        return sorted(nodes, key=lambda node: (len(self._name(node)), self._name(node)))
+
+    def _name(self, node: int) -> str:
+        return self._names.get(node) or f"S{node}"
+
+    def _target(self, node: int) -> str:
+        """Return a server as a command names it. A lesson's cell cannot know the leader's name."""
+        leaders = [other for other in self._members() if role_of(self._states[other]) == "leader"]
+        return "leader" if leaders == [node] else self._name(node)
+
+    def _listed(self, nodes: Iterable[int]) -> str:
+        *others, last = sorted(map(self._name, nodes)) or ["no server"]
+        return f"{', '.join(others)} and {last}" if others else last
+
+    def _cut(self, cut: Mapping[str, Any]) -> None:
+        self._cuts |= {frozenset((a, b)) for a in cut["from"] for b in cut["to"]}
+
+    def _take(self, event: Mapping[str, Any]) -> None:
+        node, kind, detail = int(event["node"]), event["kind"], event["detail"]
+        before = self._states.get(node, {})
+        if node and event["state"]:
+            self._states[node] = before | event["state"]
+        if kind == "cut":
+            self._cut(detail)
+            sides = f"{self._listed(detail['from'])} is cut off from {self._listed(detail['to'])}."
+            self._news = {_NETWORK: sides if len(detail["from"]) == 1 else "The network is split."}
+        elif kind == "heal":
+            self._cuts.clear()
+            self._news = {_NETWORK: "All links work."}
+        elif "role" not in before or self._states[node].get("left"):
+            return  # a server that joins or leaves
+        elif kind in _FAULTS:
+            self._news = {node: _FAULTS[kind].format(self._name(node))}
+        elif reaction := self._reaction(node, before, kind):
+            self._news[node] = reaction
+        elif "role" in event["state"] and self._states[node]["role"] == "follower":
+            self._news.pop(node, None)  # it has lost to another candidate
+
+    def _reaction(self, node: int, before: JsonDict, kind: str) -> str:
+        """Return what a server has done in an event and why, or "" if it is not worth telling."""
+        now, name = self._states[node], self._name(node)
+        role, count = now["role"], len(now["config"][0])
+        if role == "leader" and before["role"] != "leader" and count > 1:
+            voters = self._listed(voter for voter in now["votes"] if voter != node)
+            return (
+                f"{name} won term {now['term']}, because {voters} voted for it: "
+                f"{len(now['votes'])} of {count} votes with its own."
+            )
+        if role == "follower" and before["role"] == "leader":
+            reason = "it heard from no quorum" if kind == "tick" else "it learned of a newer term"
+            return f"{name} stepped down, because {reason}."
+        if role == "pre_candidate" and before["role"] == "follower":
+            needed = f"{quorum(now['config'])} of {count}"
+            return f"{name} hears no leader, so it asks for votes. It needs {needed}."
+        if role == "follower" and now.get("leader") and not before.get("leader"):
+            has_returned = node in self._news or _NETWORK in self._news
+            if has_returned and now["leader"] not in self._news:
+                return (
+                    f"{name} hears the heartbeats of {self._name(now['leader'])}, and follows it."
+                )
+        return ""
