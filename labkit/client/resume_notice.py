@@ -11,19 +11,24 @@ from labkit.base.types import JsonDict
 
 def describe_resume(lab_name: str, restarted: JsonDict, lost: Sequence[str]) -> str:
     """Return the line for a lab that has restarted these `containers`, `pods` and `tasks`."""
+    sentences = [f"The lab {lab_name} had stopped, and has resumed.", describe_restarts(restarted)]
+    if lost:
+        sentences.append(describe_lost(lost))
+    return for_terminal(" ".join(filter(None, sentences)))
+
+
+def describe_restarts(restarted: JsonDict) -> str:
+    """Return the sentences on what a resume has restarted, and what that has cost, or ""."""
     lists = []
     for kind, noun in (("containers", "container"), ("pods", "Pod"), ("tasks", "task")):
         if names := restarted[kind]:
             lists.append(f"{noun}{'s' * (len(names) > 1)} {abbreviate(names)}")
-    losses = ["what they had in memory"] if lists else []
+    if not lists:
+        return ""
+    losses = ["what they had in memory"]
     if restarted["pods"] or restarted["tasks"]:
         losses.append(f"the {'Pods' if restarted['pods'] else 'tasks'}' files outside volumes")
-    line = f"The lab {lab_name} had stopped, and has resumed."
-    if lists:
-        line += f" Restarted: {'; '.join(lists)}. Gone: {', and '.join(losses)}."
-    if lost:
-        line += f" {describe_lost(lost)}"
-    return for_terminal(line)
+    return f"Restarted: {'; '.join(lists)}. Gone: {', and '.join(losses)}."
 
 
 def describe_lost(lost: Sequence[str]) -> str:

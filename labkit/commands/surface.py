@@ -71,7 +71,7 @@ class Surface:
 
     @property
     def shows_advice(self) -> bool:
-        """Return whether a person reads the output, outside an exam."""
+        """Return whether a person reads the output, outside an exam or an incident."""
         return False
 
     @property

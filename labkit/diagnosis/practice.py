@@ -12,6 +12,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 from labkit.exam_journal import running_exam
 from labkit.lesson_labs.incident_records import unsolved_incidents
+from labkit.lesson_labs.labs import current_lab
 
 if TYPE_CHECKING:
     from labkit.diagnosis.model import Diagnosis
@@ -30,6 +31,26 @@ def is_advice_paused() -> bool:
         return time.time() < int(exam_file().read_text())
     except (OSError, ValueError):
         return False
+
+
+def is_in_incident() -> bool:
+    """Return whether the selected lab has an incident that no Check has found repaired.
+
+    Automatic advice is then only about what was typed. That holds for the whole lab, because a
+    fault can show in any object: in kube-system, on a node, or in a container of the student's.
+    """
+    incidents = [incident for incident in unsolved_incidents() if incident.is_built]
+    if not incidents or current_lab():
+        return bool(incidents)
+    try:  # the learner's own lab also serves other work
+        return any(Path.cwd().is_relative_to(incident.parent) for incident in incidents)
+    except FileNotFoundError:
+        return True
+
+
+def is_diagnosis_withheld() -> bool:
+    """Return whether advice must not say unasked what is wrong in the lab."""
+    return is_advice_paused() or is_in_incident()
 
 
 def _drill_file() -> Path:
@@ -59,4 +80,4 @@ def concerns_drill(result: Diagnosis) -> bool:
 
 def is_withheld(result: Diagnosis) -> bool:
     """Return whether a diagnosis must not be shown unasked."""
-    return is_advice_paused() or concerns_drill(result)
+    return is_diagnosis_withheld() or concerns_drill(result)

@@ -139,7 +139,8 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
         records.append(Attachment(PROGRESS_FILE, data))
     # Written before the replay, so that an interrupt at the deadline leaves a file to upload.
     name = exercise.name
-    receipt = Receipt(None, outcome.max, last_check=last_check(name), hints=hint_counts(name))
+    hints = hint_counts(name, path.parent)
+    receipt = Receipt(None, outcome.max, last_check=last_check(name), hints=hints)
     outcome.has_hints = bool(receipt.hints)
     archive = _write(target, work, records, receipt)
     record_mark(path.parent, exercise.name, "handin", None, outcome.max)

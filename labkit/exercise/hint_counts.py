@@ -1,4 +1,7 @@
-"""How often a student asked for help. A hand-in carries that for the class report, at no cost."""
+"""How often a student asked for help. A hand-in carries that for the class report, at no cost.
+
+Each copy of a course has its own counts, outside the exercise's lab, which Start again empties.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +12,8 @@ from pathlib import Path
 from labkit.base.errors import LabkitError
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
+from labkit.coursefiles.course_copy import STATE, copy_around
+from labkit.lesson_labs.labs import all_labs
 
 __all__ = ["EXPLAIN", "count_hint", "hint_counts"]
 
@@ -16,22 +21,48 @@ EXPLAIN = "%explain"
 """The key of the diagnoses that a student asked for during an incident."""
 
 
-def _file(exercise: str) -> Path:
-    # Outside the exercise's lab, which Start again empties.
-    return LabPaths.from_environment().own.home / "hint-counts" / f"{exercise}.json"
+def hint_counts(exercise: str, directory: Path = Path()) -> dict[str, int]:
+    """Return the number of hints that were read, by the name of the check or EXPLAIN.
 
-
-def hint_counts(exercise: str) -> dict[str, int]:
-    """Return the number of hints that were read, by the name of the check or EXPLAIN."""
+    `directory` is in the course copy, if the exercise is in one.
+    """
+    copy = copy_around(directory)
+    own, shared = _file(exercise, copy), _shared_file(exercise)
+    is_heir = not own.exists() and shared.exists() and _was_first(exercise, copy)
     with suppress(OSError, ValueError, TypeError, AttributeError):
-        return {key: int(count) for key, count in json.loads(_file(exercise).read_bytes()).items()}
+        stored = json.loads((shared if is_heir else own).read_bytes())
+        return {key: int(count) for key, count in stored.items()}
     return {}
 
 
-def count_hint(exercise: str, key: str, number: int = 0) -> None:
+def count_hint(exercise: str, key: str, number: int = 0, directory: Path = Path()) -> None:
     """Record that the hint with this `number` was read, or without one, a further hint."""
-    counts = hint_counts(exercise)
-    counts[key] = max(counts.get(key, 0), number) if number else counts.get(key, 0) + 1
+    copy = copy_around(directory)
+    own = _file(exercise, copy)
     with suppress(OSError, LabkitError):  # the hint is still shown
-        _file(exercise).parent.mkdir(parents=True, exist_ok=True)
-        replace_file(_file(exercise), json.dumps(counts))
+        own.parent.mkdir(parents=True, exist_ok=True)
+        counts = hint_counts(exercise, directory)
+        counts[key] = max(counts.get(key, 0), number) if number else counts.get(key, 0) + 1
+        is_heir = not own.exists() and _was_first(exercise, copy)
+        replace_file(own, json.dumps(counts))
+        if is_heir:
+            _shared_file(exercise).unlink(missing_ok=True)
+
+
+def _file(exercise: str, copy: Path | None) -> Path:
+    if copy is None:
+        return _shared_file(f"{exercise}.outside")
+    return copy / STATE / "local" / "hint-counts" / f"{exercise}.json"
+
+
+def _shared_file(exercise: str) -> Path:
+    """Return the file in which 0.8.0 counted for all copies together."""
+    return LabPaths.from_environment().own.home / "hint-counts" / f"{exercise}.json"
+
+
+def _was_first(exercise: str, copy: Path | None) -> bool:
+    """Return whether no other copy began the exercise earlier, and so inherits those counts."""
+    for lab in all_labs():  # a lab that was created later has a number after the same name
+        if lab.directory.name == exercise and lab.directory.exists() and not lab.is_temporary:
+            return copy_around(lab.directory) == (copy and copy.resolve())
+    return True

@@ -23,6 +23,7 @@ from labkit.coursefiles.editions import Editions, edition_folder
 from labkit.coursefiles.markup import OPTIONAL
 from labkit.exercise.hint_counts import count_hint
 from labkit.exercise.kept_points import with_kept_points
+from labkit.exercise.stop_losses import with_stop_losses
 from labkit.grader_mode import is_grading
 from labkit.grading.exercise_lookup import find_exercise
 from labkit.judging.checklist import Checklist
@@ -79,10 +80,12 @@ def check(
     seed: int | None = None,
     failed_pulls: Sequence[str] = (),
     stage: int | None = None,
+    level: int | None = None,
 ) -> Report:
     """Evaluate the visible checks of `exercise` against the lab that is running here.
 
     `seed` is the notebook's own parameter of that name unless given. `stage` selects one stage.
+    With a `level`, every check still runs, and the report begins with that level's.
     While the lab lacks an image of `failed_pulls`, what is not met is not judged.
     While a submission is graded the checks are elsewhere, and the report is empty and says so.
     """
@@ -104,10 +107,10 @@ def check(
         if all(result.check.stage is None for result in report.results):
             required = replace(report, results=results or report.results)
             record_mark(Path(), folder.name, "required", required.score, required.max_score)
+    report = with_stop_losses(replace(report, level=level, target=world.target))
     return replace(
         report,
         images=image_ids(world, _image_names(folder)),
-        target=world.target,
         hidden_points=hidden_points(folder),
         edition=Editions(folder).own,
         debriefs=_debriefs(report),
@@ -115,9 +118,20 @@ def check(
 
 
 def _debriefs(report: Report) -> tuple[str, ...]:
-    passed = (result for result in report.results if result.state == "passed")
-    verdicts = (verdict for result in passed for verdict in result.verdicts)
-    return tuple(verdict.conclude() for verdict in verdicts if verdict.conclude)
+    """Let every passed check record its success, and return the debriefs of the leading ones."""
+    debriefs = []
+    for result in report.results:
+        for verdict in result.verdicts if result.state == "passed" else ():
+            debrief = verdict.conclude() if verdict.conclude else None
+            if debrief is not None and result in report.leading:
+                debriefs.append(debrief)
+    return tuple(debriefs)
+
+
+def levels_of(exercise: str | None = None) -> list[int]:
+    """Return the numbers of the levels that an exercise's visible checks name."""
+    checks = _visible_checks(_find_edition(exercise))
+    return sorted({definition.level for definition in checks if definition.level is not None})
 
 
 def _visible_checks(folder: Path, stage: int | None = None) -> list[Check]:
@@ -238,27 +252,34 @@ def _hints_of(definition: Check, folder: Path) -> tuple[str, ...]:
 
 
 def next_hint(
-    exercise: str | None = None, check: str | None = None, *, stage: int | None = None
+    exercise: str | None = None,
+    check: str | None = None,
+    *,
+    stage: int | None = None,
+    level: int | None = None,
 ) -> Hint | None:
     """Return the next hint, from vague to explicit, or None if there is none.
 
     Without `check` (a title or part of one), it is for the first failing check of the exercise or
-    of its `stage`. The last hint repeats.
+    of its `stage` or `level`. The last hint repeats.
     """
     if is_grading():
         return None
     folder = _find_edition(exercise)
     hints = hints_for(str(folder))
-    title = next((name for name in hints if check and check.lower() in name.lower()), None)
+    checks = [each for each in _visible_checks(folder, stage) if level in (None, each.level)]
     if check is None:
-        title = _first_unmet_title(_visible_checks(folder, stage), local_world(folder.name))
+        title = _first_unmet_title(checks, local_world(folder.name))
+    else:
+        titles = (definition.title for definition in checks if definition.has_hints)
+        title = next((name for name in titles if check.lower() in name.lower()), None)
     if title is None:
         return None
     key = (str(folder), title)
     number = min(_given.get(key, 0) + 1, len(hints[title]))
     _given[key] = number
     names = {definition.title: definition.name for definition in _visible_checks(folder)}
-    count_hint(folder.name, names[title], number)
+    count_hint(folder.name, names[title], number, _notebook_directory())
     return Hint(title, hints[title][number - 1], number, len(hints[title]))
 
 

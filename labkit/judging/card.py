@@ -24,6 +24,7 @@ _LABELS = {
     "not judged": "Not judged: ",
     "not checked": "Not checked yet: ",
 }
+_OTHER_LEVELS = "The other levels:"
 _OPEN_LINES = 4
 _OPEN_CHARACTERS = 400
 _OPEN_ROWS = 1
@@ -90,10 +91,15 @@ class Remark:
     """A file beside the notebook, to which the HTML links."""
     cell: str = ""
     """The ID of a cell of the notebook, to which the HTML links."""
+    button: tuple[str, str] | None = None
+    """A label, and the magic's line that the course panel runs for it. Others show the line."""
 
     @property
     def text(self) -> str:
-        return printable(f"{self.sentence}\n{indent(self.block, '    ')}".rstrip())
+        lines = [self.sentence, indent(self.block, "    ")]
+        if self.button:
+            lines.append(f"{self.button[0]}: run `{self.button[1]}`")
+        return printable("\n".join(filter(None, lines)).rstrip())
 
     @property
     def html(self) -> str:
@@ -103,6 +109,13 @@ class Remark:
             block += f'<a href="{quote(self.download)}" download="{name}">Download {name}</a>'
         if self.cell:
             block += f'<a href="#cell-id={quote(self.cell)}">Go to that cell</a>'
+        if self.button:
+            label, command = (escape(printable(text)) for text in self.button)
+            block += (
+                f'<button class="lk-action" type="button" data-command="{command}" '
+                f'title="{command}" hidden>{label}</button>'
+                f'<div class="lk-line">{label}: run <code>{command}</code></div>'
+            )
         if self.is_folded:
             return _folded(self.sentence.removesuffix(":"), block)
         return f'<div class="lk-remark">{_line_html(self.sentence)}{block}</div>'
@@ -124,6 +137,12 @@ class Card:
     """What the judged cell has shown. If it is long, it makes room for the card."""
     has_failed: bool = False
     """Whether a command of that cell has failed."""
+    conclusions: Sequence[Remark] = ()
+    """What follows from the rows, such as a debrief. The course panel keeps it in sight."""
+    other_levels: Sequence[Row] = ()
+    """The rows of an exercise's levels that the result is not about."""
+    folds_rows: bool = True
+    """Whether the rows without a problem are folded away below those with one."""
 
     @property
     def _error(self) -> str:
@@ -154,6 +173,10 @@ class Card:
         lines += [
             (replace(row, error="") if row.error == self._error else row).text for row in rows
         ]
+        lines += [remark.text for remark in self.conclusions]
+        if self.other_levels:
+            lines.append(_OTHER_LEVELS)
+            lines += [row.text.partition("\n")[0] for row in self.other_levels]
         lines += [remark.text for remark in self.remarks]
         return "\n".join(lines)
 
@@ -171,7 +194,15 @@ class Card:
             )
         if log:
             parts.append(_observation_html(log))
-        parts += [rows_html(rows, self._error), *(remark.html for remark in self.remarks)]
+        parts.append(rows_html(rows, self._error, folds=self.folds_rows))
+        if self.conclusions:
+            conclusions = "".join(remark.html for remark in self.conclusions)
+            parts.append(f'<div class="lk-conclusions">{conclusions}</div>')
+        if self.other_levels:
+            others = "".join(row.html(is_open=False) for row in self.other_levels)
+            heading = f'<div class="lk-others">{_OTHER_LEVELS}</div>'
+            parts.append(f'{heading}<ul class="mathjax_ignore">{others}</ul>')
+        parts += [remark.html for remark in self.remarks]
         classes = "lk-card"
         if (count := len(self.output.splitlines())) > _LONG_OUTPUT_LINES:
             classes += " lk-above-log"
@@ -193,7 +224,7 @@ def _problems(rows: Sequence[Row]) -> list[Row]:
     return [row for outcome in ("unmet", "not judged") for row in rows if row.outcome == outcome]
 
 
-def rows_html(rows: Sequence[Row], shown_error: str = "") -> str:
+def rows_html(rows: Sequence[Row], shown_error: str = "", *, folds: bool = True) -> str:
     """Return requirements as a list, in which only the first problem's evidence is open."""
     problems = _problems(rows)
     others = [row for row in rows if row not in problems]
@@ -204,7 +235,7 @@ def rows_html(rows: Sequence[Row], shown_error: str = "") -> str:
         )
         return f'<ul class="mathjax_ignore">{body}</ul>' if body else ""
 
-    if not problems or len(others) <= _OPEN_ROWS:
+    if not folds or not problems or len(others) <= _OPEN_ROWS:
         return as_list(rows)
     met = sum(row.outcome == "met" for row in others)
     summary = f"{len(others)} other requirements, {met} of them met"

@@ -223,6 +223,12 @@ class Check:
         match = re.match(r"stage-(\d+)(-|$)", self.cell)
         return int(match[1]) if match else None
 
+    @property
+    def level(self) -> int | None:
+        """The number N if its title begins with `Level N`, for `%check --level N`."""
+        match = re.match(r"Level (\d+)\b", self.title)
+        return int(match[1]) if match else None
+
 
 class CheckOptions(TypedDict, total=False):
     """The options of `check` that a decorator which wraps it passes on unchanged."""

@@ -85,6 +85,15 @@ class Report:
     """The only stage that was checked. Such a report is no mark."""
     debriefs: tuple[str, ...] = ()
     """What passed checks have to say: a paragraph each, and then any commands, indented."""
+    level: int | None = None
+    """The level that the card is about. The others follow it, and the score is that of all."""
+    stop_losses: tuple[Remark, ...] = ()
+    """What a stop of the lab has removed, if a leading check is not met."""
+
+    @property
+    def leading(self) -> tuple[CheckResult, ...]:
+        """Return the results of the report's `level`, or without one, all."""
+        return tuple(r for r in self.results if self.level in (None, r.check.level))
 
     @property
     def score(self) -> float:
@@ -131,22 +140,41 @@ class Report:
         score = f"{subject}: {format_points(self.score)} of {format_points(self.max_score)}"
         if self.target:
             score += f" on {self.target}"
-        rows = [row_of(result, _points(result)) for result in self.results]
-        # Below a list of terminal commands, it would be off the screen.
+        if self.level is not None:
+            part = replace(self, results=self.leading)
+            points = describe_points({"score": part.score, "max": part.max_score})
+            score = f"Level {self.level}: {points} · {score}"
+        others = [result for result in self.results if result not in self.leading]
+        remarks = unsaved_remarks(f"⚠ {_UNSAVED}", self.unsaved)
+        remarks += map(Remark, self._remarks())
+        return Card(
+            Checklist(self.leading).outcome,
+            score,
+            [row_of(result, _points(result)) for result in self.leading],
+            remarks=remarks,
+            is_score=True,
+            conclusions=self._conclusions(),
+            other_levels=[row_of(result, _points(result)) for result in others],
+            folds_rows=all(result.check.level is None for result in self.results),
+        )
+
+    def _conclusions(self) -> list[Remark]:
         remarks = [Remark(_FINISHED)] if self.passed and self.stage is None else []
-        remarks += unsaved_remarks(f"⚠ {_UNSAVED}", self.unsaved)
         for debrief in self.debriefs:
             paragraph, _, commands = debrief.partition("\n")
             remarks.append(Remark(paragraph, dedent(commands)))
-        remarks += map(Remark, self._remarks())
-        return Card(Checklist(self.results).outcome, score, rows, remarks=remarks, is_score=True)
+        return [*remarks, *self.stop_losses]
 
     def __repr__(self) -> str:
         return self.card.text
 
     def _remarks(self) -> list[str]:
-        has_hints = any(r.check.has_hints for r in self.results if r.outcome == "unmet")
-        command = "%hint" if self.stage is None else f"%hint --stage {self.stage}"
+        has_hints = any(r.check.has_hints for r in self.leading if r.outcome == "unmet")
+        command = "%hint"
+        if self.stage is not None:
+            command += f" --stage {self.stage}"
+        elif self.level is not None:
+            command += f" --level {self.level}"
         remarks = [_MORE_HELP.format(command=command)] if has_hints else []
         if self.after_stop:
             remarks.append(self.after_stop)

@@ -34,14 +34,14 @@ class IncidentRecord:
         return any(subject in text for subject in self.subjects for text in texts)
 
 
-def _directory() -> Path:
-    return LabPaths.from_environment().home / "incidents"
+def _directory(paths: LabPaths | None = None) -> Path:
+    return (paths or LabPaths.from_environment()).home / "incidents"
 
 
-def read_incident(name: str) -> IncidentRecord | None:
+def read_incident(name: str, paths: LabPaths | None = None) -> IncidentRecord | None:
     """Return an incident's record, or None if it is missing or damaged."""
     try:
-        return IncidentRecord(**json.loads((_directory() / f"{name}.json").read_bytes()))
+        return IncidentRecord(**json.loads((_directory(paths) / f"{name}.json").read_bytes()))
     except (OSError, ValueError, TypeError):
         return None
 
@@ -56,3 +56,15 @@ def unsolved_incidents() -> list[IncidentRecord]:
     """Return the incidents that no Check has found repaired."""
     records = (read_incident(path.stem) for path in sorted(_directory().glob("*.json")))
     return [record for record in records if record and not record.is_solved]
+
+
+def built_incidents(paths: LabPaths) -> list[IncidentRecord]:
+    """Return the incidents that have been started in a lab, whether repaired or not."""
+    files = sorted(_directory(paths).glob("*.json"))
+    records = (read_incident(file.stem, paths) for file in files)
+    return [record for record in records if record and record.is_built]
+
+
+def saved_at(record: IncidentRecord) -> float:
+    """Return the Unix time at which a record was last stored. Raises OSError."""
+    return (_directory() / f"{record.name}.json").stat().st_mtime

@@ -19,7 +19,7 @@ from labkit.commands.unapplied.files import unapplied_manifests
 from labkit.diagnosis.collect import Facts
 from labkit.diagnosis.findings import Report
 from labkit.diagnosis.model import BROWSER, HOST_NAME, parse_destination
-from labkit.diagnosis.practice import concerns_drill, is_advice_paused, names_drill
+from labkit.diagnosis.practice import concerns_drill, is_advice_paused, is_in_incident, names_drill
 from labkit.exercise.hint_counts import EXPLAIN, count_hint
 from labkit.grader_mode import is_grading
 from labkit.lesson_labs.incident_records import IncidentRecord, save_incident, unsolved_incidents
@@ -82,6 +82,9 @@ def explain(argv: Sequence[str], surface: Surface, program: str) -> Report | Non
     incidents = [item for item in unsolved_incidents() if is_whole_lab or _concerns(report, item)]
     if incidents:
         return _as_hint(report, incidents, surface)
+    if is_in_incident():  # its fault may show in an object with any name
+        _count(unsolved_incidents()[0], surface)
+        return report
     is_in_drill = names_drill(*(section.title for section in report.sections))
     if is_in_drill or (report.connection and concerns_drill(report.connection)):
         from labkit.practice.drills.cli import count_diagnosis
@@ -98,11 +101,15 @@ def _concerns(report: Report, incident: IncidentRecord) -> bool:
     return incident.is_named_in(*texts)
 
 
+def _count(incident: IncidentRecord, surface: Surface) -> None:
+    if not is_grading():
+        count_hint(incident.exercise, EXPLAIN, directory=Path(incident.parent))
+    surface.out("In an incident, Explain counts as a hint. Hints cost no points.\n")
+
+
 def _as_hint(report: Report, incidents: list[IncidentRecord], surface: Surface) -> Report | None:
     """Count a diagnosis of incidents as a hint. The first time, only say where to look."""
-    if not is_grading():
-        count_hint(incidents[0].exercise, EXPLAIN)
-    surface.out("In an incident, Explain counts as a hint. Hints cost no points.\n")
+    _count(incidents[0], surface)
     new = [incident for incident in incidents if not incident.was_explained]
     for incident in new:
         surface.out(f"Where to look at {incident.subjects[0]}: {incident.where_to_look}\n")

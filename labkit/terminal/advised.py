@@ -51,9 +51,9 @@ class _RecordingSurface(TerminalSurface):
 
     @property
     def shows_advice(self) -> bool:
-        from labkit.commands.advice.exam_mode import is_advice_paused
+        from labkit.diagnosis.practice import is_diagnosis_withheld
 
-        return self.wants_advice(0) and not is_advice_paused()
+        return self.wants_advice(0) and not is_diagnosis_withheld()
 
     def wants_advice(self, code: int) -> bool:
         """Return whether a person reads the output, and that is about the command line."""
@@ -94,7 +94,7 @@ def run_docker(argv: Sequence[str], client: Client, cwd: Path) -> int:
     advice, output = None, surface.output
     if surface.wants_advice(code):
         from labkit.commands.advice.docker import advise_on_docker, remark_on_docker
-        from labkit.commands.advice.messages import advise
+        from labkit.commands.advice.messages import advise_unasked
         from labkit.commands.advice.remarks import split_folder
 
         client.wake = None  # advice must not start the lab
@@ -105,7 +105,7 @@ def run_docker(argv: Sequence[str], client: Client, cwd: Path) -> int:
                     shlex.join(argv), tuple(argv), output, lambda: client, code=code
                 )
                 or surface.deferred_hint
-                or advise(output, lambda kind: existing_names(kind, client))
+                or advise_unasked(output, lambda kind: existing_names(kind, client))
             )
         else:
             advice = remark_on_docker(argv, output, client)

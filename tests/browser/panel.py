@@ -91,12 +91,12 @@ class Learner(Page):
         )
 
     def select(self, pattern):
-        """Select the first cell that matches `pattern`, and return it."""
+        """Select and return the first cell that matches `pattern`, or that has `{"id": ID}`."""
         cell = self.page.evaluate_handle(
             f"""async pattern => {{
               const notebook = {NOTEBOOK};
-              const index = notebook.widgets.findIndex(
-                cell => cell.model.sharedModel.source.match(pattern));
+              const index = notebook.widgets.findIndex(({{model}}) =>
+                pattern.id ? model.id === pattern.id : model.sharedModel.source.match(pattern));
               if (index < 0) throw new Error(`no cell matches ${{pattern}}`);
               notebook.mode = 'command';
               notebook.activeCellIndex = index;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { cellsInSight, fileInSight } from "../../labkit/notebook/jupyter/labextension/modules/place.js";
+import { cellsInSight, fileInSight, levelInSight } from "../../labkit/notebook/jupyter/labextension/modules/place.js";
 
 const box = (top, height) => ({ getBoundingClientRect: () => ({ top, height, bottom: top + height }) });
 
@@ -44,4 +44,40 @@ test("a task names the file that it applies or edits", () => {
 
 test("a page without cells has no file", () => {
   assert.equal(fileInSight({ content: { node: box(0, 500) } }), null);
+});
+
+const EXERCISE = [
+  "## Level 1: data",
+  "# YOUR CODE HERE",
+  "## Level 2: an incident",
+  "%lab drill incident volumes --seed {seed}",
+  "Repair it.",
+  "# YOUR CODE HERE",
+  "## Check your work",
+  "%check",
+  "## Hand in",
+  "%handin",
+  "The end.",
+];
+
+function exercise(middle, active) {
+  const panel = notebook(EXERCISE, middle);
+  const { widgets } = panel.content;
+  for (const { model } of widgets)
+    model.getMetadata = () => ({ solution: model.sharedModel.source === "# YOUR CODE HERE" });
+  panel.content.activeCell = widgets[active];
+  return panel;
+}
+
+test("the level is that of the selected cell, or of the screen's middle once that cell is out of sight", () => {
+  assert.equal(levelInSight(exercise(3, 1))?.number, "1");
+  assert.equal(levelInSight(exercise(5, 1))?.incident, "volumes");
+  assert.equal(levelInSight(exercise(9, 9)), undefined);
+});
+
+test("Shift+Enter on a level's last cell does not leave the level", () => {
+  const panel = exercise(2, 2);
+  assert.equal(levelInSight(panel, panel.content.widgets[1])?.number, "1");
+  assert.equal(levelInSight(panel, null)?.number, "2");
+  assert.equal(levelInSight(exercise(6, 6))?.number, "2");
 });

@@ -56,12 +56,13 @@ def test_a_course_asks_for_an_explanation(tmp_path):
         labkit(f"course copy {student} --from students --trust", tmp_path)
         folder = tmp_path / student / "exercises" / NAME
         seeds[student] = solve(folder / f"{NAME}.ipynb")
+        if student == "late":
+            count_hint(NAME, "incident_repair", 1, folder)
+            count_hint(NAME, EXPLAIN, directory=folder)
         assert "10 of 10" in labkit("handin", folder)
         Path(folder, f"{NAME}.zip").rename(tmp_path / "in" / f"{student}.zip")
         settings = (term / "course.toml").read_text()
         (term / "course.toml").write_text(settings.replace("# incident_q", "incident_q"))
-        count_hint(NAME, "incident_repair", 1)
-        count_hint(NAME, EXPLAIN)
     labkit(f"grade {NAME} --submissions ../in --out grades", term)
     directory = GradeDirectory(term / "grades")
     early, late = sorted(directory.grades(), key=lambda row: row.student)

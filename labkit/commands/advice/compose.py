@@ -22,7 +22,7 @@ from labkit.commands.advice.typed_line import TypedLine, read_line
 from labkit.commands.compose import COMMANDS
 from labkit.commands.compose.labels import ONE_OFF, PROJECT, SERVICE, WORKING_DIR
 
-__all__ = ["advise_on_compose", "remark_on_compose"]
+__all__ = ["advise_on_compose", "advise_on_compose_line", "remark_on_compose"]
 
 _CONTAINERS_MAX = 10
 _MESSAGES = (
@@ -44,8 +44,8 @@ _MESSAGES = (
 )
 
 
-def advise_on_compose(argv: Sequence[str], error: str, engine: EngineEvidence) -> str | None:
-    """Return advice for a failed `docker compose ARGV`."""
+def advise_on_compose_line(argv: Sequence[str], error: str) -> str | None:
+    """Return advice for a `docker compose ARGV` that failed before it read a project."""
     line = read_line(COMMANDS, "", argv)
     flag = re.search(r"unknown .*flag: (?:'.' in )?(-f|--file|--profile|--env-file)\n", error)
     if flag and line.command and line.args[-1] != flag[1]:
@@ -53,7 +53,13 @@ def advise_on_compose(argv: Sequence[str], error: str, engine: EngineEvidence) -
     if "no configuration file provided" in error:
         for file in sorted(Path().glob("*compose*.*")):
             return f"Compose looks for compose.yaml: rename {file}, or name it with `-f`"
-    if advice := first_match(_MESSAGES, error):
+    return None
+
+
+def advise_on_compose(argv: Sequence[str], error: str, engine: EngineEvidence) -> str | None:
+    """Return advice for a failed `docker compose ARGV`."""
+    line = read_line(COMMANDS, "", argv)
+    if advice := advise_on_compose_line(argv, error) or first_match(_MESSAGES, error):
         return advice
     if "failed to solve" in error:
         return explain_build(Build(error))

@@ -13,7 +13,11 @@ from typing import TYPE_CHECKING
 
 from labkit.commands.advice import RuleGuard
 from labkit.commands.advice.builds import explain_build, read_build, remark_on_dockerfile
-from labkit.commands.advice.compose import advise_on_compose, remark_on_compose
+from labkit.commands.advice.compose import (
+    advise_on_compose,
+    advise_on_compose_line,
+    remark_on_compose,
+)
 from labkit.commands.advice.containers import (
     describe_exit,
     early_success,
@@ -30,10 +34,16 @@ from labkit.commands.advice.endings import explain_signalled_run, explain_slow_s
 from labkit.commands.advice.evidence import EngineEvidence
 from labkit.commands.advice.exam_mode import is_advice_paused
 from labkit.commands.advice.messages import first_match
-from labkit.commands.advice.processes import missing_program
+from labkit.commands.advice.processes import Process, explain_failure, missing_program
 from labkit.commands.advice.remarks import remark
 from labkit.commands.advice.stale_images import explain_stale_image
-from labkit.commands.advice.swarm import advise_on_swarm, explain_ignored_env_file, explain_tasks
+from labkit.commands.advice.swarm import (
+    advise_on_swarm,
+    explain_ignored_env_file,
+    explain_tasks,
+    missing_service,
+    on_another_node,
+)
 from labkit.commands.advice.typed_line import (
     TypedLine,
     advise_on_syntax,
@@ -45,6 +55,7 @@ from labkit.commands.compose.labels import SERVICE
 from labkit.commands.docker import COMMANDS
 from labkit.commands.docker.connection import config_override, select_client
 from labkit.commands.grammar.flags import FlagError, parse_flags
+from labkit.diagnosis.practice import is_in_incident
 
 if TYPE_CHECKING:
     from labkit.client import Client
@@ -89,6 +100,7 @@ _PROGRAMS = (
     "/bin/bash",
 )
 _EXEC = "container exec"
+_NAMES_SERVICE = ("service ps", "service logs", "service inspect", "service scale", "service rm")
 _BUILD_PATHS = re.compile(r"(^| )build$")
 
 
@@ -143,6 +155,8 @@ def advise_on_docker(
     with RuleGuard(), contextlib.suppress(FlagError):
         if advice := _other_flag(line, error) or advise_on_syntax(line, error, _SYNONYMS):
             return advice
+        if is_in_incident():
+            return _typing_mistake(line, error, engine)
         if _is_compose(line):
             return advise_on_compose(line.args[1:], error, engine) or _other_tag(
                 line, error, engine
@@ -160,10 +174,24 @@ def advise_on_docker(
                 _stopped_container,
                 _operands,
             ),
-            *(_other_tag, _template, _build_files, _process),
+            *(_other_tag, _template, _build_files, _misplaced_word, _process),
         ):
             advice = advice or rule(line, error, engine)
         return advice
+    return None
+
+
+def _typing_mistake(line: TypedLine, error: str, engine: EngineEvidence) -> str | None:
+    """Return the advice of the rules that explain only a line's own words."""
+    if _is_compose(line):
+        return advise_on_compose_line(line.args[1:], error)
+    rules = [_operand_count, _image_or_container, _operands, _template, _build_files]
+    rules += [_misplaced_word, _typed_program]
+    if "No such container" in error or line.verb in _NAMES_SERVICE:
+        rules += [missing_service, on_another_node]
+    for rule in rules:
+        if advice := rule(line, error, engine):
+            return advice
     return None
 
 
@@ -175,6 +203,8 @@ def remark_on_docker(
         return None
     line, engine = read_line(COMMANDS, "", argv), _evidence(argv, lambda: client)
     with RuleGuard(), contextlib.suppress(FlagError):
+        if is_in_incident():
+            return remark(argv, output)
         if _is_compose(line):
             return remark_on_compose(line.args[1:], engine)
         if line.verb == "image build":
@@ -313,14 +343,23 @@ def _operand_count(line: TypedLine, error: str, _: EngineEvidence) -> str | None
     return f"{problem}: `%docker {line.path} {line.command.usage}`"
 
 
-def _process(line: TypedLine, error: str, engine: EngineEvidence) -> str | None:
-    """Explain the failure of the process that the line started."""
-    if line.verb == "container start" and line.operands:
-        return explain_exit(engine.inspect(line.operands[0]), engine)
+def _has_started_process(line: TypedLine, error: str) -> bool:
     is_refused = re.search(r"(?m)^(docker: |Error response)(?!.*(exec: |find user))", error)
-    if line.verb not in ("container run", _EXEC) or not line.operands or is_refused:
+    return line.verb in ("container run", _EXEC) and bool(line.operands) and not is_refused
+
+
+def _typed_program(line: TypedLine, error: str, _: EngineEvidence) -> str | None:
+    """Explain that a container lacks the program that an `exec` names."""
+    if line.verb != _EXEC or missing_program(error) not in line.operands[1:2]:
         return None
-    target, *command = line.operands
+    return explain_failure(Process(line.operands[1:], error))
+
+
+def _misplaced_word(line: TypedLine, error: str, _: EngineEvidence) -> str | None:
+    """Explain a word of `run` or `exec` that was taken for the program."""
+    if not _has_started_process(line, error):
+        return None
+    command = list(line.operands[1:])
     if " " in (line.flags.get("entrypoint") or "") and missing_program(error):
         return "`--entrypoint` takes only the program; its arguments come after the image"
     if command[:1] == ["--"]:
@@ -331,6 +370,16 @@ def _process(line: TypedLine, error: str, engine: EngineEvidence) -> str | None:
             f"{command[0]} comes after the {noun}’s name, so it was taken for the program: "
             f"docker’s options come before the {noun}, and a program’s after that program’s name"
         )
+    return None
+
+
+def _process(line: TypedLine, error: str, engine: EngineEvidence) -> str | None:
+    """Explain the failure of the process that the line started."""
+    if line.verb == "container start" and line.operands:
+        return explain_exit(engine.inspect(line.operands[0]), engine)
+    if not _has_started_process(line, error):
+        return None
+    target, *command = line.operands
     if line.verb == _EXEC:
         container = engine.inspect(target)
         config: dict[str, object] = {

@@ -17,9 +17,9 @@ from typing import Protocol
 from labkit.base.types import Json
 from labkit.client.kube import KubeClient
 from labkit.commands.advice import RuleGuard
-from labkit.commands.advice.exam_mode import is_advice_paused
 from labkit.commands.advice.pod_endings import explain_crash, explain_kill
 from labkit.commands.surface import Surface
+from labkit.diagnosis.practice import is_diagnosis_withheld
 
 __all__ = [
     "deletion_blocker",
@@ -137,7 +137,7 @@ def hint_for_message(text: str, name: str = "") -> str | None:
 
 def deletion_blocker(plural: str, value: Json) -> str | None:
     """Return a hint on what blocks an object's deletion, or None if nothing does."""
-    if is_advice_paused():
+    if is_diagnosis_withheld():
         return None
     metadata = value["metadata"]
     name, finalizers = metadata["name"], metadata.get("finalizers") or ()
@@ -247,7 +247,7 @@ def _is_under_replicated(cells: Json) -> bool:
 
 def hint_after_get(call: Call, kind: Kind, table: Json) -> bool:
     """Print a hint after a listing if a person reads it, and return whether one was printed."""
-    if not call.surface.is_read or is_advice_paused():
+    if not call.surface.is_read or is_diagnosis_withheld():
         return False
     titles = [column["name"] for column in table["columnDefinitions"]]
     rows = [
@@ -288,7 +288,7 @@ def _ending_hint(call: Call, metadata: Json) -> str | None:
 
 def hint_after_describe(call: Call, kind: Kind, value: Json, text: str) -> bool:
     """Print a hint about a described object with a problem; return whether one was printed."""
-    if not call.surface.is_read or is_advice_paused():
+    if not call.surface.is_read or is_diagnosis_withheld():
         return False
     namespace = value["metadata"].get("namespace", "")
     if kind.full == "services":

@@ -14,7 +14,7 @@ from labkit.commands.advice.connections import explain_pod_connection, explain_r
 from labkit.commands.advice.messages import first_match
 from labkit.commands.advice.pod_endings import explain_crash, explain_kill
 from labkit.commands.advice.pods import explain_pod
-from labkit.commands.advice.processes import Process, explain_failure
+from labkit.commands.advice.processes import Process, explain_failure, missing_program
 from labkit.commands.advice.typed_line import (
     TypedLine,
     advise_on_syntax,
@@ -22,6 +22,7 @@ from labkit.commands.advice.typed_line import (
     explain_missing_file,
 )
 from labkit.diagnosis.mentions import may_name_destination, variables_of
+from labkit.diagnosis.practice import is_in_incident
 
 __all__ = ["explain_error", "explain_output"]
 
@@ -43,7 +44,7 @@ _COLUMNS = "custom-columns=K:.kind,NS:.metadata.namespace,N:.metadata.name"
 
 _OTHER_TARGET = re.compile(r"--(kubeconfig|context|cluster|server|as)\b")
 # Patterns for a command, a colon and its error.
-_MESSAGES = (
+_MESSAGES: tuple[tuple[str, str], ...] = (
     (r"^get: .*unknown flag: --all\n", "`get` lists all objects of the namespace; `-A` includes the other namespaces"),
     (r"^run: .*unknown flag: --replicas", "`run` creates one Pod; for replicas, use `%kubectl create deployment`"),
     (r"^(?:run|create): .*unknown flag: --name\n", "the name is no option: it is the first word after the command"),
@@ -65,21 +66,29 @@ _MESSAGES = (
     (r"cannot delete DaemonSet-managed", "a DaemonSet’s Pods stay on their node: add `--ignore-daemonsets`"),
     (r"previous terminated container .* not found", "the container has not restarted, so it has no previous log: leave out `--previous`"),
     (r"container (\S+) is not valid for pod (\S+)", "the Pod has no container {0}: `%kubectl describe pod {1}` lists them"),
-    (r"does not have a service port (\d+)", "in `LOCAL:REMOTE`, the second number must be a `port` of the Service, and {0} is none"),
     (r"must specify at least one command", "name the program after `--`: `%kubectl exec -it POD -- sh`"),
+)  # fmt: skip
+# The same, for errors that tell more about the cluster than about the line.
+_REFUSALS = (
+    (r"does not have a service port (\d+)", "in `LOCAL:REMOTE`, the second number must be a `port` of the Service, and {0} is none"),
     (r'User "(\S+)" cannot (\w+) resource "(\S+)"', "no role that is bound to {0} allows {1} on {2} there: it needs a Role and a RoleBinding"),
 )  # fmt: skip
 
 
 def explain_error(line: TypedLine, error: str, kubectl: _Kubectl) -> str | None:
     """Return advice for a line that printed `error`."""
-    advice = _missing_word(line, error) or first_match(_MESSAGES, f"{line.verb}: {error}")
+    messages = _MESSAGES
+    rules = [_unknown_kind, _mistyped_object, _missing_container, _typed_program]
+    if not is_in_incident():
+        messages += _REFUSALS
+        rules = [_unknown_kind, _missing_object, _missing_container, _process, _stopped_pod]
+    advice = _missing_word(line, error) or first_match(messages, f"{line.verb}: {error}")
     advice = advice or advise_on_syntax(line, error, _SYNONYMS) or _operands(line, error)
     # The line's own target may be another cluster, about which this one says nothing.
     if advice or _OTHER_TARGET.search(line.text):
         return advice
     with RuleGuard():
-        for rule in (_unknown_kind, _missing_object, _missing_container, _process, _stopped_pod):
+        for rule in rules:
             advice = advice or rule(line, error, kubectl)
     return advice
 
@@ -91,11 +100,13 @@ def explain_output(line: TypedLine, output: str, kubectl: _Kubectl) -> str | Non
     with RuleGuard():
         if line.verb.startswith(("run", "create")) and "--" in line.args:
             return _option_after_dashes(line)
-        if line.verb == "logs":
+        if line.verb == "logs" and not is_in_incident():
             return _logged_connection(line, output) or _stopped_pod(line, output, kubectl)
         if empty := re.search(r"No resources found in (\S+) namespace", output):
             names = re.findall(r"/(\S+)", kubectl(["get", "namespaces", "-o", "name"]))
             if names and empty[1] not in names:
+                if is_in_incident():
+                    return f"there is no namespace {empty[1]}: `%kubectl get namespaces` lists them"
                 return f"there is no namespace {empty[1]}; the cluster has {', '.join(names[:10])}"
     return None
 
@@ -155,6 +166,13 @@ def _process(line: TypedLine, error: str, _: _Kubectl) -> str | None:
         metadata = {"name": name, "namespace": namespace, "labels": labels}
         return explain_removed_pod(metadata, command, error)
     return explain_pod_connection(name if "/" in name else f"pod/{name}", namespace, command, error)
+
+
+def _typed_program(line: TypedLine, error: str, _: _Kubectl) -> str | None:
+    """Explain that a Pod lacks the program that an `exec` names."""
+    if line.verb != "exec" or missing_program(error) not in line.operands[1:2]:
+        return None
+    return explain_failure(Process(line.operands[1:], error))
 
 
 def _logged_connection(line: TypedLine, log: str) -> str | None:
@@ -249,6 +267,21 @@ def _missing_object(line: TypedLine, error: str, kubectl: _Kubectl) -> str | Non
     if others := _find(kubectl, _COMMON_KINDS, name):
         return f"there is a {others[0][0]} named {name}, but it is not one of the {resource}"
     return None
+
+
+def _mistyped_object(line: TypedLine, error: str, kubectl: _Kubectl) -> str | None:
+    """Explain a missing object as far as it cannot be an incident's fault that it is missing.
+
+    A manifest may name the wrong ConfigMap or namespace, but it does not name a workload.
+    """
+    is_workload = re.search(r"\(NotFound\): (pods|\w+\.(apps|batch)) ", error)
+    if is_workload:
+        return _missing_object(line, error, kubectl)
+    missing = re.search(r'\(NotFound\): ([\w.-]+) "([^"]+)" not found', error)
+    if missing is None or missing[2] not in line.text:
+        return None
+    place = "" if _namespace(line) or missing[1] == "namespaces" else " -A"
+    return f"`{join(['%kubectl', *_namespace(line), 'get', missing[1]])}{place}` lists those that exist"
 
 
 def _missing_container(line: TypedLine, error: str, kubectl: _Kubectl) -> str | None:

@@ -13,9 +13,10 @@ from collections.abc import Callable, Iterable, Sequence
 from shlex import quote
 
 from labkit.commands.advice.typed_line import closest
+from labkit.diagnosis.practice import is_in_incident
 from labkit.exam_journal import running_exam
 
-__all__ = ["ADVICE", "advise", "first_match"]
+__all__ = ["ADVICE", "advise", "advise_unasked", "first_match"]
 
 # `{0}` and `{1}` are the pattern's groups; `{near}` is the closest existing name.
 ADVICE: tuple[tuple[str, str, str], ...] = (
@@ -155,6 +156,21 @@ _DOCKERS_WORDS = re.compile(
     r"|(?:chown|nginx): .*Invalid argument)",
     re.MULTILINE,
 )
+# The messages that are about a line's own words, or about the lab itself.
+_ABOUT_THE_LINE = re.compile(
+    r"No such (container|object)|no such volume|multiple IDs found|is already in use by container"
+    r"|container is running|invalid (characters|field|mode|size|signal|IP address|\w+Port)"
+    r"|Invalid container name|name is too short|cannot specify both|unable to prepare context"
+    r"|unknown instruction|requires (at least two|either one)|annot connect to the Docker daemon"
+    r"|no space left on device"
+)
+
+
+def advise_unasked(text: str, names: Callable[[str], Iterable[str]]) -> str | None:
+    """Return `advise` for a failed command. During an incident, it is only about typing."""
+    if is_in_incident() and not _ABOUT_THE_LINE.search(text):
+        return None
+    return advise(text, names)
 
 
 def advise(text: str, names: Callable[[str], Iterable[str]] = lambda _: ()) -> str | None:

@@ -8,6 +8,7 @@ import re
 from labkit.commands.advice.connections import explain_from_machine
 from labkit.commands.advice.evidence import EngineEvidence, networks_of
 from labkit.diagnosis.mentions import in_command
+from labkit.diagnosis.practice import is_in_incident
 from labkit.exam_journal import running_exam
 
 __all__ = ["advise_on_shell"]
@@ -57,6 +58,6 @@ def _lab_host_address(command: str, engine: EngineEvidence) -> str | None:
 
 
 def _published_port(command: str, engine: EngineEvidence) -> str | None:
-    if not _CONNECTS.match(command):
+    if not _CONNECTS.match(command) or is_in_incident():
         return None
     return explain_from_machine(in_command(command, ()), engine)

@@ -81,7 +81,7 @@ def advise_on_swarm(line: TypedLine, error: str, engine: EngineEvidence) -> str 
     """Return advice for a failed line that concerns a swarm, or None."""
     if "update paused" in error:
         return explain_tasks(line, engine)
-    for rule in (_missing_service, _elsewhere, explain_ignored_env_file):
+    for rule in (missing_service, on_another_node, explain_ignored_env_file):
         if advice := rule(line, error, engine):
             return advice
     return first_match(_MESSAGES, error)
@@ -99,7 +99,8 @@ def explain_ignored_env_file(line: TypedLine, error: str, _: EngineEvidence) -> 
     return None
 
 
-def _missing_service(_: TypedLine, error: str, engine: EngineEvidence) -> str | None:
+def missing_service(_: TypedLine, error: str, engine: EngineEvidence) -> str | None:
+    """Explain a service's name that is misspelt, or is given for a container's."""
     missing = re.search(
         r"(?i)no such (?:task or )?(service|container): (\S+)|service (\S+) not found", error
     )
@@ -121,7 +122,7 @@ def _missing_service(_: TypedLine, error: str, engine: EngineEvidence) -> str | 
     return f"did you mean {similar}?" if similar else "`%docker service ls` lists the services"
 
 
-def _elsewhere(line: TypedLine, error: str, engine: EngineEvidence) -> str | None:
+def on_another_node(line: TypedLine, error: str, engine: EngineEvidence) -> str | None:
     """Explain a container or network that another engine of the lab has."""
     missing = re.search(r"No such (container): ([\w.-]+)|(network) ([\w.-]+) not found", error)
     if missing is None:

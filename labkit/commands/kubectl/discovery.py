@@ -207,6 +207,10 @@ class RestMapper:
             hint = (
                 f"did you mean kind: {similar[0].kind} with apiVersion: {similar[0].api_version}?"
             )
+        from labkit.diagnosis.practice import is_diagnosis_withheld
+
+        if "beta" in api and is_diagnosis_withheld():  # a removed version is no typing mistake
+            hint = None
         raise CommandError(
             f'error: {prefix}no matches for kind "{kind}" in version "{api}"\n'
             "ensure CRDs are installed first",

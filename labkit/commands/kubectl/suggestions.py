@@ -15,6 +15,7 @@ from labkit.commands.advice.typed_line import read_line
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.commands import GLOBAL, command_tree, normalize_args
 from labkit.commands.kubectl.openapi import fields_at
+from labkit.diagnosis.practice import is_diagnosis_withheld, is_in_incident
 
 __all__ = ["advise_on_kubectl", "hint_for_error", "hint_for_warnings", "report_error"]
 
@@ -29,6 +30,8 @@ def hint_for_error(call: Call | None, message: str) -> str | None:
     match = _STRICT.search(message)
     if call and match and (unknown := _UNKNOWN.findall(message, match.end())):
         return _unknown_fields_hint(call, match[1].lower(), unknown)
+    if is_in_incident():  # a manifest that can be read and is then refused may be its fault
+        return None if " is invalid" in message else explain_manifest(message)
     return explain_manifest(message) or hint_for_message(message)
 
 
@@ -71,7 +74,7 @@ def hint_for_warnings(call: Call) -> None:
     """Explain the server's warnings about unknown fields and about fractions of a byte."""
     for kind, warnings in call.warnings:
         fraction = re.search(r'fractional byte value "(\d{1,5}m)"', " ".join(warnings))
-        if fraction and not is_advice_paused() and (hint := explain_millibytes(fraction[1])):
+        if fraction and not is_diagnosis_withheld() and (hint := explain_millibytes(fraction[1])):
             call.surface.hint(hint)
         unknown = [name for text in warnings for name in _UNKNOWN.findall(text)]
         if unknown and kind and (hint := _unknown_fields_hint(call, kind.lower(), unknown)):

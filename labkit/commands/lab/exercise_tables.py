@@ -12,6 +12,7 @@ EXERCISE is the name or the number of another exercise.""",
     operands=(0, None),
     flags="""
 --add       | Put the commands that the notebook lacks into a new cell
+--level int | Show the result of this level of an exercise first
 --stage int | Check only this stage of an exercise that has stages
 """,
 )
@@ -23,7 +24,10 @@ HINT = Command(
 CHECK is a part of a check's title. Without it, the hint is for the first check that fails.""",
     "",
     operands=(0, None),
-    flags="--stage int | Give a hint for this stage of an exercise that has stages",
+    flags="""
+--level int | Give a hint for this level of an exercise
+--stage int | Give a hint for this stage of an exercise that has stages
+""",
 )
 HANDIN = Command(
     "",

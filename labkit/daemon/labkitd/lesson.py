@@ -98,6 +98,8 @@ class Lesson:
         self._first_starts: dict[str, int] = {}
         """For each start by which a container was resumed, the time of the learner's start."""
         self._restarted: JsonDict | None = None
+        self.resume: JsonDict | None = None
+        """The `time` at which this run followed a stop, and what it `restarted`."""
         self._has_notified_terminal = False
         self._is_resumed = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
@@ -116,6 +118,7 @@ class Lesson:
         restarted = self._interrupted()
         if any(restarted.values()) or earlier.get("boot", self._lab.boot) != self._lab.boot:
             self._restarted = restarted
+            self.resume = {"time": time.time(), "restarted": restarted}
         await asyncio.gather(*(engine.suspension.resume() for engine in self._engines))
         self._first_starts = {
             str(container.state.started_at_ns): first_starts[container.id]

@@ -17,7 +17,7 @@ from labkit.coursefiles.schedule import course_time, week_dates
 from labkit.outline.index import exercise_title, lesson_of
 from labkit.outline.navigation import LAST_PAGE, Navigation
 from labkit.practice.drills.catalog import FAULTS
-from labkit.practice.drills.location import stored_lab
+from labkit.practice.drills.location import drill_notebooks, stored_lab
 from labkit.practice.drills.session import DRILL_KEY
 from labkit.practice.project.milestones import MILESTONES
 from labkit.progress.review import cards, topic_results
@@ -198,6 +198,7 @@ def _practice(course: Course) -> JsonDict:
         "kind": "drill",
         "title": "Drills",
         "path": DRILL_NOTEBOOK,
+        "other_paths": drill_notebooks()[1:],
         "has_drill": stored_lab("drill") is not None,
         "due_questions": sum(card.step is not None for card in due),
         "due_drills": sum(card.key.removeprefix(DRILL_KEY) in FAULTS for card in due),

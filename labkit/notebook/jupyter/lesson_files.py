@@ -7,14 +7,16 @@ from collections import deque
 from contextlib import suppress
 from pathlib import Path
 
+from labkit.base.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client.lab_selection import existing_labs
 from labkit.client.ownership.files import workdir_name
 from labkit.coursecopy.start_page import PROJECT
-from labkit.coursefiles.course_panel import DRILL_NOTEBOOK
+from labkit.lesson_labs.incident_records import built_incidents
 from labkit.notebook.jupyter.lesson_terminals import PROJECT_TERMINAL, terminal_name
 from labkit.practice.drills import session
 from labkit.practice.drills.drill import Drill
+from labkit.practice.drills.location import drill_notebooks
 from labkit.progress.store import load_state
 from labkit.tutor.journal import Journal, journal_path
 
@@ -29,7 +31,7 @@ def describe_workspace(folder: Path, lesson: Path, lab_name: str) -> JsonDict:
     directory: Path | None = None
     if lesson == folder / PROJECT:
         directory, terminal = folder / "project", PROJECT_TERMINAL
-    elif lesson == folder / DRILL_NOTEBOOK:
+    elif lesson.parent == folder and lesson.name in drill_notebooks():
         directory = _drill_directory()
     elif lesson.parent.name == "notebooks":
         owner = lab.owner if lab else f"chapter:{lesson.name[:2]}"
@@ -39,6 +41,7 @@ def describe_workspace(folder: Path, lesson: Path, lab_name: str) -> JsonDict:
             has_begun = bool(journal and journal.part)
     elif lesson.parent != folder:
         directory = lesson.parent
+    paths = lab.paths if lab else LabPaths.from_environment().own
     files = {}
     if directory and directory.is_dir() and directory.is_relative_to(folder):
         files = _files(directory)
@@ -49,6 +52,7 @@ def describe_workspace(folder: Path, lesson: Path, lab_name: str) -> JsonDict:
         "files": files,
         "terminal": terminal,
         "has_begun": has_begun,
+        "incidents": [incident.name for incident in built_incidents(paths)],
     }
 
 

@@ -19,11 +19,12 @@ from labkit.cells.lesson_entry import is_unfinished_in_shared_lab
 from labkit.client import ConnectFailed
 from labkit.client.engine_api import EngineApi, LabApi
 from labkit.client.lab_selection import OWN
-from labkit.coursefiles.course_panel import DRILL_NOTEBOOK, TOUR_LAB
+from labkit.coursefiles.course_panel import TOUR_LAB
 from labkit.coursefiles.exercise_mark import has_begin_line
 from labkit.coursefiles.notebook_file import read_document
 from labkit.lesson_labs.labs import PRACTICE, LessonLab, all_labs, is_enabled
 from labkit.outline.lesson import own_lab_chapter
+from labkit.practice.drills.location import drill_notebooks
 from labkit.targets.selection import DEFAULT_NODE
 
 _TIMEOUT_S = 3.0
@@ -85,7 +86,7 @@ def _find_lab(folder: Path, notebook: Path) -> tuple[str, LabPaths | None]:
     # Before its first cell and after `%lab separate off`, the tour uses the learner's lab.
     if notebook == folder / "tour.ipynb" and separate.lab_socket.exists():
         return TOUR_LAB, separate
-    is_drill = notebook == folder / DRILL_NOTEBOOK
+    is_drill = notebook.parent == folder and notebook.name in drill_notebooks()
     if not is_enabled() or notebook.suffix != ".ipynb":
         return own
     # A deleted course copy leaves labs with the same directories.

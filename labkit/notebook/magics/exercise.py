@@ -19,14 +19,14 @@ from typing import TYPE_CHECKING, Any, cast
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.polling import wait_until
-from labkit.cells.pipeline import CellRun
+from labkit.cells.pipeline import CellRun, request_part
 from labkit.cells.unattended import is_unattended
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.flags import Flags
 from labkit.commands.grammar.tree import Command
 from labkit.commands.lab.exercise_tables import CHECK, HANDIN, HINT, REHEARSE
 from labkit.coursefiles.course_location import has_exercise
-from labkit.coursefiles.course_panel import PANEL_CELL
+from labkit.coursefiles.course_panel import IN_SIGHT, PANEL_CELL
 from labkit.coursefiles.editions import edition_folder
 from labkit.coursefiles.notebook_file import parse_document
 from labkit.grader_mode import is_nbgrader_running
@@ -50,7 +50,7 @@ _PROGRESS = re.compile(rf"(?m)^{PREFIX}(.*)\n")
 
 def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
     """Judge the named exercise, or else this notebook's drill, task or exercise."""
-    if not text.strip() and (work_on := _outside_exercise(notebook, "check")):
+    if _names_nothing(notebook, text) and (work_on := _outside_exercise(notebook, "check")):
         return notebook.guard(work_on, keep=keep)
     reports: list[Any] = []
 
@@ -61,11 +61,14 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
         stage = flags["stage"] if flags.given("stage") else None
         _start_lab_if_selected(notebook)
         if names or _setup(notebook).history is None:
-            report = instant.check(names[0] if names else None, stage=stage)
+            exercise = names[0] if names else None
+            report = instant.check(exercise, stage=stage, level=_level(notebook, flags, exercise))
         else:
             _show_unapplied(notebook)
             failed_pulls = _setup(notebook).missing_images
-            report = instant.check(_own_exercise(notebook), failed_pulls=failed_pulls, stage=stage)
+            exercise = _own_exercise(notebook)
+            level = _level(notebook, flags, exercise)
+            report = instant.check(exercise, failed_pulls=failed_pulls, stage=stage, level=level)
         remember_check(report)
         reports.append(_with_history(notebook, report))
         if is_unattended(notebook.shell) and is_enabled() and current_lab() is None:
@@ -87,6 +90,38 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
     return result
 
 
+def _names_nothing(notebook: Notebook, text: str) -> bool:
+    """Return whether a line is for whatever the kernel works on, which may be a drill or an exam.
+
+    The course panel adds the level on screen without knowing that.
+    """
+    is_in_exam = notebook.pipeline.mode == "exam"
+    if _is_button(notebook) and (is_in_exam or notebook.pipeline.stage(KernelLab).is_visiting):
+        text = re.sub(r"--level \d+", "", text)
+    return not text.strip()
+
+
+def _is_button(notebook: Notebook) -> bool:
+    return IN_SIGHT in request_part(notebook.shell, "metadata")
+
+
+def _level(notebook: Notebook, flags: Flags, exercise: str | None) -> int | None:
+    """Return the value of --level. Raises InvalidParameter."""
+    from labkit.exercise import instant
+
+    if not flags.given("level") or notebook.pipeline.mode == "grader":
+        return None
+    if flags.given("stage"):
+        raise InvalidParameter("--level and --stage cannot be combined", hint="leave one out")
+    levels = instant.levels_of(exercise)
+    if flags["level"] in levels:
+        return int(flags["level"])
+    if _is_button(notebook):  # an author's heading may name a level that no check's title names
+        return None
+    hint = f"its levels: {', '.join(map(str, levels))}" if levels else "leave out --level"
+    raise InvalidParameter(f"the exercise has no check for level {flags['level']}", hint=hint)
+
+
 def _show_unapplied(notebook: Notebook) -> None:
     from labkit.commands.unapplied.files import unapplied_in
     from labkit.tutor.feedback import unapplied_card
@@ -97,7 +132,7 @@ def _show_unapplied(notebook: Notebook) -> None:
 
 
 def _show_first_failure(report: Any) -> None:
-    losses = [loss for result in report.results for loss in result.losses]
+    losses = [loss for result in report.leading for loss in result.losses]
     if losses and losses[0].show:
         losses[0].show()
 
@@ -269,7 +304,7 @@ def _points(reports: list[Any]) -> float:
 
 def run_hint(notebook: Notebook, text: str, *, keep: bool) -> Any:
     """Show the next hint: for a drill, a task, the named check, or the first failing check."""
-    if not text.strip() and (work_on := _outside_exercise(notebook, "hint")):
+    if _names_nothing(notebook, text) and (work_on := _outside_exercise(notebook, "hint")):
         return notebook.guard(work_on, keep=False)
     hints: list[Any] = []
 
@@ -280,8 +315,15 @@ def run_hint(notebook: Notebook, text: str, *, keep: bool) -> Any:
         _start_lab_if_selected(notebook)
         exercise = words[0] if words and _is_exercise(words[0]) else None
         check = " ".join(words[1:] if exercise else words) or None
-        hint = instant.next_hint(exercise or _own_exercise(notebook), check, stage=stage)
-        if hint is None:
+        exercise = exercise or _own_exercise(notebook)
+        level = _level(notebook, flags, exercise)
+        hint = instant.next_hint(exercise, check, stage=stage, level=level)
+        if hint is None and level is not None:
+            surface.out(
+                f"There are no more hints for level {level}: each of its checks passes, or has no "
+                "hint. For another level, click one of its cells first, or run %hint --level N.\n"
+            )
+        elif hint is None:
             surface.out("There are no more hints: every check passes, or has no hint.\n")
         else:
             hints.append(hint)

@@ -178,14 +178,14 @@ class Notebook:
 
     def _advise(self, surface: NotebookSurface, advisor: Callable[[str], str | None]) -> None:
         """Show the most specific hint for the error, unless the command has shown one."""
-        from labkit.commands.advice.messages import advise
+        from labkit.commands.advice.messages import advise_unasked
         from labkit.commands.advice.remarks import split_folder
 
         if surface.hinted and not surface.deferred_hint:
             return
         error = surface.said
         advice = split_folder(self.words, os.getcwd()) or advisor(error)
-        advice = advice or surface.deferred_hint or advise(error, self._names)
+        advice = advice or surface.deferred_hint or advise_unasked(error, self._names)
         if advice:
             surface.hint(advice)
 

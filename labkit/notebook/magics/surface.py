@@ -23,8 +23,8 @@ from labkit.base.cell_phase import Phase, phase
 from labkit.base.errors import CommandError
 from labkit.cells.statuses import hold_advice
 from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
-from labkit.commands.advice.exam_mode import is_advice_paused
 from labkit.commands.surface import FOREGROUND_NOTICE, Surface, Table
+from labkit.diagnosis.practice import is_diagnosis_withheld
 from labkit.exam_journal import STEP_VARIABLE, note
 from labkit.grader_mode import is_grading
 from labkit.notebook.magics.layers import LayerBars, StepBar
@@ -175,7 +175,7 @@ class NotebookSurface(Surface):
 
     @property
     def shows_advice(self) -> bool:
-        return self.is_read and not is_advice_paused()
+        return self.is_read and not is_diagnosis_withheld()
 
     @property
     def is_cell(self) -> bool:

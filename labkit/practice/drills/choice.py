@@ -3,14 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from contextlib import suppress
+from pathlib import Path
 from random import Random
 
+from labkit.base.errors import Conflict, LabkitError
+from labkit.base.paths import LabPaths
+from labkit.coursecopy.copy_seed import stored_seed
 from labkit.coursecopy.start_page import entries
+from labkit.coursefiles.course_copy import copy_around, last_copy
 from labkit.coursefiles.files import course_files
-from labkit.practice.drills.catalog import FAULTS
+from labkit.coursefiles.notebook_file import read_notebook
+from labkit.grading.submissions.given_cells import notebook_seed
+from labkit.lesson_labs.incident_records import read_incident
+from labkit.lesson_labs.labs import all_labs
+from labkit.practice.drills.catalog import FAULTS, INCIDENTS
 from labkit.practice.drills.catalog.starters import STARTER
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
-from labkit.practice.drills.incident import REPAIRED_VARIANTS, find_incident
+from labkit.practice.drills.incident import REPAIRED_VARIANTS, drill_of, find_incident
 from labkit.practice.drills.session import DRILL_KEY
 from labkit.progress.review import cards
 from labkit.progress.store import load_state
@@ -76,9 +86,52 @@ def suitable_drill(
 
 
 def other_variant(name: str, seed: int, *, is_repeatable: bool) -> Drill:
-    """Return a variant of an incident, if possible one that the learner has not repaired yet."""
-    kinds = find_incident(name).kinds
+    """Return a variant of an incident, if possible a new one. Raises NotFound, Conflict.
+
+    It is never the learner's own while that is unrepaired, because a drill shows its solution.
+    """
+    own = unrepaired_variants(name)
+    kinds = [kind for kind in find_incident(name).kinds if kind not in own]
+    if not kinds:
+        raise Conflict(
+            f"every variant of the incident {name} is in an exercise of yours",
+            hint="repair one of them, and press Check",
+        )
+    usual = Random(seed).choice(find_incident(name).kinds)  # noqa: S311 - no secret
+    if is_repeatable and usual in kinds:  # a seed keeps its drill wherever it can
+        return Drill(seed, (usual,))
     seen = {card.key.removeprefix(DRILL_KEY) for card in cards(course_files())}
     seen |= set(load_state(REPAIRED_VARIANTS).values())
     unseen = [] if is_repeatable else [kind for kind in kinds if kind not in seen]
     return Drill(seed, (Random(seed).choice(unseen or kinds),))  # noqa: S311 - no secret
+
+
+def incident_of(kind: str) -> str:
+    """Return the name of the incident that has a kind as a variant, or ""."""
+    return next((name for name, incident in INCIDENTS.items() if kind in incident.kinds), "")
+
+
+def unrepaired_variants(name: str) -> set[str]:
+    """Return the variants of an incident that the learner's exercises have or will build.
+
+    Those that Check has found repaired are left out.
+    """
+    kinds = {drill_of(name, seed).names[0] for seed in _notebook_seeds(name)}
+    for paths in (LabPaths.from_environment().own, *(lab.paths for lab in all_labs())):
+        if (record := read_incident(name, paths)) and not record.is_solved:
+            kinds.add(drill_of(name, record.seed).names[0])
+    return kinds - {load_state(REPAIRED_VARIANTS).get(name)}
+
+
+def _notebook_seeds(name: str) -> set[int]:
+    """Return the seeds of the notebooks with an incident, here and in the course copy."""
+    copy = copy_around(Path()) or last_copy()
+    paths = [*Path().glob("*.ipynb"), *(copy.glob("exercises/*/*.ipynb") if copy else ())]
+    seeds = set()
+    for path in paths:
+        with suppress(OSError, LabkitError):
+            if f"drill incident {name} ".encode() in path.read_bytes():
+                seeds.add(notebook_seed(read_notebook(path)) or 0)
+    if copy and not seeds:  # the exercise may be published later
+        seeds.add(stored_seed(copy) or 0)
+    return seeds

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import textwrap
 import time
 from collections import Counter
@@ -16,6 +17,7 @@ from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.surface import Table
 from labkit.commands.terminal import run_for_lab
+from labkit.coursefiles.course_panel import DRILL_NOTEBOOK, PLAYGROUND
 from labkit.coursefiles.files import course_files
 from labkit.diagnosis.practice import set_unsolved_drill
 from labkit.judging.checks import NotGradableHere
@@ -159,14 +161,26 @@ def _requested(call: Call) -> Drill:
     if flags["review"]:
         missed = [card for card in cards(course_files()) if not card.was_right]
         due = (c.key.removeprefix(session.DRILL_KEY) for c in (*due_cards(time.time()), *missed))
-        if not (name := next((name for name in due if name in KINDS), "")):
+        if not (name := next(filter(_may_be_reviewed, due), "")):
             raise NotFound("no drill is due for review", hint=f"{program(call)} review")
         return Drill(seed, (name,))
     if flags["kind"] not in KINDS:
         raise InvalidParameter(
             f"there is no kind {flags['kind']!r}", hint=f"{program(call)} drill list TOPIC"
         )
+    # Refusing only the learner's own variant would tell them which one it is.
+    if (incident := choice.incident_of(flags["kind"])) and choice.unrepaired_variants(incident):
+        raise Forbidden(
+            f"you can choose a variant of the incident {incident} once you have repaired yours",
+            hint=f"{program(call)} drill --like {incident}",
+        )
     return Drill(seed, (flags["kind"],))
+
+
+def _may_be_reviewed(kind: str) -> bool:
+    if incident := choice.incident_of(kind):
+        return kind not in choice.unrepaired_variants(incident)
+    return kind in KINDS
 
 
 def _buildable(call: Call) -> Drill:
@@ -267,6 +281,11 @@ def show(call: Call) -> None:
     _describe(call, *_resume(call))
 
 
+def _notebook_name() -> str:
+    """Return the name of the kernel's notebook in JupyterLab, or ""."""
+    return os.path.basename(os.environ.get("JPY_SESSION_NAME", ""))
+
+
 def _describe(call: Call, drill: Drill, state: dict[str, Any]) -> None:
     count = len(drill.names)
     size = (
@@ -276,7 +295,12 @@ def _describe(call: Call, drill: Drill, state: dict[str, Any]) -> None:
     text = session.describe(call, drill, state["parent"], str(state.get("observation", "")))
     if program(call) == "labkit":
         outlook = "Next: `labkit drill check`. There are also `hint`, `solution` and `stop`."
+    elif _notebook_name() not in (DRILL_NOTEBOOK, PLAYGROUND):
+        outlook = "Next: `%check` or `%hint`. There are also `%lab drill solution` and `stop`."
     else:
+        if _notebook_name() == PLAYGROUND:  # the course panel then gives it a drill's buttons
+            identity = {"seed": drill.seed, "names": list(drill.names)}
+            change_state(_STATE, identity, is_in_playground=True)
         outlook = (
             "Next: press Check or Hint, or run `%check` or `%hint`.\n"
             "There are also Solution (`%lab drill solution`) and End drill (`stop`)."

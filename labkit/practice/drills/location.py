@@ -23,6 +23,7 @@ from labkit.client.lab_selection import (
 )
 from labkit.client.lesson_labs import use
 from labkit.commands.grammar.tree import Call
+from labkit.coursefiles.course_panel import DRILL_NOTEBOOK, PLAYGROUND
 from labkit.lesson_labs.labs import PRACTICE, current_lab, is_enabled
 from labkit.practice.drills.session import program, say
 from labkit.progress.store import load_state
@@ -38,6 +39,12 @@ def stored_lab(command: str) -> str | None:
     name = str(state.get("lab", OWN))
     # After a reset, or on another computer, it is built again.
     return name if name == PRACTICE or name in existing_labs() else current_name()
+
+
+def drill_notebooks() -> list[str]:
+    """Return the notebooks of a course copy that the course panel treats as the drill's."""
+    is_in_playground = load_state("drill", names=list).get("is_in_playground")
+    return [DRILL_NOTEBOOK, PLAYGROUND] if is_in_playground else [DRILL_NOTEBOOK]
 
 
 @contextmanager

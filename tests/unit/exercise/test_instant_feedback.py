@@ -140,3 +140,19 @@ def test_a_stage_is_checked_alone_and_is_no_mark(folder):
     with pytest.raises(InvalidParameter, match="no stage 2") as raised:
         instant.check(stage=2)
     assert raised.value.hint == "its stages: 1, 10"
+
+
+LEVELS = STAGES.replace('"first", cell="stage-1"', '"Level 1: first"').replace(
+    '"tenth", cell="stage-10-code"', '"Level 10 (optional): tenth"'
+)
+
+
+def test_a_levels_hint_is_not_that_of_an_earlier_unsolved_level(folder):
+    (folder / "checks.py").write_text(LEVELS)
+    assert instant.levels_of() == [1, 10]
+    assert instant.next_hint(level=10).text == "ten"
+    record("tenth", True)
+    assert instant.next_hint(level=10) is None
+    report = instant.check(level=10)
+    assert repr(report).startswith("Level 10: 2 of 2")
+    assert report.to_json()["max"] == 3

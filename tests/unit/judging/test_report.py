@@ -1,5 +1,8 @@
 """What `%check` shows (docs/writing-exercises.md, docs/students.md), as text and as HTML."""
 
+import re
+from dataclasses import replace
+
 import pytest
 
 from labkit.judging.checks import Check, CheckResult, Verdict
@@ -61,3 +64,24 @@ def test_unsaved_work_is_a_pair_whose_objects_are_saved_too():
     work = Unsaved("in a terminal", "%docker rm web", ("web",))
     assert tuple(work) == ("in a terminal", "%docker rm web")
     assert Report("01-x", (), unsaved=(work,)).to_json()["unsaved"][0]["objects"] == ["web"]
+
+
+def levels(level):
+    """Return a report whose third level is solved below two that are not."""
+    titles = ["Level 1: data", "Level 2: image", "Level 3: repair", "Level 3: evidence"]
+    results = [replace(FAILED, check=replace(CHECK, title=title)) for title in titles[:2]]
+    results += [CheckResult(replace(CHECK, title=title), "passed", 2) for title in titles[2:]]
+    return Report("07-x", tuple(results), debriefs=("The cause.",), level=level)
+
+
+def test_a_levels_result_and_its_debrief_come_before_the_other_levels(show):
+    shown = show(levels(3))
+    parts = ["Level 3: 4 of 4", "07-x: 4 of 8", "Level 3: repair", "The cause.", "Level 1: data"]
+    positions = [shown.index(part) for part in parts]
+    assert positions == sorted(positions)
+    assert (levels(3).card.outcome, levels(3).score) == ("met", 4)
+
+
+def test_a_solved_level_is_not_folded_away_below_unsolved_ones():
+    html = re.sub(r"(?s)<details>.*?</details>", "", levels(None)._repr_html_())
+    assert "Level 3: repair" in html

@@ -53,3 +53,11 @@ def test_a_repaired_incident_is_explained_like_anything_else(ask):
     assert not names_drill("bakery123-api")
     assert ask("bakery123-api") == ("", ["bakery123-api"])
     assert hint_counts("07-volumes") == {}
+
+
+def test_a_diagnosis_of_any_other_object_counts_too(ask, tmp_path, monkeypatch):
+    save_incident(replace(INCIDENT, is_built=True, parent=str(tmp_path)))
+    report = Report("a node", [Section("kube-1", [Finding("it is cordoned", "")])])
+    monkeypatch.setattr(explain_command, "_answer", lambda *_: report)
+    assert explain_command.explain(["node/kube-1"], BufferSurface(), "%explain") is report
+    assert hint_counts("07-volumes") == {EXPLAIN: 1}

@@ -91,10 +91,12 @@ def _check_condition(wait: Wait, name: str, details: Any) -> str:
 
 
 def last_probe(found: Any) -> str | None:
-    """Describe a container's last health check, or return None if it has no health check."""
+    """Describe a container's last health check, unless it has none or finding that is the task."""
+    from labkit.diagnosis.practice import is_diagnosis_withheld
+
     test = ((found.get("Config") or {}).get("Healthcheck") or {}).get("Test") or []
     command = " ".join(map(str, test[1:] if test[:1] in (["CMD"], ["CMD-SHELL"]) else test))
-    if not command:
+    if not command or is_diagnosis_withheld():
         return None
     log = ((found["State"].get("Health") or {}).get("Log")) or []
     if not log:

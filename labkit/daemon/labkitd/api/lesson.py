@@ -50,9 +50,14 @@ async def set_rank(call: Call[Lab]) -> web.Response:
 
 async def boot(call: Call[Lab]) -> web.Response:
     """GET /v1/boot: identify this run of the lab, what it has lost, and when containers began."""
-    first_starts = call.state.lesson.first_starts() if call.state.lesson else {}
+    lesson = call.state.lesson
     return json_response(
-        {"boot": call.state.boot, "first_starts": first_starts, **call.state.hand_made.report()}
+        {
+            "boot": call.state.boot,
+            "first_starts": lesson.first_starts() if lesson else {},
+            "resume": lesson.resume if lesson else None,
+            **call.state.hand_made.report(),
+        }
     )
 
 

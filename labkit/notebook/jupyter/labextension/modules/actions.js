@@ -15,6 +15,7 @@ import {
   goToCell,
   indexOfCell,
   keepPlace,
+  levelInSight,
   milestoneHeadings,
   milestoneInSight,
   partAt,
@@ -30,13 +31,15 @@ import { isRunning } from "./workspace.js";
 const PANEL_CELL = "labkit-panel"; // as in coursefiles/course_panel.py
 const PROMPT_TIMEOUT_MS = 4000;
 const SAVE_DELAY_MS = 1500;
-const OUTDATED_BY_A_CELL = ["Check", "Start again"];
+export const INCIDENT_AGAIN = "Start the incident again";
+const OUTDATED_BY_A_CELL = ["Check", "Start again", INCIDENT_AGAIN];
 const NOT_RUN = "The selected cell has not run since you edited it. Check judges the lab, so run it with Shift+Enter.";
 const TYPED =
   "The grader runs only the notebook. These cells repeat what you did in the terminal and the editor, " +
   "with your mistakes and their corrections. To leave one out, delete its text.";
 const SECRETS = "Your instructor can read everything that you include, also any password or key in it.";
 const BUSY_GRACE_MS = 500;
+const LEVEL_DELAY_MS = 100;
 const MAX_ABORTS = 3;
 const DRILLS = `# Drills
 
@@ -48,6 +51,11 @@ const AGAIN = {
   exercise: "The exercise's lab goes to the trash. Your cells and files stay.",
   drill: "Your changes are undone, and the same drill is built again.",
 };
+const INCIDENT_AGAIN_EFFECT =
+  "This discards your repair and all your other changes to this incident, and brings back the same fault. " +
+  "Its files that you edited go to the trash. Your cells, your answers and the other levels stay. " +
+  "It costs no points: run your repair again afterwards.";
+export const incidentAgainCommand = (name) => `%lab drill incident ${name} --again`;
 
 // The tutor resumes a lesson only for requests that look like a learner's cell.
 const execute = (kernel, code, metadata = {}) =>
@@ -68,8 +76,10 @@ export class Actions {
   /**
    * @param {Course} course
    * @param {Workspace} workspace
+   * @param {(name: keyof Actions, ...args: unknown[]) => (event?: Event) => Promise<void>} act
    */
-  constructor(app, course, jupyter, workspace, rendermime) {
+  constructor(app, course, jupyter, workspace, rendermime, act) {
+    this.act = act;
     this.app = app;
     this.course = course;
     this.jupyter = jupyter;
@@ -82,7 +92,7 @@ export class Actions {
   adopt(panel) {
     if (this.#notebooks.has(panel)) return this.#notebooks.get(panel);
     const { kind } = this.course.requireLesson(panel.context.path);
-    const state = { kind, edited: new WeakSet(), release: keepPlace(panel, this.course), view: new ViewInSight(panel) };
+    const state = { edited: new WeakSet(), release: keepPlace(panel, this.course), view: new ViewInSight(panel) };
     this.#notebooks.set(panel, state);
     // A style shows this in the tab, because a new label would rename the file.
     panel.title.dataset = { ...panel.title.dataset, lesson: kind };
@@ -94,6 +104,11 @@ export class Actions {
       if (panel.content.widgets.some(stageOf)) this.workspace.saveFiles();
     });
     panel.addClass("lkp-lesson");
+    panel.node.addEventListener("click", (event) => {
+      const button = event.target.closest(".lk-card .lk-action[data-command]");
+      if (button) this.act("runFromCard", button.textContent, button.dataset.command)(event);
+    });
+    if (kind === "exercise") this.#followLevel(panel, state);
     const followLink = (event) => {
       const id = event.target
         .closest("a")
@@ -111,13 +126,47 @@ export class Actions {
     return state;
   }
 
+  // The panel's buttons depend on the level on screen.
+  #followLevel(panel, state) {
+    const { content } = panel;
+    const update = () => {
+      if (panel.isDisposed) return;
+      const number = levelInSight(panel, state.lastRun)?.number;
+      if (number !== state.level) this.course.onChange();
+      state.level = number;
+    };
+    const updateSoon = () => {
+      clearTimeout(state.levelTimer);
+      state.levelTimer = setTimeout(update, LEVEL_DELAY_MS);
+    };
+    content.activeCellChanged.connect(updateSoon);
+    content.node.addEventListener("scroll", updateSoon, true);
+    content.node.addEventListener("pointerdown", () => {
+      state.lastRun = null;
+      updateSoon();
+    });
+  }
+
+  // Returns the `number` and the `incident` of the open exercise's level on screen, if there is one.
+  get level() {
+    const panel = this.workspace.textOf(this.course.path);
+    const state = this.course.lesson?.kind === "exercise" && this.#notebooks.get(panel);
+    return state ? levelInSight(panel, state.lastRun) : undefined;
+  }
+
+  // The playground is the drill's notebook only while it has a drill.
+  #isDrill(panel) {
+    return this.course.lessonAt(panel.context.path)?.kind === "drill";
+  }
+
   beforeCell(panel, cell) {
     const state = this.#notebooks.get(panel);
     if (!state) return;
     state.release();
     state.view.beforeCell(cell);
     state.edited.delete(cell);
-    if (state.kind === "drill" && panel.sessionContext.session?.kernel) this.#prepare(panel);
+    state.lastRun = cell;
+    if (this.#isDrill(panel) && panel.sessionContext.session?.kernel) this.#prepare(panel);
     const result = this.#results.get(panel);
     if (OUTDATED_BY_A_CELL.includes(result?.title.textContent) && !result.request) result.pane.hide();
   }
@@ -136,7 +185,7 @@ export class Actions {
     const state = this.adopt(panel);
     const kernel = panel.sessionContext.session?.kernel;
     if (!kernel) throw new Error("This notebook has no kernel. Choose one with Kernel > Change Kernel.");
-    if (state.preparedKernel !== kernel) execute(kernel, state.kind === "drill" ? `${LOAD}\n%lab env practice` : LOAD);
+    if (state.preparedKernel !== kernel) execute(kernel, this.#isDrill(panel) ? `${LOAD}\n%lab env practice` : LOAD);
     state.preparedKernel = kernel;
     return kernel;
   }
@@ -317,9 +366,13 @@ export class Actions {
     return this.course.requireLesson().kind === "project";
   }
 
-  #forStage(command, panel) {
-    const stage = this.adopt(panel).kind === "exercise" && stageInSight(panel);
-    return stage ? `${command} --stage ${stage}` : command;
+  // Adds the stage or the level on screen to a command.
+  #forPlace(command, panel) {
+    if (this.course.requireLesson().kind !== "exercise") return command;
+    const stage = stageInSight(panel);
+    if (stage) return `${command} --stage ${stage}`;
+    const level = levelInSight(panel, this.adopt(panel).lastRun);
+    return level ? `${command} --level ${level.number}` : command;
   }
 
   async check() {
@@ -333,7 +386,7 @@ export class Actions {
       });
     const panel = await this.#notebook();
     const note = this.adopt(panel).edited.has(panel.content.activeCell) ? NOT_RUN : "";
-    const result = await this.show("Check", this.#forStage("%check", panel), { note, origin, needsLesson: true });
+    const result = await this.show("Check", this.#forPlace("%check", panel), { note, origin, needsLesson: true });
     if (result) await this.#moveVerdictToCell(panel, result);
     return result;
   }
@@ -359,7 +412,7 @@ export class Actions {
     const origin = this.app.shell.currentWidget;
     if (this.#isProject) return this.show("Hint", `%lab project hint ${await this.#milestone()}`, { origin });
     await this.workspace.saveFiles();
-    return this.show("Hint", this.#forStage("%hint", await this.#notebook()), { origin, showsEnd: true });
+    return this.show("Hint", this.#forPlace("%hint", await this.#notebook()), { origin, showsEnd: true });
   }
 
   async catchUp() {
@@ -383,6 +436,20 @@ export class Actions {
     const banner = result?.output.node.querySelector("[data-part-cell]");
     const index = banner ? indexOfCell(result.notebook, banner.dataset.partCell) : -1;
     if (index >= 0) await goToCell(result.notebook, index + 1); // the command did the work of the part's first cell
+  }
+
+  async incidentAgain(name) {
+    if (!(await this.#confirm(INCIDENT_AGAIN, INCIDENT_AGAIN_EFFECT))) return;
+    await this.workspace.saveFiles(); // so that the trash has the last version
+    await this.show(INCIDENT_AGAIN, incidentAgainCommand(name), { needsLesson: true, isLarge: true });
+  }
+
+  // A card may come from someone else's notebook, so any other command is shown before it runs.
+  async runFromCard(label, command) {
+    const name = command.match(/^%lab drill incident ([\w-]+) --again$/)?.[1];
+    if (name) await this.incidentAgain(name);
+    else if (await this.#confirm(label, `This runs: ${command}`))
+      await this.show(label, command, { needsLesson: true });
   }
 
   // `%handin` needs a cell: it recognizes the saved notebook by its own output.

@@ -31,7 +31,7 @@ class CoursePanel {
     this.bar = new jupyter.Widget();
     this.course = new Course(request, () => this.#draw());
     this.workspace = new Workspace(app, this.course, database);
-    this.actions = new Actions(app, this.course, jupyter, this.workspace, rendermime);
+    this.actions = new Actions(app, this.course, jupyter, this.workspace, rendermime, this.act.bind(this));
     this.followedRename = Promise.resolve();
   }
 

@@ -4,6 +4,7 @@
 /** @import { Course } from "./course.js" */
 /** @import { Chapter, Lesson, Part, Section, Workload } from "./types.js" */
 
+import { INCIDENT_AGAIN, incidentAgainCommand } from "./actions.js";
 import { TOUR } from "./course.js";
 import { element, redraw, text } from "./elements.js";
 
@@ -264,8 +265,19 @@ export class PanelView {
       text("h2", lesson.title),
       ...this.#facts(lesson).map((fact) => fact && text("p.lkp-muted", fact)),
       text("div.lkp-buttons", buttons),
+      this.#level(),
       ...(isFinished(lesson, outline) ? [finish, outline.has_exercises && exercise, this.#upcoming("Next")] : []),
     ];
+  }
+
+  #level() {
+    const { level } = this.actions;
+    if (!level) return null;
+    const attributes = { title: `Bring back this level's fault: ${incidentAgainCommand(level.incident)}` };
+    const again =
+      this.course.lab?.incidents?.includes(level.incident) &&
+      button("lkp-button", INCIDENT_AGAIN, this.act("incidentAgain", level.incident), attributes);
+    return text("div.lkp-level", text("span.lkp-muted", `On screen: Level ${level.number}`), again);
   }
 
   /** @param {Lesson} lesson */

@@ -93,6 +93,42 @@ export function stageInSight(panel) {
   return stageOf(above.findLast((other) => stageOf(other) || other.model.getMetadata("nbgrader")));
 }
 
+const sourceOf = (cell) => cell.model.sharedModel.source;
+
+// Returns the levels of an exercise. Each has the cells from its heading, `## Level N`, to the next given heading.
+function levelsOf(cells) {
+  const levels = [];
+  /** @type {{ number: string, incident: string, cells: object[] } | null} */
+  let level = null;
+  for (const cell of cells) {
+    const isGiven = cell.model.getMetadata("nbgrader") && !cell.model.getMetadata("nbgrader").solution;
+    if (isGiven && cell.model.type === "markdown" && /^## /m.test(sourceOf(cell))) {
+      const number = sourceOf(cell).match(/^## Level (\d+)/m)?.[1];
+      level = number ? { number, incident: "", cells: [] } : null;
+      if (level) levels.push(level);
+    }
+    if (!level) continue;
+    level.cells.push(cell);
+    if (isGiven) level.incident ||= sourceOf(cell).match(/^%lab drill incident ([\w-]+)/m)?.[1] ?? "";
+  }
+  return levels;
+}
+
+// Returns the level on screen, if there is one. `lastRun` is the cell that has just run: Shift+Enter has then selected
+// the next one, which may be the next level's heading.
+export function levelInSight(panel, lastRun) {
+  const { widgets, activeCell } = panel.content;
+  const visible = visibleCells(panel);
+  const hasJustRun = widgets[widgets.indexOf(activeCell) - 1] === lastRun;
+  const selected = hasJustRun ? [lastRun, activeCell] : [activeCell];
+  // Behind a terminal's tab, no cell is on screen.
+  const cells = visible.length
+    ? [...selected.filter((cell) => visible.includes(cell)), ...cellsInSight(panel)]
+    : selected;
+  const levels = levelsOf(widgets);
+  return cells.map((cell) => levels.find((level) => level.cells.includes(cell))).find(Boolean);
+}
+
 const EDITS_FILE = /^# Task \S+: edit (\w[\w./-]*\w)/;
 const PLAIN_PATH = /^\w[\w./-]*$/;
 

@@ -84,12 +84,19 @@ export class ResultPane {
     this.#fit();
   }
 
+  // A card's conclusions, such as a debrief, must be in sight without scrolling.
+  #heightBelowConclusions() {
+    const conclusions = this.output.node.querySelector(".lk-conclusions");
+    if (!conclusions) return Number.POSITIVE_INFINITY;
+    return this.output.node.getBoundingClientRect().bottom - conclusions.getBoundingClientRect().bottom;
+  }
+
   // The notebook's box layout gives this pane its minimum height.
   #fit() {
     if (!this.pane.isVisible) return;
     const wanted = this.head.offsetHeight + this.note.offsetHeight + this.output.node.offsetHeight + 20;
     const available = this.notebook.node.offsetHeight;
-    const small = Math.max(available * SHARE.small, SMALL_PX_MIN);
+    const small = Math.max(available * SHARE.small, SMALL_PX_MIN, wanted - this.#heightBelowConclusions());
     this.size.hidden = wanted <= small;
     const height = Math.min(wanted, available * SHARE.large, this.isLarge ? wanted : small);
     this.pane.node.style.minHeight = `${Math.round(height)}px`;

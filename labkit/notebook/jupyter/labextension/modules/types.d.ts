@@ -43,7 +43,7 @@ export interface Lesson {
   next?: number;
   total?: number;
   milestones?: { number: number; title: string; is_done: boolean }[];
-  other_paths?: string[]; // of an exercise that was renamed or copied, or has a new edition
+  other_paths?: string[]; // of an exercise that was renamed, copied or updated; or the playground, with a drill
   listed?: Lesson; // the outline's entry, if this is one of those
 }
 
@@ -76,6 +76,7 @@ export interface Lab {
   message?: string;
   terminal?: string;
   has_begun?: boolean;
+  incidents?: string[]; // the names of those that have been started
   files?: Record<string, number>; // from lesson_files.py
   groups: { title: string; command: string; rows: Workload[]; note: string }[];
 }

@@ -1,0 +1,76 @@
+"""What Check says about a stop of the lab, if that may be why a requirement is not met.
+
+The lab records what its last stop took. Whether a check needed that, only the student can tell.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from labkit.base.listing import abbreviate
+from labkit.base.types import JsonDict
+from labkit.client.lesson_labs import boot_report
+from labkit.client.resume_notice import describe_restarts
+from labkit.judging.card import Remark
+from labkit.judging.checks import CheckResult
+from labkit.judging.report import Report
+from labkit.lesson_labs.incident_records import IncidentRecord, built_incidents, saved_at
+from labkit.lesson_labs.labs import current_lab
+
+_NAMES_MAX = 6
+
+
+def with_stop_losses(report: Report) -> Report:
+    """Add what the last stop has removed, and how to bring it back, to a report that is unmet."""
+    lab = current_lab()
+    unmet = [result for result in report.leading if result.outcome == "unmet"]
+    if lab is None or report.target or not unmet:
+        return report
+    boot = boot_report(lab)
+    incidents = built_incidents(lab.paths)
+    remarks = []
+    unmet_levels = {result.check.level for result in unmet}
+    in_unmet_levels = [result for result in report.results if result.check.level in unmet_levels]
+    for incident in incidents:
+        if _is_about(incident, in_unmet_levels) and (losses := _losses_of(incident, boot)):
+            sentence = (
+                f"{losses} If your repair or the evidence needs that, start the incident again, "
+                "and then repeat your repair."
+            )
+            command = f"%lab drill incident {incident.name} --again"
+            remarks.append(Remark(sentence, button=("Start the incident again", command)))
+    names = boot.get("lost", ())
+    own = [name for name in names if not any(other.is_named_in(name) for other in incidents)]
+    if own and not report.after_stop:
+        way_back = "If you need that, repeat the cells or commands that built it."
+        remarks.append(Remark(f"{_removed(own)} {way_back}"))
+    return replace(report, stop_losses=tuple(remarks))
+
+
+def _removed(names: Sequence[str]) -> str:
+    return f"A stop of the lab has removed {abbreviate(names, _NAMES_MAX)}."
+
+
+def _is_about(incident: IncidentRecord, results: Sequence[CheckResult]) -> bool:
+    """Return whether a check names an object of the incident, or has read one."""
+    for result in results:
+        if incident.is_named_in(*result.reads, *(verdict.expected for verdict in result.verdicts)):
+            return True
+    return False
+
+
+def _losses_of(incident: IncidentRecord, boot: JsonDict) -> str:
+    """Return the sentences on what the stop took from an incident, or ""."""
+    sentences = []
+    if lost := [name for name in boot.get("lost", ()) if incident.is_named_in(name)]:
+        sentences.append(_removed(lost))
+    resume = boot.get("resume")
+    # An incident that was built again after the stop has new objects of the same names.
+    if resume and saved_at(incident) < resume["time"]:
+        restarted = {}
+        for kind, names in resume["restarted"].items():
+            restarted[kind] = [name for name in names if incident.is_named_in(name)]
+        if restarts := describe_restarts(restarted):
+            sentences.append(restarts if lost else f"The lab has stopped and resumed. {restarts}")
+    return " ".join(sentences)
