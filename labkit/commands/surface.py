@@ -130,6 +130,9 @@ class Surface:
         del html
         self.out(text)
 
+    def save_with_output(self, record: Mapping[str, object]) -> None:
+        """Store JSON that is not shown with the command's output, if that is saved in a file."""
+
     def remark(self, text: str) -> None:
         """Write an informational line to stderr."""
         self.err(text)

@@ -9,7 +9,25 @@ from pathlib import Path
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 
-__all__ = ["IncidentRecord", "read_incident", "save_incident", "unsolved_incidents"]
+__all__ = [
+    "IncidentRecord",
+    "Variant",
+    "read_incident",
+    "recorded_variants",
+    "save_incident",
+    "unsolved_incidents",
+]
+
+
+@dataclass(frozen=True)
+class Variant:
+    """The variant of an incident that a student's `seed` selected when it was first built."""
+
+    seed: int
+    name: str = ""
+    """The name of its fault, or "" in the work of 0.8.0, which did not record it."""
+    values_seed: int = 0
+    """The seed from which its names, paths and numbers are drawn."""
 
 
 @dataclass(frozen=True)
@@ -29,6 +47,12 @@ class IncidentRecord:
     is_solved: bool = False
     was_explained: bool = False
     """Whether Explain has said where to look."""
+    variant_name: str = ""
+    values_seed: int = 0
+
+    @property
+    def variant(self) -> Variant:
+        return Variant(self.seed, self.variant_name, self.values_seed)
 
     def is_named_in(self, *texts: str) -> bool:
         return any(subject in text for subject in self.subjects for text in texts)
@@ -52,7 +76,16 @@ def save_incident(record: IncidentRecord) -> None:
     replace_file(_directory() / f"{record.name}.json", json.dumps(asdict(record)))
 
 
+def recorded_variants() -> dict[str, Variant]:
+    """Return the variant of each incident in the lab, by the incident's name."""
+    return {record.name: record.variant for record in _records()}
+
+
 def unsolved_incidents() -> list[IncidentRecord]:
     """Return the incidents that no Check has found repaired."""
+    return [record for record in _records() if not record.is_solved]
+
+
+def _records() -> list[IncidentRecord]:
     records = (read_incident(path.stem) for path in sorted(_directory().glob("*.json")))
-    return [record for record in records if record and not record.is_solved]
+    return [record for record in records if record]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, ClassVar, Protocol, TypedDict
@@ -20,6 +20,7 @@ from labkit.judging.exercise import Exercise, Limits
 from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
 from labkit.judging.state.controller_proxy import remote_controller
 from labkit.judging.state.world import World
+from labkit.lesson_labs.incident_records import Variant
 from labkit.sandbox.session import CellOutcome
 
 
@@ -101,7 +102,7 @@ class BaseLab(ABC):
             BoundedHttpClient(partial(connect_unix, lab), timeout_s=timeout_s),
         )
 
-    def world(self, *, seed: int = 0) -> World:
+    def world(self, *, seed: int = 0, variants: Mapping[str, Variant] | None = None) -> World:
         """Return the lab as checks see it, with the student's recorded answers."""
         return World(
             *self.clients(),
@@ -111,6 +112,7 @@ class BaseLab(ABC):
                 name, self.session.decide, self.limits.cell_s
             ),
             directory=self.directory,
+            variants=variants or {},
         )
 
     def pull(self, reference: str, *, deadline_s: float) -> str:

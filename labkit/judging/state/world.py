@@ -19,6 +19,7 @@ from labkit.judging.state.errors import UNANSWERED, Missing, NotGradableHere
 from labkit.judging.state.lab_view import LabView
 from labkit.judging.state.program import Program
 from labkit.judging.state.waiting import note_change
+from labkit.lesson_labs.incident_records import Variant
 
 __all__ = ["Container", "ExecResult", "World"]
 
@@ -30,7 +31,8 @@ class World(LabView):
 
     `docker` and `lab` are the two APIs; a lab on a real Docker Engine has no `lab`, and checks
     that need it end as not gradable here. `directory` has the student's files, as the lab sees
-    them; by default it is the working directory.
+    them; by default it is the working directory. The grader gives the `variants` of the incidents,
+    by name; without them, the selected lab's own records apply.
     """
 
     def __init__(
@@ -42,12 +44,14 @@ class World(LabView):
         seed: int = 0,
         controller: Callable[[str], Reconcile] | None = None,
         directory: Path = Path(),
+        variants: Mapping[str, Variant] | None = None,
     ) -> None:
         super().__init__(docker, lab)
         self._answers = dict(answers or {})
         self._controller = controller
         self._directory = directory
         self.seed = seed
+        self.variants = variants
 
     @property
     def disturber(self) -> Disturber:
@@ -72,6 +76,7 @@ class World(LabView):
             seed=self.seed,
             controller=self._controller,
             directory=self._directory,
+            variants=self.variants,
         )
 
     def pod_exec(self, name: str, argv: Sequence[str], namespace: str = "default") -> ExecResult:

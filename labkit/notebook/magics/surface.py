@@ -148,6 +148,13 @@ class NotebookSurface(Surface):
         self._flush()
         self._display(text.rstrip("\n"), html)
 
+    def save_with_output(self, record: Mapping[str, object]) -> None:
+        from IPython.core.getipython import get_ipython
+
+        shell = get_ipython()
+        if shell is not None and hasattr(shell, "kernel"):
+            shell.display_pub.publish({"text/plain": ""}, metadata={"labkit": dict(record)})
+
     def hint(self, text: str) -> None:
         """Show a hint about what to try after an error."""
         self.hinted = True
@@ -414,8 +421,7 @@ class NotebookSurface(Surface):
         shell = get_ipython()
         is_confirmation = reply.strip().lower() in ("y", "yes", "n", "no", "")
         if shell is not None and hasattr(shell, "kernel") and is_confirmation:
-            metadata = {"labkit": {"question": question, "reply": reply}}
-            shell.display_pub.publish({"text/plain": ""}, metadata=metadata)
+            self.save_with_output({"question": question, "reply": reply})
             note("reply", os.environ.get(STEP_VARIABLE), question=question, reply=reply)
         return reply
 

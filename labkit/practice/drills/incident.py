@@ -11,18 +11,23 @@ from contextlib import closing
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from random import Random
 
 from labkit.base.errors import NotFound
 from labkit.judging.checks import NotGradableHere, Verdict, expect
 from labkit.judging.state.world import World
-from labkit.lesson_labs.incident_records import read_incident, save_incident
+from labkit.lesson_labs.incident_records import (
+    Variant,
+    read_incident,
+    recorded_variants,
+    save_incident,
+)
 from labkit.practice.drills import session
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.model import Evidence, Incident
 from labkit.practice.drills.runner import Runner
+from labkit.practice.drills.variants import resolve_variant
 from labkit.progress.store import load_state, save_state
 
 __all__ = [
@@ -35,6 +40,7 @@ __all__ = [
     "hints",
     "judge_evidence",
     "judge_repair",
+    "own_drill",
 ]
 
 OTHER_ENGINE = "an incident breaks things on purpose, so it runs only in labkit's own lab"
@@ -54,13 +60,16 @@ def find_incident(name: str) -> Incident:
     return INCIDENTS[name]
 
 
-def drill_of(name: str, seed: int) -> Drill:
-    """Return the variant of an incident that a student's seed selects. Raises NotFound."""
+def drill_of(name: str, seed: int, recorded: Variant | None = None) -> Drill:
+    """Return the `recorded` variant of an incident, or else the seed's. Raises NotFound."""
     incident = find_incident(name)
-    # With the name, two students who share one exercise's variant do not share all the others.
-    random = Random(f"incident {name} {seed}")  # noqa: S311 - must be repeatable
-    kind = random.choice(incident.kinds)
-    return Drill(random.randrange(10**9), (kind,), incident.suffix)
+    variant = resolve_variant(incident, seed, recorded)
+    return Drill(variant.values_seed, (variant.name,), incident.suffix)
+
+
+def own_drill(name: str, seed: int) -> Drill:
+    """Return the variant that the student has in the selected lab. Raises NotFound."""
+    return drill_of(name, seed, recorded_variants().get(name))
 
 
 def evidence_key(name: str) -> str:
@@ -99,7 +108,7 @@ def hints(name: str, *, for_evidence: bool = False) -> Callable[[World], Sequenc
     """Return the `hint` of a check: a function that gives those of the student's variant."""
 
     def hints_of_variant(world: World) -> Sequence[str]:
-        drill = drill_of(name, world.seed)
+        drill = drill_of(name, world.seed, _recorded_in(world, name))
         [fault] = drill.faults
         if for_evidence:
             command = _indented(drill, evidence_of(drill).command)
@@ -110,10 +119,15 @@ def hints(name: str, *, for_evidence: bool = False) -> Callable[[World], Sequenc
     return hints_of_variant
 
 
+def _recorded_in(world: World, name: str) -> Variant | None:
+    variants = recorded_variants() if world.variants is None else world.variants
+    return variants.get(name)
+
+
 def _drill_in(world: World, name: str) -> Drill:
     if world.target:
         raise NotGradableHere(OTHER_ENGINE)
-    drill = drill_of(name, world.seed)
+    drill = drill_of(name, world.seed, _recorded_in(world, name))
     if drill.scenario.needs_user_ids:
         world.require_user_ids()
     return drill

@@ -15,8 +15,16 @@ from shlex import quote
 
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
 from labkit.commands.grammar.tree import Call
+from labkit.coursefiles.notebook_file import read_notebook
+from labkit.grader_mode import is_grading
 from labkit.grading.exercise_lookup import find_exercise
-from labkit.lesson_labs.incident_records import IncidentRecord, read_incident, save_incident
+from labkit.grading.submissions.variants import encode_variants, replayed_variants, saved_variants
+from labkit.lesson_labs.incident_records import (
+    IncidentRecord,
+    Variant,
+    read_incident,
+    save_incident,
+)
 from labkit.practice.drills import session
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import (
@@ -41,7 +49,7 @@ def start(call: Call) -> None:
             hint=f"%lab drill incident {quote(name)} --seed {{seed}}",
         )
     seed = call.flags["seed"]
-    drill = drill_of(name, seed)
+    drill = drill_of(name, seed, _earlier_variant(name))
     if not is_lab_selected():
         session.say(call, f"This level is left out: {OTHER_ENGINE}.")
         return
@@ -59,6 +67,19 @@ def start(call: Call) -> None:
         f'`answer("{evidence_key(name)}", "…")`.'
     )
     session.show_assignment(call, f"Incident at {drill.values['app']}", f"{report}\n\n{question}")
+    variant = Variant(seed, drill.names[0], drill.seed)
+    call.surface.save_with_output({"variants": encode_variants({name: variant})})
+
+
+def _earlier_variant(name: str) -> Variant | None:
+    """Return the variant that the student has had before, in this lab or in one that is gone."""
+    with suppress(LabkitError, OSError, ValueError):
+        if is_grading():
+            return replayed_variants().get(name)
+        if record := read_incident(name):
+            return record.variant
+        return saved_variants(read_notebook(Path(f"{_exercise_name()}.ipynb"))).get(name)
+    return None
 
 
 def _build(call: Call, runner: Runner, name: str, earlier: IncidentRecord | None) -> IncidentRecord:
@@ -70,12 +91,14 @@ def _build(call: Call, runner: Runner, name: str, earlier: IncidentRecord | None
         parent=str(runner.directory.parent),
         subjects=[drill.values["app"], *find_incident(name).subjects],
         where_to_look=drill.first_hint,
+        variant_name=drill.names[0],
+        values_seed=drill.seed,
     )
     if call.flags["again"]:
         runner.remove()  # edited files go to the trash
     with _files_set_aside(runner.directory):
         if earlier:
-            _remove(drill_of(name, earlier.seed), Path(earlier.parent))
+            _remove(drill_of(name, earlier.seed, earlier.variant), Path(earlier.parent))
         runner.ensure_unused()
         # Saved first, so that the next run cleans up if this process is killed.
         save_incident(record)

@@ -15,7 +15,7 @@ from labkit.base.errors import LabkitError
 from labkit.base.polling import wait_until
 from labkit.practice.drills import session
 from labkit.practice.drills.drill import Drill
-from labkit.practice.drills.incident import drill_of, evidence_key, evidence_of
+from labkit.practice.drills.incident import drill_of, evidence_key, evidence_of, own_drill
 from labkit.practice.drills.runner import Runner, command_lines, replacement_script
 from labkit.targets.selection import is_lab_selected
 
@@ -28,7 +28,7 @@ def find_evidence(name: str, seed: int) -> str:
     """Run and print the diagnosis of a seed's variant. Return the evidence in its output."""
     if not is_lab_selected():
         return ""
-    drill = drill_of(name, seed)
+    drill = own_drill(name, seed)
     evidence = evidence_of(drill)
     with _runner(drill) as runner:
         # After an earlier run, and in a hand-in, the files are already repaired.
@@ -47,7 +47,7 @@ def repair(name: str, seed: int) -> None:
     """Run and print the repair of a seed's variant, and wait for its effect."""
     if not is_lab_selected():
         return
-    drill = drill_of(name, seed)
+    drill = own_drill(name, seed)
     with _runner(drill) as runner:
         _print(repair_cells(drill), runner.repair())
         wait_until(lambda: drill.is_solved(runner.world), _SETTLE_S, every_s=0.5)

@@ -20,7 +20,11 @@ each_incident = pytest.mark.parametrize("name", INCIDENTS)
 
 def world_with(seed, answer="", target=""):
     return SimpleNamespace(
-        seed=seed, target=target, answer=lambda _key: answer, require_user_ids=lambda: None
+        seed=seed,
+        target=target,
+        variants={},
+        answer=lambda _key: answer,
+        require_user_ids=lambda: None,
     )
 
 

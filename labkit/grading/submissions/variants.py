@@ -1,0 +1,73 @@
+"""The record of a student's variants, on its way from their lab into the grader's sandbox.
+
+The output of an incident's cell holds it, and so does the receipt. A student can edit both, so
+`gradebook/variant_doubts.py` compares them with the seed.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Mapping
+from dataclasses import asdict
+from pathlib import Path
+from typing import Any
+
+from labkit.base.errors import InvalidParameter
+from labkit.coursefiles.notebook_file import Attachment, Notebook
+from labkit.grading.replay.saved_outputs import saved_records
+from labkit.lesson_labs.incident_records import Variant
+from labkit.sandbox.plan import STUDENT_HOME
+
+__all__ = [
+    "encode_variants",
+    "parse_variants",
+    "replayed_variants",
+    "saved_variants",
+    "variant_files",
+]
+
+_FILE = ".labkit-variants.json"
+_MAX_NAME = 100
+
+
+def encode_variants(variants: Mapping[str, Variant]) -> dict[str, Any]:
+    """Return variants as JSON, by the name of their incident."""
+    return {incident: asdict(variant) for incident, variant in variants.items()}
+
+
+def parse_variants(entries: Any) -> dict[str, Variant]:
+    """Parse an untrusted result of `encode_variants`. Raises InvalidParameter."""
+    damaged = InvalidParameter("the record of the incidents' variants is damaged")
+    if not isinstance(entries, dict):
+        raise damaged
+    variants = {}
+    for incident, entry in entries.items():
+        if not isinstance(entry, dict):
+            raise damaged
+        seed, name, values_seed = entry.get("seed"), entry.get("name"), entry.get("values_seed")
+        if type(seed) is not int or type(values_seed) is not int or not isinstance(name, str):
+            raise damaged
+        if len(name) > _MAX_NAME or not name.isprintable():
+            raise damaged
+        variants[incident] = Variant(seed, name, values_seed)
+    return variants
+
+
+def saved_variants(notebook: Notebook) -> dict[str, Variant]:
+    """Return the variants that a notebook's outputs record. Raises InvalidParameter."""
+    variants = {}
+    for record in saved_records(notebook):
+        variants |= parse_variants(record.get("variants", {}))
+    return variants
+
+
+def variant_files(variants: Mapping[str, Variant]) -> list[Attachment]:
+    """Return the file that takes variants into the sandbox, if there are any."""
+    return [Attachment(_FILE, json.dumps(encode_variants(variants)).encode())] if variants else []
+
+
+def replayed_variants() -> dict[str, Variant]:
+    """In the sandbox, return the variants that the grader judges. Raises InvalidParameter."""
+    path = Path(STUDENT_HOME, os.environ.get("LABKIT_EXERCISE", ""), _FILE)
+    return parse_variants(json.loads(path.read_bytes())) if path.exists() else {}
