@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 
 from labkit.base.errors import LabkitError
 from labkit.commands.subcommands import ENTRIES, load_handler
-from labkit.exam_journal import refuse_during_exam
+from labkit.exam_journal import refuse_during_exam, running_exam
 
 __all__ = ["COMMANDS", "main"]
 
@@ -51,7 +51,8 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 def _run(name: str, args: list[str]) -> int:
     run, first_args = load_handler("labkit", COMMANDS[name][1])
-    if name in _RECORDED:
+    # Outside an exam, starting an incident again records itself.
+    if name in _RECORDED or ([name, *args[:1]] == ["drill", "incident"] and running_exam()):
         from labkit.terminal.recorded import run_recorded
 
         return run_recorded([name, *args], lambda: run([*first_args, *args]))

@@ -19,7 +19,7 @@ from labkit.recording.timeline import TimedCommand, timeline
 from labkit.recording.typed_command import TypedCommand, read_commands
 from labkit.sandbox.plan import LAB_HOME, LAB_RUN, STUDENT_HOME
 
-_EXAM_COMMAND = re.compile(r"(?m)^(%lab|!labkit) (exam|drill)\b.*")
+_EXAM_COMMAND = re.compile(r"(?m)^(%lab|!labkit) (exam\b|drill\b(?! incident\b)).*")
 _SANDBOX_PATHS = {"exam": STUDENT_HOME, "home": LAB_HOME, "run": LAB_RUN, "python": sys.executable}
 # What was saved in an editor follows as a patch.
 _PREAMBLE = """\

@@ -116,6 +116,8 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
         )
     work = _collect(path, exercise)
     exercise = exercise.for_notebook(parse_notebook(work.notebook))
+    saved = work.notebook
+    work.notebook = ExerciseHistory(None, exercise.name, path).with_restarts(saved)
     target = path.with_name(f"{exercise.name}.zip")
     outcome = HandIn(
         exercise=exercise.name,
@@ -154,6 +156,8 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
     outcome.checks = result.visible_checks
     outcome.differences = result.evidence.get("cells", [])
     outcome.failed_cells, outcome.notes = result.troubles, result.notes
+    if work.notebook != saved:
+        outcome.notes.append("the packed notebook starts the incident again where you did")
     _write(target, work, records, replace(receipt, score=outcome.score))
     record_mark(path.parent, exercise.name, "handin", outcome.score, outcome.max)
     return outcome

@@ -129,7 +129,9 @@ class HandIn:
                     advice = f"The grader has no {directory}: use a path that begins with ./"
                     remarks.append(Remark(advice))
         if has_ended_early or live.score <= self.score < self.max:
-            for failed in self.failed_cells[:_MAX_FAILED_CELLS]:
+            # The cells of a level that the student has skipped fail, and explain nothing.
+            own = [c for c in self.failed_cells if has_ended_early or not c.get("is_unrun")]
+            for failed in own[:_MAX_FAILED_CELLS]:
                 error = _excerpt(failed["error"])
                 remarks.append(Remark(f"{name_cell(failed)} failed:", error, is_folded=True))
         return remarks

@@ -28,6 +28,7 @@ from labkit.grading.submissions.discovery import find_submissions
 from labkit.grading.submissions.original import original_exercise
 from labkit.judging.exercise import Exercise
 from labkit.judging.report_json import ReportJson
+from labkit.recording.exercise_history import ExerciseHistory
 
 __all__ = ["TABLE", "grade_archive", "main", "rehearse"]
 
@@ -78,6 +79,8 @@ def rehearse(path: Path, exercise: Exercise, seed: int | None) -> StudentView:
         )
     with original_exercise(exercise.folder) as original:
         work = collect_work(path, original.name)
+        history = ExerciseHistory(None, original.name, path.absolute())
+        work.notebook = history.with_restarts(work.notebook)
         result, seed = grade_archive(work.archive(), original, seed)
     if result.status != "ok":
         result.notes += [f"without {name}: {reason}" for name, reason in work.left_out.items()]

@@ -33,7 +33,13 @@ from labkit.grading.replay.receipts import (
     compare_with_receipt,
     points_below,
 )
-from labkit.grading.replay.saved_outputs import SavedCheck, saved_checks, saved_ids, saved_texts
+from labkit.grading.replay.saved_outputs import (
+    SavedCheck,
+    saved_checks,
+    saved_ids,
+    saved_texts,
+    unrun_sources,
+)
 from labkit.grading.replay.second_run import (
     better_run,
     compare_with_saved,
@@ -64,6 +70,7 @@ from labkit.judging.exercise import Exercise, Limits
 from labkit.judging.report import Report, first_code_line, run_all
 from labkit.judging.state.images import image_ids
 from labkit.judging.state.inventory import take_inventory
+from labkit.recording.cell_source import HEADING
 from labkit.recording.exported_manifests import portable_file
 from labkit.recording.recorded_ids import RecordedIds
 from labkit.sandbox.factory import open_factory
@@ -576,7 +583,9 @@ def _missing_images(troubles: list[FailedCell]) -> list[str]:
 
 
 def _failed_cells(journal: Journal, notebook: Notebook) -> list[FailedCell]:
-    errors = []
+    errors, unrun = [], unrun_sources(notebook)
+    if unrun.issuperset(cell.source for cell in notebook.code):  # its outputs were cleared
+        unrun = set()
     for index, outcome in journal.outcomes:
         error = next((o for o in outcome.outputs if o["output_type"] == "error"), None)
         codes = [code for output in outcome.outputs if (code := _exit_code(output))]
@@ -593,6 +602,9 @@ def _failed_cells(journal: Journal, notebook: Notebook) -> list[FailedCell]:
         number = _number(notebook, index)
         source = first_code_line(_scrub(notebook.cells[number - 1].source)) if number else ""
         errors.append(FailedCell(cell=number, error=text, source=source))
+        code = notebook.cells[number - 1].source
+        if number and code in unrun and not code.startswith(HEADING):
+            errors[-1]["is_unrun"] = True
     return errors[:20]
 
 

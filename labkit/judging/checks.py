@@ -93,6 +93,8 @@ class Verdict:
     """Displays a view of the failure. `%check` calls it below the card."""
     conclude: Callable[[], str] | None = field(default=None, compare=False, repr=False)
     """Returns a debrief, and may record success. The student's Check calls it if all has passed."""
+    remedy: tuple[str, str] | None = None
+    """A button's label and its magic line, if the check cannot be met without that step."""
 
     def __bool__(self) -> bool:
         return bool(self.passed)

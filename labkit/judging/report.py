@@ -18,7 +18,9 @@ __all__ = ["MIME_TYPE", "Report", "Unsaved", "format_points", "run_all"]
 
 MIME_TYPE = "application/vnd.labkit.check+json"
 
-_UNSAVED = "The grader runs only the saved notebook, so it will not see this, and may give less:"
+TERMINAL = "this ran in a terminal; the Hand in button offers to add it"
+"""The reason of an `Unsaved` command that was typed."""
+_TYPED = "Hand in offers to add your commands from the terminal, and so does `%check --add`."
 _LIVE = "This judges your lab as it is now. Hand in (`%handin`) grades your file, which counts."
 _FINISHED = "If you study alone, you have finished. In a class, only Hand in (`%handin`) counts."
 _MORE_HELP = "For more help, click Hint or run `{command}`."
@@ -75,6 +77,7 @@ class Report:
     hidden_points: float = 0.0
     """The points of the checks that only the grader runs."""
     unsaved: tuple[Unsaved, ...] = ()
+    """The work that the notebook lacks. It is saved for the instructor's review, and not shown."""
     pasted: tuple[dict[str, Any], ...] | None = None
     """The objects that the IDs in the notebook name, if its kernel has recorded them."""
     edition: str = ""
@@ -132,9 +135,7 @@ class Report:
         if self.target:
             score += f" on {self.target}"
         rows = [row_of(result, _points(result)) for result in self.results]
-        # Below a list of terminal commands, it would be off the screen.
         remarks = [Remark(_FINISHED)] if self.passed and self.stage is None else []
-        remarks += unsaved_remarks(f"⚠ {_UNSAVED}", self.unsaved)
         for debrief in self.debriefs:
             paragraph, _, commands = debrief.partition("\n")
             remarks.append(Remark(paragraph, dedent(commands)))
@@ -153,6 +154,9 @@ class Report:
         states = {result.state for result in self.results if not result.is_unavailable_stage}
         if self.stage is None and not self.passed and states == {"passed"}:
             remarks.append("You have finished every stage that this machine can run.")
+        # Only a replay can tell whether any other code that the notebook lacks has mattered.
+        if any(work.reason == TERMINAL for work in self.unsaved):
+            remarks.append(_TYPED)
         if self.undecided:
             points = format_points(sum(result.check.points for result in self.undecided))
             remarks.append(

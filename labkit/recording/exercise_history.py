@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import math
 import os
 import time
 from contextlib import ExitStack, suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -17,12 +19,13 @@ from labkit.coursefiles.answers import answers_for
 from labkit.coursefiles.course_panel import PANEL_CELL
 from labkit.coursefiles.editions import edition_folder
 from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import Attachment, parse_document
+from labkit.coursefiles.notebook_file import Attachment, parse_document, serialize
 from labkit.exam_journal import running_exam
 from labkit.judging.state.inventory import Inventory, Item, selected_inventory
 from labkit.recording.exported_manifests import portable_file, portable_text
 from labkit.recording.folder import read_file, stamps
-from labkit.recording.recorded_ids import describe_pasted
+from labkit.recording.incident_restarts import last_restarts
+from labkit.recording.recorded_ids import describe_pasted, without_replaced
 from labkit.views.common.output import VS_CODE_FILE
 
 if TYPE_CHECKING:
@@ -44,6 +47,11 @@ def notebook_file(exercise: str, shell: InteractiveShell | None = None) -> str:
         return path
     name = Path(os.environ.get("JPY_SESSION_NAME", "")).name
     return name if name.endswith(".ipynb") and Path(name).is_file() else f"{exercise}.ipynb"
+
+
+def _code_cell(source: str, cell_id: str) -> dict[str, Any]:
+    cell = {"cell_type": "code", "execution_count": None, "metadata": {}, "outputs": []}
+    return {**cell, "source": source, **({"id": cell_id} if cell_id else {})}
 
 
 class ExerciseHistory(Stage):
@@ -68,6 +76,8 @@ class ExerciseHistory(Stage):
         self._statuses: list[tuple[str, int]] = []
         self._edition: Path | None = None
         self._cleans_exports = False
+        self.has_lower_mark = False
+        """Whether the last hand-in got less than the lab, so that lost code is worth offering."""
 
     @property
     def _shell(self) -> InteractiveShell:
@@ -147,12 +157,41 @@ class ExerciseHistory(Stage):
         unsaved = [*find_unsaved(entries, saved, live, typed.edited_files), *typed.unsaved]
         sources = [*current_cells(entries, saved).values(), *(work.code for work in unsaved)]
         sources += [code for _, code in typed.offered]
-        pasted = [item for entry in entries for item in entry.detail.get("pasted", ())]
-        return unsaved, [*pasted, *self._pasted("\n".join(sources))]
+        code, pasted = "\n".join(sources), {}
+        for entry in entries:
+            for item in entry.detail.get("pasted", ()):
+                if entry.kind != "run" or item["text"] in code:
+                    pasted[item["text"]] = item
+        return unsaved, [*pasted.values(), *self._pasted(code)]
 
     def terminal_work(self) -> TerminalWork:
         """Return the cells that repeat the work in a terminal and an editor."""
         return self._terminal_work(*self._state())
+
+    def offer(self) -> TerminalWork:
+        """Return what Hand in offers: that work, and after a lower mark any overwritten code."""
+        from labkit.recording.terminal_cells import TerminalWork
+
+        return TerminalWork(*self._state(), self.path.parent, with_overwritten=self.has_lower_mark)
+
+    def with_restarts(self, notebook: bytes) -> bytes:
+        """Return the saved notebook with the cells that repeat each incident's last restart."""
+        from labkit.recording.terminal_cells import TerminalWork
+
+        entries = record.entries(self._owner)
+        if not last_restarts(entries):
+            return notebook
+        saved = replace(self._saved(), saved_at=math.inf)  # only the file's cells are packed
+        work = TerminalWork(entries, saved, (), self.path.parent, only_restarts=True)
+        if not work.offered:
+            return notebook
+        document, cells = parse_document(notebook), []
+        for number, cell in enumerate(document["cells"]):
+            cells.append(cell)
+            for index, (above, source) in enumerate(work.offered):
+                if above == str(cell.get("id", number)):
+                    cells.append(_code_cell(source, f"restart-{index}" if "id" in cell else ""))
+        return serialize({**document, "cells": cells}).encode()
 
     def _state(self) -> tuple[list[record.Entry], SavedNotebook, dict[str, Item]]:
         from labkit.recording.earlier_releases import with_earlier_commands
@@ -183,12 +222,13 @@ class ExerciseHistory(Stage):
         self._record_effect(os.urandom(6).hex())
         self._run = os.urandom(6).hex()
         deleted = cell.metadata.get("deletedCells") or []
-        detail = {"source": cell.source, "at": time.time(), "deleted": deleted}
+        pasted = self._pasted(cell.source)
+        detail = {"source": cell.source, "at": time.time(), "deleted": deleted, "pasted": pasted}
         self._add(self._run, "run", cell.id or "", self.path.name, detail)
         os.environ[history.RUN_VARIABLE] = f"{self._owner}/{self._run}"
         if not running_exam():  # there, the statuses go to its journal
             self._statuses = self._cell.enter_context(collect_statuses())
-        if pasted := self._pasted(cell.source):
+        if pasted:
             metadata = {"labkit": {"pasted": pasted}}
             self._shell.display_pub.publish({"text/plain": ""}, metadata=metadata)
 
@@ -201,10 +241,11 @@ class ExerciseHistory(Stage):
             history.open_exercise(self.exercise, self.path.parent)
 
     def _pasted(self, source: str) -> list[dict[str, Any]]:
-        if not describe_pasted(source, self._known.values()):
+        items = without_replaced(self._known.values(), self._inventory.items.values())
+        if not describe_pasted(source, items):
             return []
         chosen = {entry.detail.get("name", "") for entry in record.entries(self._owner)}
-        return describe_pasted(source, self._known.values(), chosen)
+        return describe_pasted(source, items, chosen)
 
     def _take_inventory(self) -> Inventory:
         inventory = selected_inventory()

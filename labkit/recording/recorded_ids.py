@@ -1,18 +1,20 @@
 """Pasted IDs: the student's kernel records which object each names, and the replay finds its own.
 
 A record is untrusted. All that it can do is to replace a word in the student's own cell by the ID
-of an object in the student's own sandbox, which that cell could also have looked up.
+of an object in the student's own sandbox, which that cell could also have looked up. A word
+is replaced only if the record identifies one object: a guess could make a wrong answer right.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from labkit.judging.state.inventory import LAB_HOST, Item
+from labkit.judging.state.inventory import LAB_HOST, UNUSED, Item
+from labkit.recording.incident_restarts import starts_again
 
-__all__ = ["RecordedIds", "describe_pasted"]
+__all__ = ["RecordedIds", "describe_pasted", "without_replaced"]
 
 _WORD = re.compile(r"\w(?:[\w-]*\w)?")
 _TAKES_IDS = re.compile(r"\bdocker\b(?!.* (?:run|create|build) )")
@@ -53,6 +55,27 @@ def _words(source: str, host_names: Collection[str]) -> Iterator[re.Match[str]]:
         offset += len(line)
 
 
+def without_replaced(known: Iterable[Item], live: Collection[Item]) -> list[Item]:
+    """Return `known` without each object whose name another has taken.
+
+    In a replay, its ID would be mapped to that other object.
+    """
+    holders = {(item.kind, item.name): item.id for item in live if item.name}
+    return [item for item in known if holders.get((item.kind, item.name), item.id) == item.id]
+
+
+def _is_identifiable(item: Item, items: Iterable[Item]) -> bool:
+    """Return False for a volume that nothing tells from another, or whose name a person chose."""
+    if not item.kind.startswith("volume") or item.name:
+        return True
+    alike = [other for other in items if (other.kind, other.group) == (item.kind, item.group)]
+    return bool(item.group) and (item.group != UNUSED or len(alike) == 1)
+
+
+def _is_replica(item: Item) -> bool:
+    return item.kind.startswith(("pod", "task")) or (item.is_managed and bool(item.name))
+
+
 def describe_pasted(
     source: str, items: Collection[Item], chosen_names: Collection[str] = ()
 ) -> list[dict[str, Any]]:
@@ -68,7 +91,7 @@ def describe_pasted(
             matches = [item for item in items if " " not in item.id and item.id.startswith(word)]
             if len(word) < 3 + word.isdecimal():
                 matches = [item for item in matches if item.kind.startswith("container")]
-        if len(matches) == 1:
+        if len(matches) == 1 and _is_identifiable(matches[0], items):
             item = matches[0]
             # The notebook holds as much of the ID as was pasted. A join token is a secret.
             described = (word, item.id[:12] + item.id[-4:], item.kind, item.name, item.group)
@@ -95,9 +118,15 @@ class RecordedIds:
         self._given = given
         self._earlier: dict[str, Item] = {}
         self._mapped: dict[str, Item] = {}
+        self._has_restarted = False
 
     def rewrite(self, source: str) -> str:
         """Return `source` with the replay's IDs. Call it before every cell."""
+        if self._has_restarted:  # the objects of that incident are new
+            remaining = self._inventory()
+            self._mapped = {key: item for key, item in self._mapped.items() if item.id in remaining}
+            self._earlier.clear()
+        self._has_restarted = starts_again(source)
         live: Mapping[str, Item] = {}
         if any(record["id"] not in self._mapped for record in self._records.values()):
             live = self._inventory()
@@ -125,9 +154,14 @@ class RecordedIds:
         taken = {item.id for item in self._mapped.values()}
         for items in (live.values(), self._earlier.values()):
             of_kind = [item for item in items if item.kind == record["kind"]]
+            # A name that a cell has computed is the same in every lab.
+            same = [item for item in of_kind if item.id[:12] + item.id[-4:] == record["id"]]
             named = [item for item in of_kind if item.name and item.name == record["name"]]
             grouped = [i for i in of_kind if i.group == record["group"] != "" and i.id not in taken]
-            if candidates := named or grouped:
+            # Any replica stands for another, but a container of the student's is only itself.
+            grouped = [i for i in grouped if _is_replica(i) or i.rank == record["rank"]]
+            grouped = [item for item in grouped if _is_identifiable(item, of_kind)]
+            if candidates := same or named or grouped:
                 item = min(candidates, key=lambda item: abs(item.rank - record["rank"]))
                 return self._mapped.setdefault(record["id"], item)
         return None

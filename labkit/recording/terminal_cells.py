@@ -2,6 +2,7 @@
 
 The grader runs each cell once, from the top. So a command follows the lowest cell that had run
 before it, and a cell that changed the lab again after a command is copied below that command.
+An incident's restart is placed in the same way, below the work that it has undone.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
+from dataclasses import dataclass, field
 from pathlib import Path, PurePath
 from shlex import quote
 
@@ -20,24 +22,55 @@ from labkit.client.ownership.record import Entry
 from labkit.coursefiles.course_panel import PANEL_CELL
 from labkit.coursefiles.markup import is_work
 from labkit.coursefiles.writefile_cell import parse_writefile
-from labkit.judging.report import Unsaved
+from labkit.judging.report import TERMINAL, Unsaved
 from labkit.recording.cell_source import HEADING, MAX_SHOWN_BYTES, CellSource, heading
 from labkit.recording.folder import FileVersion, is_within, read_file, stamps
+from labkit.recording.incident_restarts import (
+    INCIDENT_LINE,
+    Restart,
+    last_restarts,
+    restart_line,
+    starts_again,
+    voided_commands,
+)
 from labkit.recording.timeline import TimedCommand, timeline
 from labkit.recording.typed_command import TypedCommand, magic_line
 from labkit.recording.typed_history import effective_commands
 from labkit.recording.unsaved_work import (
-    TERMINAL,
     SavedNotebook,
     code_units,
     current_cells,
     is_removal,
     lasting_commands,
+    overwritten_code,
 )
 
 _OVERWRITTEN = "was edited, but a cell writes its earlier version; Hand in offers to add yours"
+_RESTARTED = "# The incident was started again here"
+_RESTORED = "# This ran in a cell that was changed or deleted later"
 _SMALL_BYTES = 16 << 10
 _COMPOSE_FILE = re.compile(r"(docker-)?compose(\.override)?\.ya?ml")
+
+
+@dataclass
+class _Cursor:
+    """The place in the notebook that a walk through the history has reached.
+
+    The cells down to `lowest`, and those offered so far, repeat the history up to here. A new cell
+    goes below it.
+    """
+
+    lowest: int = 0
+    passed: set[str] = field(default_factory=set)
+    """The cells that a command has followed since they ran. To act again, they need a copy."""
+    undone: set[str] = field(default_factory=set)
+    """The cells above a restart whose effect it undoes. To run again, they need a copy."""
+    copies: int = 0
+    """The number of copies at the end of the offered cells, which no command follows yet."""
+    last_command: int | None = None
+    """The cell that the latest command follows, or is in."""
+    endings: dict[str, list[str]] = field(default_factory=dict)
+    """The cells that belong at the end of each command."""
 
 
 class TerminalWork:
@@ -45,10 +78,19 @@ class TerminalWork:
 
     `offered` has each new cell after the ID of the cell above it. `unsaved` has the same commands
     with their secrets masked, and the `omissions`, which are the steps that no cell can repeat.
+    `with_overwritten` also offers the code of cells that were changed or deleted after their run.
+    With `only_restarts`, no new code is offered, so the student need not be asked.
     """
 
     def __init__(
-        self, history: Sequence[Entry], saved: SavedNotebook, live: Collection[str], directory: Path
+        self,
+        history: Sequence[Entry],
+        saved: SavedNotebook,
+        live: Collection[str],
+        directory: Path,
+        *,
+        with_overwritten: bool = False,
+        only_restarts: bool = False,
     ) -> None:
         self.offered: list[tuple[str, str]] = []
         self.unsaved: list[Unsaved] = []
@@ -71,6 +113,8 @@ class TerminalWork:
             if entry.kind == "run" and entry.id != PANEL_CELL and is_work(entry.detail["source"]):
                 self._runs.append(entry)
         commands = effective_commands(history)
+        voided = voided_commands(history, [c.id for c in commands if c.line.is_wait])
+        commands = [c for c in commands if c.id not in voided or self._position(c.id) is not None]
         self._timeline = timeline(commands, [run.detail["at"] for run in self._runs])
         self._by_cells = self._versions_written_by(run.step for run in self._runs)
         self._outputs = self._edited_outputs(commands)
@@ -82,9 +126,14 @@ class TerminalWork:
             for name, version in self._versions_written_by([run.step]):
                 if words.intersection(PurePath(name).parts) or " " in name:
                     self._reproduced.add((name, version))
-        self.edited_files = self._offer_edited_files()
+        self.edited_files = [] if only_restarts else self._offer_edited_files()
+        self._missing = set() if only_restarts else self._missing_commands()
+        self.overwritten = overwritten_code(history, saved, live) if with_overwritten else {}
+        # Hand in adds a restart to the file by itself, unless other cells must go around it.
+        has_restarts = only_restarts or self._missing or self.overwritten
+        self._restarts = last_restarts(history) if has_restarts else {}
         if self._ids:
-            self._place(self._missing())
+            self._place()
 
     def _has(self, run: Entry) -> bool:
         return run.detail["source"] in self._sources
@@ -135,11 +184,11 @@ class TerminalWork:
     def _position(self, step: str) -> int | None:
         """Return where an earlier hand-in has put a step."""
         for index, source in enumerate(self._sources):
-            if heading(step) in source:
+            if re.search(rf"(?m)^# .* \[{re.escape(step)}\]", source):
                 return index
         return None
 
-    def _missing(self) -> set[str]:
+    def _missing_commands(self) -> set[str]:
         """Return the IDs of the commands to offer: all that the notebook lacks, or none."""
         commands = [timed.command for timed in self._timeline.values()]
         missing = [command for command in commands if self._position(command.id) is None]
@@ -158,51 +207,130 @@ class TerminalWork:
         own_cells = [source for source in self._sources if not source.startswith(HEADING)]
         return any(line in code_units(source) for source in own_cells)
 
-    def _place(self, missing: set[str]) -> None:
-        """Go through the history, and offer each missing step where it happened.
-
-        After each entry, the cells down to `lowest` and those offered so far repeat the history up
-        to that entry. So `lowest` never decreases, and a new cell goes below it. `passed` has the
-        cells that a command has followed since their last run: to run again, they need a copy.
-        The last `copies` offered cells are such copies, and no command follows them yet.
-        """
-        lowest, copies = 0, 0
-        passed: set[str] = set()
-        endings: dict[str, list[str]] = {}
+    def _place(self) -> None:
+        """Go through the history, and offer each missing step where it happened."""
+        cursor = _Cursor()
         for entry in self._history:
             if entry.kind == "command" and entry.step in self._timeline:
-                timed, position = self._timeline[entry.step], self._position(entry.step)
-                if position is not None:
-                    lowest = max(lowest, position)
-                elif entry.step in missing:
-                    # The cell with a file's first version may apply it too.
-                    for name in self._writers.keys() & timed.command.named.values():
-                        lowest = max(lowest, self._ids.index(self._writers[name]))
-                    endings[entry.step] = self._offer(timed, self._ids[lowest])
-                else:
-                    continue
-                passed, copies = set(self._ids[: lowest + 1]), 0
+                self._place_command(self._timeline[entry.step], cursor)
             elif entry.kind == "end":
-                lowest = max(lowest, self._position(f"{entry.step}-end") or 0)
-                for source in endings.get(entry.step, ()):
-                    self.offered.append((self._ids[lowest], source))
-                    copies = 0
-            elif entry.kind == "run" and self._counts(entry):
-                source = self._cells[entry.id]
-                if source.startswith(HEADING):  # the student is repeating the whole notebook
-                    del self.offered[len(self.offered) - copies :]
-                    passed, copies = set(), 0
-                elif entry.id in passed and self._requests(entry):
-                    passed.remove(entry.id)
-                    if source in self._sources[lowest + 1 :]:
-                        lowest = self._sources.index(source, lowest + 1)
-                    else:
-                        self.offered.append((self._ids[lowest], source))
-                        copies += 1
-                lowest = max(lowest, self._ids.index(entry.id))
-            elif entry.kind == "run" and passed and (source := self._lost_removals(entry)):
-                self.offered.append((self._ids[lowest], source))
-                copies = 0
+                cursor.lowest = max(cursor.lowest, self._position(f"{entry.step}-end") or 0)
+                self._add(cursor, *cursor.endings.get(entry.step, ()))
+            elif entry.step in self._restarts:
+                self._place_restart(entry.step, cursor)
+            elif entry.kind == "run":
+                self._place_run(entry, cursor)
+
+    def _add(self, cursor: _Cursor, *sources: str) -> None:
+        for source in sources:
+            self.offered.append((self._ids[cursor.lowest], source))
+            cursor.copies = 0
+
+    def _place_command(self, timed: TimedCommand, cursor: _Cursor) -> None:
+        command = timed.command
+        if (position := self._position(command.id)) is not None:
+            cursor.lowest = max(cursor.lowest, position)
+        elif command.id in self._missing:
+            # The cell with a file's first version may apply it too.
+            for name in self._writers.keys() & command.named.values():
+                cursor.lowest = max(cursor.lowest, self._ids.index(self._writers[name]))
+            cursor.endings[command.id] = self._offer(timed, self._ids[cursor.lowest])
+        else:
+            return
+        cursor.passed, cursor.copies = set(self._ids[: cursor.lowest + 1]), 0
+        cursor.last_command = cursor.lowest
+
+    def _place_run(self, run: Entry, cursor: _Cursor) -> None:
+        if run.step in self.overwritten:
+            self._add(cursor, _with_heading(_RESTORED, run.step, self.overwritten[run.step]))
+            cursor.last_command = cursor.lowest
+        elif self._counts(run):
+            source = self._cells[run.id]
+            if source.startswith(HEADING):  # the student is repeating the whole notebook
+                del self.offered[len(self.offered) - cursor.copies :]
+                cursor.passed, cursor.copies = set(), 0
+            elif self._acts_again(run, cursor):
+                cursor.passed.discard(run.id)
+                cursor.undone.discard(run.id)
+                if source in self._sources[cursor.lowest + 1 :]:
+                    cursor.lowest = self._sources.index(source, cursor.lowest + 1)
+                else:
+                    self.offered.append((self._ids[cursor.lowest], source))
+                    cursor.copies += 1
+            cursor.lowest = max(cursor.lowest, self._ids.index(run.id))
+        elif cursor.passed and (source := self._lost_removals(run)):
+            self._add(cursor, source)
+
+    def _acts_again(self, run: Entry, cursor: _Cursor) -> bool:
+        if starts_again(run.detail["source"]):  # `_place_restart` finds its place
+            return False
+        return run.id in cursor.undone or (run.id in cursor.passed and bool(self._requests(run)))
+
+    def _place_restart(self, step: str, cursor: _Cursor) -> None:
+        """Put a restart below the work that came before it, unless the replay has none."""
+        restart = self._restarts[step]
+        start = next((n for n, s in enumerate(self._sources) if restart.is_started_by(s)), None)
+        if start is None:
+            return
+        own_run = next((run for run in self._runs if run.step == restart.run), None)
+        source = own_run.detail["source"] if own_run and self._has(own_run) else ""
+        earlier = self._earlier_work(restart, start)
+        needs_restart = any(map(self._may_have_acted, earlier.values()))
+        cursor.lowest = max([start, *earlier])
+        if cursor.last_command is not None and cursor.last_command >= start:
+            cursor.lowest, needs_restart = max(cursor.lowest, cursor.last_command), True
+        if (position := self._position(step)) is not None and position > cursor.lowest:
+            cursor.lowest = position
+        elif source in self._sources[cursor.lowest + 1 :]:
+            cursor.lowest = self._sources.index(source, cursor.lowest + 1)
+        elif needs_restart:
+            source = source or restart_line(restart.incident)
+            self._add(cursor, _with_heading(_RESTARTED, step, source))
+        else:
+            return
+        self._add(cursor, *self._file_cells(restart, cursor.lowest))
+        cursor.last_command = cursor.lowest
+        cursor.undone |= self._cells_about(restart, range(start + 1, cursor.lowest + 1))
+
+    def _earlier_work(self, restart: Restart, start: int) -> dict[int, Entry]:
+        """Return the last run of each cell below `start` that has not run since a restart."""
+        last_runs = {run.id: run for run in self._runs}
+        earlier = {}
+        for position in range(start + 1, len(self._ids)):
+            run = last_runs.get(self._ids[position])
+            if run and run.detail["at"] < restart.at and run.step != restart.run:
+                earlier[position] = run
+        return earlier
+
+    def _may_have_acted(self, run: Entry) -> bool:
+        """Return False for a run that has only read the lab, or recorded an answer."""
+        source = self._cells[run.id]
+        has_written = any(entry.detail.get("files") for entry in self._entries[run.step])
+        # Python's clients and other programs report no requests.
+        has_other_client = re.search(r"!|%%|import |%helm|drill ", source) is not None
+        return bool(self._requests(run)) or has_written or has_other_client
+
+    def _cells_about(self, restart: Restart, positions: Iterable[int]) -> set[str]:
+        """Return those cells that stand above the next incident, or that name this one."""
+        ids, is_in_section = set(), True
+        for position in positions:
+            source = self._sources[position]
+            if INCIDENT_LINE.search(source) and not restart.is_started_by(source):
+                is_in_section = is_in_section and starts_again(source)
+            elif is_in_section or restart.app in source:
+                ids.add(self._ids[position])
+        return ids
+
+    def _file_cells(self, restart: Restart, position: int) -> list[str]:
+        """Return the cells that bring back the student's files, which a replayed restart resets."""
+        below, cells = self._sources[position + 1 :], []
+        for name, data in restart.changed_files(self._directory).items():
+            if data is None:
+                cells.append(f"!rm -f {quote(name)}")
+            elif _is_small_text(data) and self._writers.get(name) not in self._ids[position + 1 :]:
+                with suppress(OSError, LabkitError):
+                    cells.append(f"%%writefile {quote(name)}\n{read_text(self._directory / name)}")
+        return [cell for cell in cells if cell not in below]
 
     def _requests(self, run: Entry) -> list[Entry]:
         return [entry for entry in self._entries[run.step] if entry.kind == "request"]
@@ -286,3 +414,8 @@ class TerminalWork:
 
 def _is_small_text(data: bytes) -> bool:
     return len(data) <= MAX_SHOWN_BYTES and b"\0" not in data
+
+
+def _with_heading(comment: str, step: str, source: str) -> str:
+    """Return a cell that begins with its origin, unless a cell magic must be its first line."""
+    return source if source.startswith("%%") else f"{comment} [{step}]\n{source}"

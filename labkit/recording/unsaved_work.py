@@ -16,15 +16,14 @@ from dataclasses import dataclass, field
 from itertools import chain, combinations
 
 from labkit.client.ownership.record import Entry
-from labkit.judging.report import Unsaved
+from labkit.coursefiles.markup import is_work
+from labkit.judging.report import TERMINAL, Unsaved
+from labkit.recording import incident_restarts
 
 __all__ = ["SavedNotebook", "current_cells", "find_unsaved"]
 
-TERMINAL = "this ran in a terminal; the Hand in button offers to add it"
 _EDITED = "this code is no longer in the notebook"
 _TYPED = "what you typed in this terminal is in no cell"
-_INCIDENT = re.compile(r"\s*%lab drill incident (?!.*--again).*\s*")
-"""A cell that writes an incident's files only if the student has no version of them."""
 
 
 @dataclass(frozen=True)
@@ -43,6 +42,7 @@ class _Period:
     """One run of a cell, or the pause between two, whose `source` is None."""
 
     source: str | None = None
+    step: str = ""
     requests: list[Entry] = field(default_factory=list)
     typed: dict[str, list[Entry]] = field(default_factory=dict)
     """The requests of each command that was typed meanwhile, by its ID."""
@@ -53,6 +53,8 @@ class _Period:
     answers: Collection[str] = ()
     files: Collection[str] = ()
     """The files in the notebook's directory that it wrote."""
+    has_restart: bool = False
+    """Whether an incident was started again, which creates objects without a request."""
 
     def name_of(self, target: str) -> str:
         """Return the name of a request's object, which `service update` addresses by ID."""
@@ -98,6 +100,18 @@ def find_unsaved(
     return [*unsaved, *comparison.overwritten_files(offered_files), *comparison.out_of_order()]
 
 
+def overwritten_code(
+    history: Sequence[Entry], saved: SavedNotebook, live: Collection[str]
+) -> dict[str, str]:
+    """Return, by run, the code that no cell holds any more and whose effect may last."""
+    comparison = _Comparison(_periods(history), current_cells(history, saved), saved, live)
+    codes = {}
+    for period, lost in comparison.overwritten():
+        if lost:
+            codes[period.step] = "\n".join(work.code for work in lost)
+    return codes
+
+
 def lasting_commands(
     history: Sequence[Entry], saved: SavedNotebook, live: Collection[str]
 ) -> dict[str, tuple[str, ...]]:
@@ -118,9 +132,11 @@ def _periods(history: Sequence[Entry]) -> list[_Period]:
     periods: dict[str, _Period] = {}
     requests_of: dict[str, list[Entry]] = {}
     pause = _Period()
-    for entry in history:
-        if entry.kind == "run":
-            periods[entry.step] = _Period(entry.detail["source"])
+    for entry in incident_restarts.without_voided_requests(history):
+        if entry.kind == incident_restarts.KIND:
+            periods.get(entry.detail["run"], pause).has_restart = True
+        elif entry.kind == "run":
+            periods[entry.step] = _Period(entry.detail["source"], entry.step)
             requests_of[entry.step] = periods[entry.step].requests
         elif entry.kind == "command":
             pause.typed[entry.step] = requests_of.setdefault(entry.step, [])
@@ -182,7 +198,8 @@ class _Comparison:
         return code is not None and self._units.issuperset(code_units(code))
 
     def missing(self) -> Iterator[Unsaved]:
-        for index, period in enumerate(self._periods):
+        overwritten = {period.step: lost for period, lost in self.overwritten()}
+        for period in self._periods:
             commands = self._lasting_commands(period)
             for command, requests in commands.items():
                 if _is_interactive(requests):
@@ -190,9 +207,16 @@ class _Comparison:
                     yield Unsaved(reason, "", period.objects(requests))
             if period.source is None:
                 yield from self._missing_from_pause(period, commands)
-            elif not self._is_held(period.source):
+            else:
+                yield from overwritten.get(period.step, ())
+
+    def overwritten(self) -> Iterator[tuple[_Period, list[Unsaved]]]:
+        """Yield each run whose code is in no cell, with what a replay lacks because of that."""
+        for index, period in enumerate(self._periods):
+            if period.source and is_work(period.source) and not self._is_held(period.source):
                 later = [s for s in self._periods[index + 1 :] if self._is_held(s.source)]
-                yield from self._missing_from_cell(period, commands, later)
+                commands = self._lasting_commands(period)
+                yield period, list(self._missing_from_cell(period, commands, later))
 
     def _missing_from_pause(
         self, period: _Period, commands: Mapping[str, list[Entry]]
@@ -204,7 +228,7 @@ class _Comparison:
                 yield Unsaved(reason, "", period.objects(requests))
             elif not self._is_held(command) and not _is_interactive(requests):
                 yield Unsaved(TERMINAL, command, period.objects(requests))
-        if period.requests or period.typed:
+        if period.requests or period.typed or period.has_restart:
             return  # these explain the changes
         for verb, objects in (("created", period.created), ("changed", period.changed)):
             for id_, title in objects.items():
@@ -228,7 +252,7 @@ class _Comparison:
         # No single command stands for what another client created, or for an answer.
         names = []
         for id_, title in period.created.items():
-            if title and id_ in self._live and not period.requests:
+            if title and id_ in self._live and not (period.requests or period.has_restart):
                 names.append(period.name_of(id_))
         for key in period.answers:
             is_latest = self._answered_by[key] is period
@@ -272,7 +296,9 @@ class _Comparison:
                 edited.difference_update(period.files)
                 writers.update(dict.fromkeys(period.files, period.source))
         for path in sorted(edited & writers.keys()):
-            is_rewritten = self._is_held(writers[path]) and not _INCIDENT.fullmatch(writers[path])
+            # An incident's line keeps the student's version, or Hand in brings it back.
+            is_incident = incident_restarts.INCIDENT_LINE.fullmatch(writers[path].strip())
+            is_rewritten = self._is_held(writers[path]) and not is_incident
             if is_rewritten and path not in offered:
                 yield Unsaved(
                     f"{path} was edited after the cell `{_title(writers[path])}` wrote it, and "

@@ -32,7 +32,6 @@ def test_the_missing_code_appears_in_a_new_cell(notebook, lab):
     run_cell(page, 2)
     page.wait_for_function(f"{CELLS}.length === 4")
     assert page.evaluate(f"{CELLS}[3].model.sharedModel.getSource()") == sources[1]
-    assert page.get_by_text("is no longer in the notebook").count() == 1
     view.shoot(".jp-Notebook", "check-add.png")
     page.evaluate("window.jupyterapp.commands.execute('docmanager:save')")
     run_cell(page, 2)

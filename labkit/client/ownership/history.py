@@ -85,7 +85,7 @@ def note_engine_request(
     address: str, method: str, path: str, query: Mapping[str, Any] | None, body: Any
 ) -> None:
     """Record a request that the lab's engine or the lab itself has accepted."""
-    run = _current_run()
+    run = current_run()
     if not run or not address.startswith(f"unix://{LabPaths.from_environment().run}/"):
         return
     query, body = query or {}, body if isinstance(body, Mapping) else {}
@@ -115,7 +115,7 @@ def note_kube_request(
     content: str = "",  # noqa: ARG001 - released
 ) -> None:
     """Record a request that a Kubernetes cluster has accepted."""
-    if not (run := _current_run()):
+    if not (run := current_run()):
         return
     query = query or {}
     match = re.fullmatch(
@@ -129,7 +129,7 @@ def note_kube_request(
     _note(run, method, path, name or "", is_interactive=bool(query.get("tty")))
 
 
-def _current_run() -> tuple[str, str] | None:
+def current_run() -> tuple[str, str] | None:
     """Return the owner and the cell's run, which is "" outside a cell, or None."""
     if value := os.environ.get(RUN_VARIABLE):
         owner, _, run = value.rpartition("/")

@@ -8,7 +8,7 @@ from itertools import chain
 from typing import Any
 
 from labkit.coursefiles.notebook_file import Notebook
-from labkit.grading.replay.saved_outputs import output_text, saved_outputs
+from labkit.grading.replay.saved_outputs import output_text, saved_outputs, unrun_sources
 from labkit.grading.reports.result_json import CellDifference, ReviewEvidence
 from labkit.judging.report import MIME_TYPE
 from labkit.recording.cell_source import HEADING
@@ -36,9 +36,10 @@ def first_difference(
     """Compare the replay's outputs, by cell number from 1, with the saved ones.
 
     A cell that fails only in the replay is the likeliest cause, so it follows an earlier one that
-    merely prints something else. The given cells above all answers count only if they fail.
+    merely prints something else. The given cells above all answers count only if they fail. A
+    cell that the student never ran has no result from which the replay could differ.
     """
-    saved_by_source = saved_outputs(notebook)
+    saved_by_source, unrun = saved_outputs(notebook), unrun_sources(notebook)
     cells: list[CellDifference] = []
     is_answer = [c.does_something and (c.solution or not c.grade_id) for c in notebook.cells]
     first_answer = is_answer.index(True) + 1 if any(is_answer) else 0
@@ -47,6 +48,8 @@ def first_difference(
         if not saved_by_source.get(source) or source.startswith(("%handin", "%rehearse")):
             continue
         saved = saved_by_source[source].pop(0)
+        if source in unrun and not source.startswith(HEADING):
+            continue
         if any(isinstance(o.get("data"), dict) and MIME_TYPE in o["data"] for o in outputs):
             continue
         saved_text, replay_text = _text(saved), _text(outputs)

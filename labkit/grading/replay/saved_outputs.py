@@ -21,7 +21,7 @@ class SavedCheck:
     scores: dict[str, float] = field(default_factory=dict)
     """The points of each check, by its name."""
     warnings: tuple[str, ...] = ()
-    """What `%check` said that the grader would not see."""
+    """The work that the student's lab had recorded, and that the notebook lacked."""
     objects: dict[str, tuple[str, ...]] = field(default_factory=dict)
     """For each warning, the names of the objects that the lab recorded for that work."""
 
@@ -106,6 +106,17 @@ def saved_outputs(notebook: Notebook) -> dict[str, list[list[dict[str, Any]]]]:
         if cell.get("cell_type") == "code":
             outputs.setdefault(_text(cell.get("source")), []).append(_dicts(cell.get("outputs")))
     return outputs
+
+
+def unrun_sources(notebook: Notebook) -> set[str]:
+    """Return the code of the cells that show no sign of a run: no output, and no prompt number."""
+    sources, run_sources = set(), set()
+    for cell in _dicts(notebook.document.get("cells")):
+        if cell.get("cell_type") == "code":
+            sources.add(_text(cell.get("source")))
+            if cell.get("outputs") or cell.get("execution_count") is not None:
+                run_sources.add(_text(cell.get("source")))
+    return sources - run_sources
 
 
 def output_text(outputs: Any) -> str:

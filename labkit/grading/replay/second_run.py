@@ -94,7 +94,9 @@ def _causes(result: Result, saved: SavedCheck) -> list[str]:
     names = set(re.findall(r"\w+(?:[.-]+\w+)*", " ".join(symptoms)))
     for warning, objects in saved.objects.items():
         if names.intersection(objects):
-            causes.append(f"%check had warned: {warning.splitlines()[0][:120]}")
+            causes.append(
+                f"the lab recorded work outside the notebook: {warning.splitlines()[0][:120]}"
+            )
     return causes
 
 

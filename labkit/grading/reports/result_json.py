@@ -6,7 +6,7 @@ A result of an earlier release may lack the newer keys, which the code that show
 
 from __future__ import annotations
 
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from labkit.judging.report_json import CheckJson, Points, ReplayedCell
 
@@ -43,6 +43,8 @@ class FailedCell(ReplayedCell):
 
     error: str
     """What happened, followed by the end of the cell's output."""
+    is_unrun: NotRequired[bool]
+    """Whether the student, who ran other cells, never ran this one."""
 
 
 class CellDifference(ReplayedCell):

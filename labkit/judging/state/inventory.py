@@ -15,10 +15,12 @@ from labkit.base.errors import LabkitError
 from labkit.base.paths import LabPaths
 from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
 
-__all__ = ["LAB_HOST", "Inventory", "Item", "take_inventory"]
+__all__ = ["LAB_HOST", "UNUSED", "Inventory", "Item", "take_inventory"]
 
 LAB_HOST = "lab host"
 """The group of the lab host's node in a swarm, which has the name of the student's machine."""
+UNUSED = "unused"
+"""The group of an anonymous volume that no container mounts."""
 
 _GENERATED_NAME = re.compile(r"[a-z]+_[a-z]+\d?")
 _CONTROLLED = {"com.docker.swarm.task.id", "io.kubernetes.pod.uid"}
@@ -133,7 +135,9 @@ def _engine_items(engine: BoundedHttpClient, place: str) -> Iterator[Item]:
     for volume in engine.get("/volumes")["Volumes"] or ():
         name, created = volume["Name"], volume.get("CreatedAt", "")
         if re.fullmatch(r"[0-9a-f]{64}", name):
-            group = mounted.get(name, "unused")
+            # `-v NAME:PATH` creates a volume of any name, such as one from a classmate's lab.
+            is_generated = "com.docker.volume.anonymous" in (volume.get("Labels") or {})
+            group = mounted.get(name, UNUSED) if is_generated else ""
             yield Item(f"volume{place}", name, "", group, created, is_managed=True)
         else:
             yield Item("volume", f"volume {name} {created}", name, is_managed=bool(place))

@@ -233,7 +233,7 @@ def _with_history(notebook: Notebook, report: Any) -> Any:
 
 def _add_missing_cell(notebook: Notebook, report: Any, surface: NotebookSurface) -> None:
     """Insert the missing code below this cell, as far as one cell can hold it."""
-    from labkit.recording.unsaved_work import TERMINAL
+    from labkit.judging.report import TERMINAL
 
     codes = [work.code for work in report.unsaved if work.code and work.reason != TERMINAL]
     if history := _setup(notebook).history:
@@ -318,6 +318,7 @@ def run_handin(notebook: Notebook, text: str) -> None:
         outcome = HandIn(
             **_run_json("handin", ["--exercise", str(folder), str(path)], show_progress)
         )
+        history.has_lower_mark = outcome.score is not None and outcome.score < live.score
         if not saved_path:
             outcome.warn_unless_current(history.has_run_since_saved())
         html = outcome.html(live, unsaved, in_vs_code=in_vs_code())

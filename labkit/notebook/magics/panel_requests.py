@@ -21,13 +21,17 @@ if TYPE_CHECKING:
 
 
 def publish_terminal_cells(shell: InteractiveShell, notebook_name: str) -> None:
-    """Send the cells that would repeat an exercise's work in a terminal."""
+    """Send the cells that would repeat the work that an exercise's notebook lacks."""
     history = pipeline_of(shell).stage(ExerciseSetup).history
     offer: dict[str, Any] = {"cells": [], "gaps": []}
     if history:
         history.path = history.path.with_name(notebook_name)  # it may have been renamed
-        work = history.terminal_work()
-        offer = {"cells": work.offered, "gaps": work.omissions}
+        work = history.offer()
+        offer = {
+            "cells": work.offered,
+            "gaps": work.omissions,
+            "has_overwritten": bool(work.overwritten),
+        }
     shell.display_pub.publish({"application/json": offer})
 
 

@@ -15,10 +15,17 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
-from labkit.base.errors import SystemFailure
+from labkit.base.errors import LabkitError, SystemFailure
 from labkit.client import ownership
 from labkit.client.ownership.engine_guard import full_tag
-from labkit.client.ownership.engine_objects import VOLUME_LABEL, Engine, identity, labels_of
+from labkit.client.ownership.engine_objects import (
+    POD_LABEL,
+    SERVICE_LABEL,
+    VOLUME_LABEL,
+    Engine,
+    identity,
+    labels_of,
+)
 from labkit.client.ownership.kube_objects import LAB, lab_cluster, title
 from labkit.client.ownership.lab_objects import Lab, node_engine
 from labkit.client.ownership.record import Entry
@@ -27,6 +34,7 @@ from labkit.client.trash.displaced import trash_files
 from labkit.client.trash.files import FileTrash
 from labkit.commands.docker.swarm.routing import engine_managers
 from labkit.practice.drills.drill import Drill
+from labkit.recording.incident_restarts import is_named_after
 
 __all__ = ["file_entry", "owner_of", "remove_drill", "trash_edited"]
 
@@ -56,17 +64,27 @@ def trash_edited(owner: str, directory: Path, names: Iterable[str]) -> None:
     Raises SystemFailure.
     """
     digests = {entry.id for entry in ownership.entries(owner) if entry.kind == "file"}
+    edited = []
+    for name in sorted(names):
+        path = directory / name
+        if path.is_file() and not _has_digest(path, digests):
+            edited.append(name)
+    _trash(owner, directory, edited)
+
+
+def _has_digest(path: Path, digests: set[str]) -> bool:
+    with suppress(OSError):
+        return hashlib.sha256(path.read_bytes()).hexdigest() in digests
+    return False
+
+
+def _trash(owner: str, directory: Path, names: list[str]) -> None:
+    if not names:
+        return
     try:
-        edited = []
-        for name in sorted(names):
-            path = directory / name
-            if path.is_file() and file_entry(owner, path, path.read_bytes()).id not in digests:
-                edited.append(name)
-        if not edited:
-            return
         trash = FileTrash.of(directory)
-        paths = notice.abbreviate([f"{directory.name}/{name}" for name in edited])
-        notice.add(*trash_files(directory, edited, trash, f"your version of {paths}", owner))
+        paths = notice.abbreviate([f"{directory.name}/{name}" for name in names])
+        notice.add(*trash_files(directory, names, trash, f"your version of {paths}", owner))
     except OSError as error:
         raise SystemFailure(
             f"cannot move the files that you edited in {directory} to the trash: {error.strerror}",
@@ -75,8 +93,12 @@ def trash_edited(owner: str, directory: Path, names: Iterable[str]) -> None:
     notice.flush()
 
 
-def remove_drill(drill: Drill, directory: Path) -> list[str]:
-    """Remove a drill's objects and files, and return sentences on what remains."""
+def remove_drill(drill: Drill, directory: Path, *, with_work: bool = False) -> list[str]:
+    """Remove a drill's objects and files, and return sentences on what remains.
+
+    `with_work` also removes all that is named after the drill or holds its objects, and moves the
+    learner's files to the trash. The empty directory stays, since a shell may be in it.
+    """
     owner = owner_of(drill)
     if not directory.exists() and not ownership.entries(owner):
         return []
@@ -86,21 +108,30 @@ def remove_drill(drill: Drill, directory: Path) -> list[str]:
         for node in ("default", *_manager_nodes(drill)):
             engine = node_engine(node)
             with closing(engine.client):
-                answers += _docker_answers(drill, engine, node)
+                if with_work:
+                    _disconnect_others(drill, engine)
+                answers += _docker_answers(drill, engine, node, with_work=with_work)
     names = set(drill.given_files(broken=False))
     names |= {Path(e.name).name for e in ownership.entries(owner) if e.kind == "file"}
     trash_edited(owner, directory, names)
     result = ownership.remove(owner, also=answers)
+    remaining = directory if with_work else directory.parent
     with suppress(FileNotFoundError):
         if Path.cwd().is_relative_to(directory):
-            os.chdir(directory.parent)  # a notebook's kernel needs a working directory
+            os.chdir(remaining)  # a notebook's kernel needs a working directory
     for name in names:
         with suppress(OSError):
             (directory / name).unlink()
     subdirectories = {(directory / name).parent for name in drill.scenario.files} - {directory}
-    for path in (*subdirectories, directory):
+    for path in subdirectories:
         with suppress(OSError):
             path.rmdir()
+    if with_work:
+        added = sorted(path.name for path in directory.glob("*"))
+        _trash(owner, directory, added)
+        return [*result.kept, *result.failed]
+    with suppress(OSError):
+        directory.rmdir()
     kept = [f"kept the files that you added to {directory}"] if directory.exists() else []
     return [*result.kept, *result.failed, *kept]
 
@@ -120,11 +151,36 @@ def _manager_nodes(drill: Drill) -> list[str]:
     return [node["name"] for node in engine_managers(members) if node["status"] == "running"][:1]
 
 
-def _docker_answers(drill: Drill, engine: Engine, node: str) -> Iterator[Entry]:
+def _disconnect_others(drill: Drill, engine: Engine) -> None:
+    """Disconnect the containers that belong to other work from the drill's networks."""
+    app = drill.values["app"]
+    for container in engine.list_all("container"):
+        if _is_work_on(app, container["Names"][0].lstrip("/"), container):
+            continue
+        for network in (container.get("NetworkSettings") or {}).get("Networks") or ():
+            if is_named_after(app, network):
+                body = {"Container": container["Id"], "Force": True}
+                with suppress(LabkitError):  # the removal then names what holds the network
+                    engine.send("POST", f"/networks/{network}/disconnect", body)
+
+
+def _is_work_on(app: str, name: str, value: Mapping[str, Any]) -> bool:
+    """Return whether an object is named after an application, or uses its image or its data."""
+    spec = value.get("Spec", {}).get("TaskTemplate", {}).get("ContainerSpec", value)
+    used = [spec.get("Image", "")]
+    used += [mount.get("Name") or mount.get("Source", "") for mount in spec.get("Mounts") or ()]
+    used += [secret["SecretName"] for secret in spec.get("Secrets") or ()]
+    used += [config["ConfigName"] for config in spec.get("Configs") or ()]
+    return any(is_named_after(app, text) for text in (name, *used))
+
+
+def _docker_answers(drill: Drill, engine: Engine, node: str, *, with_work: bool) -> Iterator[Entry]:
     owner, app = owner_of(drill), drill.values["app"]
     names = _reserved_names(drill) | {entry.name for entry in ownership.entries(owner)}
 
     def is_answer(name: str, value: Mapping[str, Any]) -> bool:
+        if with_work and SERVICE_LABEL not in labels_of(value) and _is_work_on(app, name, value):
+            return POD_LABEL not in labels_of(value)
         return name in names or app in map(labels_of(value).get, _GROUP_LABELS)
 
     swarm = engine.send("GET", "/info")["Swarm"]
@@ -159,7 +215,9 @@ def _docker_answers(drill: Drill, engine: Engine, node: str) -> Iterator[Entry]:
             )
     tags, detail = set(map(full_tag, names)), {"engine": engine.id}
     for image in engine.list_all("image"):
-        for tag in tags.intersection(image.get("RepoTags") or ()):
+        for tag in image.get("RepoTags") or ():
+            if tag not in tags and not (with_work and is_named_after(app, tag)):
+                continue
             yield Entry(
                 owner, step="", kind="tag", place=node, id=image["Id"], name=tag, detail=detail
             )

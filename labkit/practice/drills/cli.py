@@ -90,8 +90,8 @@ TABLE = Tree(
             "incident_setup:start",
             operands=(1, 1),
             flags="""
---again    | Undo your changes, and bring the fault back
---seed int | The exercise's seed, which selects the variant
+--again    | Discard your work on the incident, and bring the fault back
+--seed int | The exercise's seed, which selects the variant; needed only the first time
 """,
         ),
         Command(

@@ -7,13 +7,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from labkit.base.errors import NotFound
-from labkit.judging.checks import NotGradableHere, Verdict, expect
+from labkit.judging.checks import CannotJudge, Missing, NotGradableHere, Verdict, expect
+from labkit.judging.state.commands import recording
 from labkit.judging.state.world import World
 from labkit.lesson_labs.incident_records import (
     Variant,
@@ -25,14 +26,16 @@ from labkit.practice.drills import session
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.drill import Drill
-from labkit.practice.drills.model import Evidence, Incident
+from labkit.practice.drills.model import App, Evidence, Incident
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.variants import resolve_variant
 from labkit.progress.store import load_state, save_state
+from labkit.recording.incident_restarts import restart_line
 
 __all__ = [
     "OTHER_ENGINE",
     "REPAIRED_VARIANTS",
+    "START_AGAIN",
     "drill_of",
     "evidence_key",
     "evidence_of",
@@ -46,9 +49,11 @@ __all__ = [
 OTHER_ENGINE = "an incident breaks things on purpose, so it runs only in labkit's own lab"
 REPAIRED_VARIANTS = "incidents"
 """The practice state with the variant of each incident that the learner has repaired."""
+START_AGAIN = "Start the incident again"
+"""The label of the button that runs `restart_line`."""
 _EVIDENCE_IS_GONE = (
-    "If your repair has removed the value, add `--again` to a copy of the incident's line and run "
-    "it. Then read the value, and run your repair again."
+    "If your repair or a break has removed the value, press “{button}”, or run `{line}`. Then read "
+    "the value, and run your repair again."
 )
 _QUOTES = "\"'`“”‘’"
 
@@ -88,7 +93,20 @@ def judge_repair(world: World, name: str) -> Verdict:
     """Return whether every requirement of the student's variant holds, also after a disturbance."""
     drill = _drill_in(world, name)
     [verdict] = judge_drill(world, drill)
+    if not verdict.passed and (loss := _loss(world, drill)):
+        hint = f"{loss} No repair can meet this goal now. Starting again costs no points."
+        return replace(verdict, hint=hint, remedy=(START_AGAIN, restart_line(name)), final=True)
     return replace(verdict, conclude=partial(_conclude, name, drill))
+
+
+def _loss(world: World, drill: Drill) -> str:
+    """Return a sentence on what the student has destroyed for good, or ""."""
+    if drill.scenario.loss is None:
+        return ""
+    # Its commands would show where to look, and a lab that it cannot read has lost nothing.
+    with recording(), suppress(Missing, CannotJudge):
+        return drill.fill(drill.scenario.loss(App(world, drill.scenario, drill.values)))
+    return ""
 
 
 def judge_evidence(world: World, name: str) -> Verdict:
@@ -112,7 +130,8 @@ def hints(name: str, *, for_evidence: bool = False) -> Callable[[World], Sequenc
         [fault] = drill.faults
         if for_evidence:
             command = _indented(drill, evidence_of(drill).command)
-            return _EVIDENCE_IS_GONE, f"This shows it:\n{command}"
+            if_gone = _EVIDENCE_IS_GONE.format(button=START_AGAIN, line=restart_line(name))
+            return if_gone, f"This shows it:\n{command}"
         look = f"Look at this:\n{_indented(drill, fault.diagnose)}"
         return drill.first_hint, drill.fill(fault.hint), look
 

@@ -5,15 +5,16 @@ Unlike a drill, it is recorded in that lab, so any number of exercises can be ha
 
 from __future__ import annotations
 
+import hashlib
 import shutil
 import tempfile
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
-from shlex import quote
 
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
+from labkit.client.ownership import history
 from labkit.commands.grammar.tree import Call
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.grader_mode import is_grading
@@ -29,12 +30,14 @@ from labkit.practice.drills import session
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import (
     OTHER_ENGINE,
+    START_AGAIN,
     drill_of,
     evidence_key,
     evidence_of,
     find_incident,
 )
 from labkit.practice.drills.runner import Runner
+from labkit.recording.incident_restarts import Restart, note_restart, restart_line
 from labkit.targets.selection import is_lab_selected
 
 __all__ = ["start"]
@@ -43,24 +46,34 @@ __all__ = ["start"]
 def start(call: Call) -> None:
     """Run `drill incident`. A second run shows the report again, and keeps the student's work."""
     [name] = call.args
-    if not call.flags.given("seed"):
+    find_incident(name)
+    record = read_incident(name)
+    if not (record or call.flags.given("seed")):
         raise InvalidParameter(
-            "an incident needs the exercise's seed",
-            hint=f"%lab drill incident {quote(name)} --seed {{seed}}",
+            f"cannot start the incident {name}: this lab has not built it, so it needs a seed",
+            hint="run the incident's cell in the exercise's notebook",
         )
-    seed = call.flags["seed"]
+    seed = record.seed if record and not call.flags.given("seed") else call.flags["seed"]
     drill = drill_of(name, seed, _earlier_variant(name))
     if not is_lab_selected():
         session.say(call, f"This level is left out: {OTHER_ENGINE}.")
         return
-    record = read_incident(name)
-    parent = str(session.working_directory())
+    parent = _parent(record)
     with session.build_lock(in_lab=True), session.open_runner(call, drill, parent) as runner:
         is_current = record is not None and record.is_built and record.seed == seed
         if record and is_current and not call.flags["again"] and not session.is_gone(call, runner):
             session.restore_faults(call, runner, is_solved=record.is_solved)
+            outcome = _describe_unchanged(call, record)
         else:
-            record = _build(call, runner, name, record)
+            outcome = _describe_rebuild(call, record, seed)
+            record = _build(call, runner, name, seed, record)
+            if drill.scenario.redeploy and runner.has_edited_files():
+                outcome += (
+                    f" {runner.directory.name} still has your changes. To get the original files "
+                    f"too, {_how_to_start_again(call, name)}."
+                )
+    if outcome:
+        session.say(call, outcome.strip())
     report = session.describe(call, drill, parent, record.observation)
     question = (
         f"Evidence: {evidence_of(drill).question} Find it before you repair, and record it with "
@@ -82,12 +95,49 @@ def _earlier_variant(name: str) -> Variant | None:
     return None
 
 
-def _build(call: Call, runner: Runner, name: str, earlier: IncidentRecord | None) -> IncidentRecord:
+def _parent(record: IncidentRecord | None) -> str:
+    """Return where the incident's directory belongs. A terminal may be anywhere."""
+    if record is None:
+        return str(session.working_directory())
+    owner, directory = history.opened_exercise()
+    # The record's path is outdated once the course has been moved or copied.
+    return str(directory if owner and directory.is_dir() else record.parent)
+
+
+def _how_to_start_again(call: Call, name: str) -> str:
+    return f"press “{START_AGAIN}”, or run `{restart_line(name, session.program(call))}`"
+
+
+def _describe_unchanged(call: Call, record: IncidentRecord) -> str:
+    state = "Check found it repaired" if record.is_solved else "your changes are still in it"
+    return (
+        f"This incident was already built, and {state}. Here is its report again. To discard your "
+        f"work on it, {_how_to_start_again(call, record.name)}."
+    )
+
+
+def _describe_rebuild(call: Call, earlier: IncidentRecord | None, seed: int) -> str:
+    """Return what a build does to an earlier one, or "" for the first."""
+    if earlier is None or not (earlier.is_built or call.flags["again"]):
+        return ""
+    if earlier.seed != seed:
+        return f"The seed was {earlier.seed} and is now {seed}, so this is a new incident."
+    if call.flags["again"]:
+        return (
+            "The incident has started again, with the same fault. Your earlier work on it no "
+            "longer counts, here or at Hand in, and costs nothing. Your answers stay."
+        )
+    return "Nothing of this incident was left in the lab, so it was built again."
+
+
+def _build(
+    call: Call, runner: Runner, name: str, seed: int, earlier: IncidentRecord | None
+) -> IncidentRecord:
     drill = runner.drill
     record = IncidentRecord(
         name,
-        seed=call.flags["seed"],
-        exercise=_exercise_name(),
+        seed=seed,
+        exercise=earlier.exercise if earlier else _exercise_name(),
         parent=str(runner.directory.parent),
         subjects=[drill.values["app"], *find_incident(name).subjects],
         where_to_look=drill.first_hint,
@@ -95,24 +145,34 @@ def _build(call: Call, runner: Runner, name: str, earlier: IncidentRecord | None
         values_seed=drill.seed,
     )
     if call.flags["again"]:
-        runner.remove()  # edited files go to the trash
+        if earlier:  # if this process is killed, the incident's cell builds it
+            save_incident(replace(earlier, is_built=False))
+        runner.remove(with_work=True)
+    if earlier:
+        note_restart(_restart_of(name, runner))
     with _files_set_aside(runner.directory):
-        if earlier:
+        if earlier and not (call.flags["again"] and earlier.seed == seed):
             _remove(drill_of(name, earlier.seed, earlier.variant), Path(earlier.parent))
         runner.ensure_unused()
         # Saved first, so that the next run cleans up if this process is killed.
         save_incident(record)
         with session.removed_on_failure(runner):
             runner.build()
-    if drill.scenario.redeploy and runner.has_edited_files():
-        session.say(
-            call,
-            f"The incident is back, but {runner.directory.name} still has your changes. To get "
-            "the original files too, run a copy of this line with `--again`.",
-        )
     record = replace(record, is_built=True, observation=runner.observation)
     save_incident(record)
     return record
+
+
+def _restart_of(name: str, runner: Runner) -> Restart:
+    drill = runner.drill
+    files = runner.contents(drill.given_files(broken=True))
+    return Restart(
+        name,
+        drill.values["app"],
+        namespaces=drill.namespaces if drill.scenario.name == "kubernetes" else [],
+        directory=runner.directory.name if drill.scenario.redeploy else "",
+        digests={file: hashlib.sha256(data).hexdigest() for file, data in files.items()},
+    )
 
 
 def _remove(drill: Drill, parent: Path) -> None:
@@ -134,11 +194,12 @@ def _files_set_aside(directory: Path) -> Iterator[None]:
     """
     aside = directory.with_name(f".{directory.name}.yours")
     try:
-        if directory.exists() and aside.exists():
+        has_files = directory.is_file() or any(directory.glob("*"))
+        if has_files and aside.exists():
             # A build was killed. The student may have edited what it wrote, so that is kept too.
             kept = tempfile.mkdtemp(prefix=f"{directory.name}.interrupted-", dir=directory.parent)
             directory.rename(kept)
-        elif directory.exists():
+        elif has_files:
             directory.rename(aside)
         try:
             yield

@@ -36,7 +36,7 @@ def find_evidence(name: str, seed: int) -> str:
             runner.write(drill.given_files(broken=True))  # edited files go to the trash
         for script in (drill.fill(drill.faults[0].diagnose), evidence.command):
             output = runner.run(script, check=False)
-            _print(_cells(drill, script), output)
+            _print(script_cells(drill, script), output)
             if evidence.answer in output:
                 return evidence.answer
         print("The incident does not show its evidence now. Run its line with --again.")
@@ -57,9 +57,9 @@ def evidence_cells(name: str, drill: Drill) -> list[str]:
     """Return the cells with which a student finds the cause, and records the evidence."""
     evidence = evidence_of(drill)
     diagnose = drill.fill(drill.faults[0].diagnose)
-    cells = _cells(drill, diagnose)
+    cells = script_cells(drill, diagnose)
     if not set(command_lines(evidence.command)) <= set(command_lines(diagnose)):
-        cells += _cells(drill, evidence.command)
+        cells += script_cells(drill, evidence.command)
     return [*cells, f'answer("{evidence_key(name)}", "{evidence.answer}")']
 
 
@@ -73,7 +73,7 @@ def repair_cells(drill: Drill) -> list[str]:
             if text != given[file]:
                 cells.append(f"%%writefile {drill.values['directory']}/{file}\n{text.rstrip()}")
     script = fault.repair or (replacement_script(drill) if drill.is_by_hand else "")
-    return cells + _cells(drill, script or drill.scenario.redeploy)
+    return cells + script_cells(drill, script or drill.scenario.redeploy)
 
 
 def model_explanation(name: str, seed: int) -> str:
@@ -91,7 +91,7 @@ def model_explanation(name: str, seed: int) -> str:
     return "\n\n".join(paragraphs)
 
 
-def _cells(drill: Drill, script: str) -> list[str]:
+def script_cells(drill: Drill, script: str) -> list[str]:
     """Return a script as cells. A command with a here-document needs a cell of its own."""
     cells: list[str] = []
     for line, stdin in command_lines(drill.fill(session.from_outside(script))):

@@ -48,6 +48,7 @@ from labkit.practice.drills.cleanup import file_entry, owner_of, remove_drill, t
 from labkit.practice.drills.drill import DEPLOY_SCRIPT, Drill
 from labkit.practice.drills.model import App, Disturbance, Fault
 from labkit.practice.drills.relapse import RelapseRecord
+from labkit.recording.incident_restarts import is_named_after
 
 __all__ = ["Runner", "command_lines", "replacement_script"]
 
@@ -195,13 +196,15 @@ class Runner:
         )
         return code, surface
 
+    def contents(self, files: dict[str, str]) -> dict[str, bytes]:
+        """Return the application's files as they are written."""
+        owner = owner_of(self.drill)
+        return {name: _file_text(name, text, owner).encode() for name, text in files.items()}
+
     def write(self, files: dict[str, str]) -> None:
         """Write the application's files."""
         owner = owner_of(self.drill)
-        contents = {
-            self.directory / name: _file_text(name, text, owner).encode()
-            for name, text in files.items()
-        }
+        contents = {self.directory / name: data for name, data in self.contents(files).items()}
         record.add(*(file_entry(owner, path, content) for path, content in contents.items()))
         trash_edited(owner, self.directory, files)
         try:
@@ -236,7 +239,7 @@ class Runner:
                 hint="start another drill; `labkit doctor` says what this lab lacks",
             )
         taken = [name for _, name in self._objects()]
-        if self.directory.exists():
+        if self.directory.is_file() or any(self.directory.glob("*")):
             taken.append(str(self.directory))
         needs_new_swarm = self.drill.scenario.name == "swarm" and not self.drill.is_incident
         if needs_new_swarm and self._is_in_swarm():
@@ -415,8 +418,11 @@ class Runner:
             return output + self.run(replacement_script(drill))
         return output + self.run(drill.scenario.deploy)
 
-    def remove(self) -> list[str]:
-        """Remove the drill's objects and files, and return sentences on what was kept."""
+    def remove(self, *, with_work: bool = False) -> list[str]:
+        """Remove the drill's objects and files, and return sentences on what was kept.
+
+        `with_work` also removes what the learner has added to it (`remove_drill`).
+        """
         is_kubernetes = self.drill.scenario.name == "kubernetes"
         if is_kubernetes and self._lab.json("GET", "/v1/kube")["state"] != "absent":
             self._start_cluster()
@@ -426,7 +432,7 @@ class Runner:
             for fault in self.drill.faults:
                 self.run(fault.undo, check=False)
         self.relapses.remove()
-        return remove_drill(self.drill, self.directory)
+        return remove_drill(self.drill, self.directory, with_work=with_work)
 
     def has_docker_objects(self) -> bool:
         """Return whether the lab has any container, network, volume, image or node of the drill."""
@@ -434,12 +440,10 @@ class Runner:
 
     def has_edited_files(self) -> bool:
         """Return whether the learner has changed or added a file in the drill's directory."""
-        given = self.drill.given_files(broken=True)
+        given = self.contents(self.drill.given_files(broken=True))
         for path in filter(Path.is_file, self.directory.rglob("*")):
             name = str(path.relative_to(self.directory))
-            if name not in given:
-                return True
-            if path.read_bytes() != _file_text(name, given[name], owner_of(self.drill)).encode():
+            if name not in given or path.read_bytes() != given[name]:
                 return True
         return False
 
@@ -470,4 +474,4 @@ class Runner:
         if "labkit nodes add" in self.drill.prepare:
             names["nodes"] = list(self._lab.json("GET", "/v1/inventory")["nodes"])
         for kind, existing in names.items():
-            yield from ((kind, name) for name in existing if re.match(f"{app}([-_:/]|$)", name))
+            yield from ((kind, name) for name in existing if is_named_after(app, name))

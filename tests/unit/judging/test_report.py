@@ -3,7 +3,7 @@
 import pytest
 
 from labkit.judging.checks import Check, CheckResult, Verdict
-from labkit.judging.report import Report, Unsaved
+from labkit.judging.report import TERMINAL, Report, Unsaved
 from tests.unit.gradebook.pages.pages import parse, text
 
 CHECK = Check("web", bool, "the server runs", 2)
@@ -39,16 +39,14 @@ def test_the_text_leaves_out_a_command_to_look_with_if_there_is_none():
     assert "see with" not in repr(Report("01-x", (FAILED,)))
 
 
-def test_work_that_the_grader_will_not_see_is_shown_with_its_code():
-    shown = repr(Report("01-x", (FAILED,), unsaved=(Unsaved("in a terminal", "%docker run x"),)))
-    for part in ("in a terminal", "%docker run x", "%check --add"):
-        assert part in shown
+def test_check_does_not_guess_that_overwritten_code_mattered(show):
+    work = Unsaved("this code is no longer in the notebook", "%docker run x")
+    assert show(Report("01-x", (FAILED,), unsaved=(work,))) == show(Report("01-x", (FAILED,)))
 
 
-def test_the_end_of_the_exercise_comes_before_the_warning_about_the_grader(show):
-    work = Unsaved("in a terminal", "%docker run x")
-    shown = show(Report("01-x", (CheckResult(CHECK, "passed", 2),), unsaved=(work,)))
-    assert shown.index("you have finished") < shown.index("The grader runs only")
+def test_check_says_that_hand_in_offers_typed_commands(show):
+    shown = show(Report("01-x", (FAILED,), unsaved=(Unsaved(TERMINAL, "%docker run x"),)))
+    assert "Hand in offers to add your commands from the terminal" in shown
 
 
 def test_only_broken_checks_are_undecided():

@@ -6,9 +6,9 @@ import json
 
 import pytest
 
-from labkit.judging.state.inventory import LAB_HOST, Item
+from labkit.judging.state.inventory import LAB_HOST, UNUSED, Item
 from labkit.recording.exported_manifests import portable_data, portable_text
-from labkit.recording.recorded_ids import RecordedIds, describe_pasted
+from labkit.recording.recorded_ids import RecordedIds, describe_pasted, without_replaced
 
 POD = "pod in default"
 
@@ -93,3 +93,46 @@ def test_an_export_in_json_is_portable_too(indent, encoding):
     assert json.loads(portable_data(data)) == portable
     chosen = json.dumps({"spec": spec}).encode(encoding)
     assert portable_data(chosen) == chosen
+
+
+def volume(digit, group=UNUSED, rank=0):
+    return Item("volume", digit * 64, "", group, rank=rank)
+
+
+@pytest.mark.parametrize(
+    ("student", "replay"),
+    [
+        pytest.param([volume("a", group="")], [volume("b")], id="a classmate's name"),
+        pytest.param([volume("a"), volume("b")], [volume("c")], id="one of two unused volumes"),
+        pytest.param([volume("a")], [volume("b"), volume("c")], id="two candidates"),
+        pytest.param([volume("a", "db:/x")], [volume("b", "db:/x"), volume("a")], id="same name"),
+        pytest.param(
+            [Item("container", "a" * 64, "calm_curie", "busybox sh", rank=1)],
+            [Item("container", "b" * 64, "brave_bose", "busybox sh")],
+            id="a container that the replay lacks",
+        ),
+    ],
+)
+def test_an_id_is_never_replaced_by_a_guess(student, replay):
+    source = f'answer("which", "{"a" * 64}")'
+    ids = RecordedIds(describe_pasted(source, student), lambda: {i.id: i for i in replay})
+    assert ids.rewrite(source) == source
+
+
+def test_the_only_unused_volume_is_found():
+    ids = RecordedIds(describe_pasted("a" * 64, [volume("a")]), lambda: {"b": volume("b")})
+    assert ids.rewrite("a" * 64) == "b" * 64
+
+
+def test_the_id_of_a_replaced_container_is_not_recorded():
+    old, new, removed = (Item("container", c * 64, name) for c, name in ("aw", "bw", "cx"))
+    assert without_replaced([old, new, removed], [new]) == [new, removed]
+
+
+def test_an_id_is_looked_up_again_after_an_incident_has_started_again():
+    source, inventory = "%docker stop 3600", dict(REPLAY)
+    ids = RecordedIds(describe_pasted(source, STUDENT), lambda: inventory)
+    assert ids.rewrite(source) == "%docker stop 560055555555"
+    ids.rewrite("%lab drill incident volumes --again")
+    inventory = {item.id: item for item in lab("7", ("a", "b"), "calm_bose", "lab")}
+    assert ids.rewrite(source) == "%docker stop 760077777777"

@@ -83,11 +83,11 @@ def test_an_edit_of_a_file_is_lost_while_a_cell_writes_that_file():
     assert unsaved([*history, *ran(2, export, files=["web.yaml"])], export) == []
 
 
-def test_an_edit_of_an_incidents_file_is_lost_only_if_a_cell_starts_it_again():
+def test_an_edit_of_an_incidents_file_is_not_lost():
     build, files = "%lab drill incident routine --seed {seed}", ["drill-shop1/compose.yaml"]
     assert unsaved([*ran(1, build, files=files), *pause(files=files)], build) == []
     again = f"{build} --again"
-    assert unsaved([*ran(1, again, files=files), *pause(files=files)], build, again)
+    assert unsaved([*ran(1, again, files=files), *pause(files=files)], build, again) == []
 
 
 def test_a_later_compose_cell_replaces_a_deleted_one_only_for_the_same_project():

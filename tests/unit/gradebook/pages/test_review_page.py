@@ -67,8 +67,8 @@ def test_a_mark_below_the_saved_check_shows_the_warnings_and_both_outputs():
     shown = article(case(evidence={"warnings": ["typed in a terminal"], "cells": [cell]}))
     assert "typed in a terminal" in text(shown)
     assert texts(shown, "div/div") == ["Saved by the student a.txt", "In the replay (no output)"]
-    assert "No cell's output differs" not in text(shown)
-    assert "No cell's output differs" in text(article(case(evidence={"cells": []})))
+    assert "labkit cannot tell" not in text(shown)
+    assert "labkit cannot tell" in text(article(case(evidence={"cells": []})))
 
 
 def test_a_member_of_a_group_links_to_the_groups_notebook(tmp_path):
@@ -121,3 +121,8 @@ def test_similar_submissions_stand_side_by_side_with_the_shared_lines_marked():
     assert "not shown" not in text(review)
     crowded = page(pairs=[pair] * 60)
     assert f"{60 - len(crowded.findall('.//article'))} less similar pairs" in text(crowded)
+
+
+def test_a_failure_of_a_cell_that_the_student_never_ran_is_labelled():
+    troubles = [{"cell": 6, "error": "no Dockerfile", "source": "", "is_unrun": True}]
+    assert "The student never ran cell 6" in text(article(case(troubles=troubles)))

@@ -123,7 +123,7 @@ def test_the_review_names_the_check_the_cell_and_the_warning_that_applies():
         figures,
         "“web runs” gives 1, not 3",
         "cell 4 fails only in the replay",
-        "%check had warned: it ran in a terminal",
+        "the lab recorded work outside the notebook: it ran in a terminal",
     ]
     assert (result.score, result.saved_score) == (3, 5)
 
@@ -154,3 +154,14 @@ def test_a_second_run_counts_if_the_first_has_no_mark_or_it_is_forbidden():
 def test_the_evidence_shows_both_outputs():
     (cell,) = first_difference(notebook(text("web")), [(1, [ERROR])])["cells"]
     assert (cell["source"], cell["saved"], cell["replay"]) == ("cell 1", "web", "KeyError: 'port'")
+
+
+@pytest.mark.parametrize(("execution_count", "blamed"), [(None, []), (4, [2])])
+def test_a_cell_that_the_student_never_ran_is_not_blamed(execution_count, blamed):
+    cells = [
+        {"cell_type": "code", "source": "%docker ps", "outputs": [text("web")]},
+        {"cell_type": "code", "source": "%docker build .", "execution_count": execution_count},
+    ]
+    saved = parse_notebook(json.dumps({"cells": cells}).encode())
+    evidence = first_difference(saved, [(1, [text("web")]), (2, [ERROR])])
+    assert [cell["cell"] for cell in evidence["cells"]] == blamed
