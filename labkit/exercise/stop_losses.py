@@ -12,11 +12,13 @@ from labkit.base.listing import abbreviate
 from labkit.base.types import JsonDict
 from labkit.client.lesson_labs import boot_report
 from labkit.client.resume_notice import describe_restarts
+from labkit.coursefiles.course_panel import START_AGAIN
 from labkit.judging.card import Remark
 from labkit.judging.checks import CheckResult
 from labkit.judging.report import Report
 from labkit.lesson_labs.incident_records import IncidentRecord, built_incidents, saved_at
 from labkit.lesson_labs.labs import current_lab
+from labkit.recording.incident_restarts import restart_line
 
 _NAMES_MAX = 6
 
@@ -38,8 +40,7 @@ def with_stop_losses(report: Report) -> Report:
                 f"{losses} If your repair or the evidence needs that, start the incident again, "
                 "and then repeat your repair."
             )
-            command = f"%lab drill incident {incident.name} --again"
-            remarks.append(Remark(sentence, button=("Start the incident again", command)))
+            remarks.append(Remark(sentence, button=(START_AGAIN, restart_line(incident.name))))
     names = boot.get("lost", ())
     own = [name for name in names if not any(other.is_named_in(name) for other in incidents)]
     if own and not report.after_stop:

@@ -15,6 +15,7 @@ from labkit.coursefiles.course_copy import copy_around, last_copy
 from labkit.coursefiles.files import course_files
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.grading.submissions.given_cells import notebook_seed
+from labkit.grading.submissions.variants import saved_variants
 from labkit.lesson_labs.incident_records import read_incident
 from labkit.lesson_labs.labs import all_labs
 from labkit.practice.drills.catalog import FAULTS, INCIDENTS
@@ -116,22 +117,24 @@ def unrepaired_variants(name: str) -> set[str]:
 
     Those that Check has found repaired are left out.
     """
-    kinds = {drill_of(name, seed).names[0] for seed in _notebook_seeds(name)}
+    kinds = {drill.names[0] for drill in _drills_in_notebooks(name)}
     for paths in (LabPaths.from_environment().own, *(lab.paths for lab in all_labs())):
         if (record := read_incident(name, paths)) and not record.is_solved:
-            kinds.add(drill_of(name, record.seed).names[0])
+            kinds.add(drill_of(name, record.seed, record.variant).names[0])
     return kinds - {load_state(REPAIRED_VARIANTS).get(name)}
 
 
-def _notebook_seeds(name: str) -> set[int]:
-    """Return the seeds of the notebooks with an incident, here and in the course copy."""
+def _drills_in_notebooks(name: str) -> list[Drill]:
+    """Return an incident's variant in each notebook that has it, here and in the course copy."""
     copy = copy_around(Path()) or last_copy()
     paths = [*Path().glob("*.ipynb"), *(copy.glob("exercises/*/*.ipynb") if copy else ())]
-    seeds = set()
+    drills = []
     for path in paths:
         with suppress(OSError, LabkitError):
             if f"drill incident {name} ".encode() in path.read_bytes():
-                seeds.add(notebook_seed(read_notebook(path)) or 0)
-    if copy and not seeds:  # the exercise may be published later
-        seeds.add(stored_seed(copy) or 0)
-    return seeds
+                notebook = read_notebook(path)
+                recorded = saved_variants(notebook).get(name)
+                drills.append(drill_of(name, notebook_seed(notebook) or 0, recorded))
+    if copy and not drills:  # the exercise may be published later
+        drills.append(drill_of(name, stored_seed(copy) or 0))
+    return drills
