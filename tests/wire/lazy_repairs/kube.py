@@ -1,0 +1,5 @@
+"""Lazy and right repairs of the incidents on Kubernetes."""
+
+from . import Case
+
+CASES: list[Case] = []
