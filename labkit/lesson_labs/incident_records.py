@@ -9,7 +9,27 @@ from pathlib import Path
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 
-__all__ = ["IncidentRecord", "read_incident", "save_incident", "unsolved_incidents"]
+__all__ = [
+    "IncidentRecord",
+    "Variant",
+    "built_incidents",
+    "read_incident",
+    "recorded_variants",
+    "save_incident",
+    "saved_at",
+    "unsolved_incidents",
+]
+
+
+@dataclass(frozen=True)
+class Variant:
+    """The variant of an incident that a student's `seed` selected when it was first built."""
+
+    seed: int
+    name: str = ""
+    """The name of its fault, or "" in the work of 0.8.0, which did not record it."""
+    values_seed: int = 0
+    """The seed from which its names, paths and numbers are drawn."""
 
 
 @dataclass(frozen=True)
@@ -29,19 +49,25 @@ class IncidentRecord:
     is_solved: bool = False
     was_explained: bool = False
     """Whether Explain has said where to look."""
+    variant_name: str = ""
+    values_seed: int = 0
+
+    @property
+    def variant(self) -> Variant:
+        return Variant(self.seed, self.variant_name, self.values_seed)
 
     def is_named_in(self, *texts: str) -> bool:
         return any(subject in text for subject in self.subjects for text in texts)
 
 
-def _directory() -> Path:
-    return LabPaths.from_environment().home / "incidents"
+def _directory(paths: LabPaths | None = None) -> Path:
+    return (paths or LabPaths.from_environment()).home / "incidents"
 
 
-def read_incident(name: str) -> IncidentRecord | None:
+def read_incident(name: str, paths: LabPaths | None = None) -> IncidentRecord | None:
     """Return an incident's record, or None if it is missing or damaged."""
     try:
-        return IncidentRecord(**json.loads((_directory() / f"{name}.json").read_bytes()))
+        return IncidentRecord(**json.loads((_directory(paths) / f"{name}.json").read_bytes()))
     except (OSError, ValueError, TypeError):
         return None
 
@@ -52,7 +78,27 @@ def save_incident(record: IncidentRecord) -> None:
     replace_file(_directory() / f"{record.name}.json", json.dumps(asdict(record)))
 
 
+def recorded_variants() -> dict[str, Variant]:
+    """Return the variant of each incident in the lab, by the incident's name."""
+    return {record.name: record.variant for record in _records()}
+
+
 def unsolved_incidents() -> list[IncidentRecord]:
     """Return the incidents that no Check has found repaired."""
-    records = (read_incident(path.stem) for path in sorted(_directory().glob("*.json")))
-    return [record for record in records if record and not record.is_solved]
+    return [record for record in _records() if not record.is_solved]
+
+
+def built_incidents(paths: LabPaths) -> list[IncidentRecord]:
+    """Return the incidents that have been started in a lab, whether repaired or not."""
+    return [record for record in _records(paths) if record.is_built]
+
+
+def saved_at(record: IncidentRecord) -> float:
+    """Return the Unix time at which a record was last stored. Raises OSError."""
+    return (_directory() / f"{record.name}.json").stat().st_mtime
+
+
+def _records(paths: LabPaths | None = None) -> list[IncidentRecord]:
+    files = sorted(_directory(paths).glob("*.json"))
+    records = (read_incident(file.stem, paths) for file in files)
+    return [record for record in records if record]
