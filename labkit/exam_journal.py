@@ -17,6 +17,8 @@ from labkit.base.paths import LabPaths
 from labkit.base.stored_file import append_json_line, read_json_lines
 
 JOURNAL = ".exam-journal.jsonl"
+VIEW_HOME_VARIABLE = "LABKIT_VIEW_HOME"
+"""For a view's action, the home of the lab that the view shows."""
 STEP_VARIABLE = "LABKIT_EXAM_STEP"
 """The ID of the recorded cell or command. The replay repeats its child processes with it."""
 command_recorders: list[Callable[..., None]] = []

@@ -22,7 +22,7 @@ from labkit.commands.terminal import TerminalSurface
 from labkit.coursefiles.notebook_file import parse_document
 from labkit.exam.attempt import Attempt
 from labkit.exam.definition import EXAM_FILE, Exam
-from labkit.exam_journal import STEP_VARIABLE
+from labkit.exam_journal import STEP_VARIABLE, VIEW_HOME_VARIABLE
 from labkit.judging.state.inventory import selected_inventory
 from labkit.lesson_labs.labs import LessonLab, lab_of
 from labkit.recording.capture import record_run, stream, used_variables
@@ -189,7 +189,13 @@ def run_in_exam(directory: Path, argv: Sequence[str], run: Callable[[], int]) ->
         TerminalSurface().hint(
             "an exam's record holds your commands' passwords too: use no real one"
         )
-    with task_lab(recorder.lab(task)):
+    lab = recorder.lab(task)
+    if os.environ.get(VIEW_HOME_VARIABLE) not in (None, str(lab.paths.home)):
+        raise Conflict(
+            f"this view does not show the lab of {task}, which is open",
+            hint="run the view's cell again, or open its task",
+        )
+    with task_lab(lab):
         environment = used_variables(parsed)
     fields = {"line": line, "environment": environment, "stdin": stream(0), "stdout": stream(1)}
     with recorder.step("command", task, "" if parsed.only_prints else line, **fields) as step:

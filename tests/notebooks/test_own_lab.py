@@ -30,6 +30,8 @@ CELLS = {
     "p2": 'import labkit; labkit.part("99.2")',
     "look": "%docker volume ls -q\n%docker network ls\n!cat page.txt",
     "last": "%docker volume create last",
+    "act": "#| action: docker network create *\n!echo preparing\n%docker network create back\n"
+    "%docker network ls",
 }
 TAGS = {"page": ["keep"], "volume": ["keep"], "function": ["resume"]}
 CHECKS = """
@@ -146,6 +148,24 @@ def test_a_chapter_knows_what_was_typed_in_its_terminal(tab):
     type_line("docker network create 'front'")
     output = tab.run("task", typed="%docker network create front\n%docker network ls")
     assert "You already ran this" in output
+
+
+ACT = """
+from labkit.views.common import actions
+actions.run_action("docker network create side", actions.terminal_environment())["cell"]
+"""
+
+
+def test_a_step_that_was_taken_in_a_view_is_recorded_and_not_repeated(tab):
+    tab.run("p1", "page", "volume", "p2", "look", "last", typed="Howdy")
+    assert "'act'" in tab.add(ACT)
+    typed = "[c.argv for c in get_ipython()._labkit_guide.verdicts.terminal.finished()]"
+    assert "'create', 'side']" in tab.add(typed)
+    for _ in range(2):
+        output = tab.run("act")
+        assert "you ran this in the view: docker network create side" in output
+        assert {"preparing", "back"}.isdisjoint(output.split())
+    assert {"preparing", "back"} <= set(tab.run("last", "act").split())
 
 
 def test_a_task_is_judged_by_the_state_and_missing_state_is_built(tab):

@@ -14,12 +14,13 @@ import threading
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
+from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
 from labkit.client.ownership.actor import OWNER_VARIABLE
 from labkit.client.ownership.history import RUN_VARIABLE
 from labkit.commands.lab.shell import exec_line
 from labkit.commands.terminal import IN_CELL_VARIABLE
-from labkit.exam_journal import STEP_VARIABLE
+from labkit.exam_journal import STEP_VARIABLE, VIEW_HOME_VARIABLE
 
 __all__ = ["ActionResult", "action", "lesson", "run_action", "running", "terminal_environment"]
 
@@ -75,7 +76,8 @@ def terminal_environment() -> dict[str, str]:
     """Return this process's environment, without what marks a command as part of a cell."""
     of_cell = (RUN_VARIABLE, STEP_VARIABLE, IN_CELL_VARIABLE)
     environment = {name: value for name, value in os.environ.items() if name not in of_cell}
-    return environment | {OWNER_VARIABLE: ""}
+    home = str(LabPaths.from_environment().home)
+    return environment | {OWNER_VARIABLE: "", VIEW_HOME_VARIABLE: home}
 
 
 def run_action(command: str, environment: Mapping[str, str]) -> dict[str, Any]:

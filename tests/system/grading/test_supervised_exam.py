@@ -109,9 +109,15 @@ def test_cells_and_terminal_work_count_in_an_instructors_exercise(room):
     assert not list((room.root / "ada").rglob("checks.py"))
     notebook = room.root / "ada/task-1/task-1.ipynb"
     work = "!docker exec web sh -c 'echo {seed} > /cell'\\n%hint"
+    work += "\\nfrom labkit.views.common import actions as a"
+    work += "\\na.run_action('docker volume create clicked', a.terminal_environment())"
     notebook.write_text(notebook.read_text().replace("# YOUR CODE HERE", work))
     room.run("jupyter execute --allow-errors --inplace task-1/task-1.ipynb")
     assert "not available during a supervised exam" in notebook.read_text()
+    journal = map(json.loads, (room.root / "ada" / JOURNAL).read_text().splitlines())
+    assert "docker volume create clicked" in [entry.get("line") for entry in journal]
+    other_view = "LABKIT_VIEW_HOME=$LABKIT_HOME labkit docker rm -f web"
+    assert "does not show the lab of task-1" in room.run(other_view, status=1)
     room.run(f"""
         echo {seed} | labkit docker exec -i $(labkit docker ps -q) tee /piped
         echo {seed} > note; labkit docker cp "$PWD/note" web:/edited; rm note
