@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 
-from labkit import views
 from labkit.cells.execution import execute, record
 from labkit.outline.lesson import Step
 from labkit.tutor.chapter_state import ChapterState
 from labkit.views.common.display import has_frontend
+from labkit.views.common.dock import undock
 
 _DOCKS = re.compile(r"^%lab view .*--dock\b.*", re.MULTILINE)
 
@@ -25,7 +25,7 @@ class DockedView:
         if part == self._part:
             return
         if self._part:
-            views.undock(f"part {self._part} was left")
+            undock(f"part {self._part} was left")
         self._part = part
         state = self._state
         if (

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import InvalidParameter, NotFound
 from labkit.base.sanitize import for_terminal
 from labkit.views.common.display import has_frontend, show_static
+from labkit.views.common.dock import docked
 from labkit.views.common.still import picture_data
 
 if TYPE_CHECKING:
@@ -26,7 +27,6 @@ if TYPE_CHECKING:
 __all__ = [
     "VIEWS",
     "ViewEntry",
-    "docked_id",
     "make_view",
     "picture_data",
     "render_page",
@@ -34,7 +34,6 @@ __all__ = [
     "show_panel",
     "show_timeline",
     "show_view",
-    "undock",
     "view_help",
 ]
 
@@ -133,9 +132,6 @@ VIEWS: dict[str, ViewEntry] = {
 }
 
 
-_docked: list[Any] = []
-"""The view that is beside the notebook, if any."""
-
 _OPTIONS = {
     "%lab": "      --still   Freeze the view, to compare it with a later one\n"
     "      --dock    Show it beside the notebook in JupyterLab",
@@ -219,24 +215,10 @@ def show_view(name: str, client: LabClient, words: Sequence[str] = ()) -> None:
         if still and hasattr(view, "end"):
             view.end(f"as it was at {time.strftime('%H:%M:%S')}")
         if dock:
-            _docked[:] = [view]
+            docked[:] = [view]
         _display(view, {"labkit": {"dock": " ".join([name, *words])}} if dock else None)
     else:
         show_static(*render_static(name, client, words))
-
-
-def undock(reason: str) -> None:
-    """Freeze the docked view, if there is one, and send it back to its cell."""
-    while _docked:
-        view = _docked.pop()
-        view.send({"type": "undock"})
-        if hasattr(view, "end"):
-            view.end(reason)
-
-
-def docked_id() -> str:
-    """Return the docked widget's model ID or "". A page that was reloaded asks for it."""
-    return str(_docked[0].model_id) if _docked else ""
 
 
 def show_timeline(state: dict[str, Any]) -> None:

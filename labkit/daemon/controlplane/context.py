@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from labkit.base.changes import CHANGES
 from labkit.base.errors import Conflict
 from labkit.base.paths import LabPaths
-from labkit.base.tasks import TaskFailure, failing_tasks
+from labkit.base.tasks import TaskFailure, failing_tasks, supervise
 from labkit.base.types import JsonDict
 from labkit.daemon.controlplane.directory import ClusterDirectory
 
@@ -137,7 +137,7 @@ class Context:
             self._here_since = self._heard_at = time.monotonic()
         self._connections += 1
         last_failures: list[TaskFailure] = []
-        reporter = asyncio.create_task(_report_changes(writer))
+        reporter = supervise("report changes to labkitd", lambda: _report_changes(writer))
         try:
             while await reader.read(100):
                 now = time.monotonic()

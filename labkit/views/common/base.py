@@ -16,8 +16,8 @@ import anywidget
 import traitlets
 
 from labkit.base.errors import LabkitError, NotFound, Unsupported
-from labkit.views import undock
 from labkit.views.common.actions import run_action, terminal_environment
+from labkit.views.common.dock import undock
 from labkit.views.common.linker import link
 from labkit.views.common.still import picture_data, picture_metadata
 

@@ -6,7 +6,7 @@ import { hasRoomForSidebar, isNarrow, onColumnsChanged, sharesTabBar } from "./l
 import { indexOfCell } from "./place.js";
 
 const WIDGET = "application/vnd.jupyter.widget-view+json";
-const DOCKED_ID = "__import__('importlib').import_module('labkit.views').docked_id()";
+const DOCKED_ID = "__import__('importlib').import_module('labkit.views.common.dock').docked_id()";
 
 const isOutputOf = (id) => (output) => output.data?.[WIDGET]?.model_id === id;
 const hasRoom = (shell) => shell.mode === "multiple-document" && !isNarrow();
