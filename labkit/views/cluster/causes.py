@@ -21,7 +21,7 @@ _UPDATES = {
 }
 _REPORTS = {
     "complete": "An agent reported the successful end of {}",
-    "shutdown": "An agent stopped {}, as the leader asked",
+    "shutdown": "An agent reported the shutdown of the old task {}",
     "failed": "An agent reported the failure of {}",
     "rejected": "An agent could not start {}",
     "orphaned": "The leader gave up {}, whose node stayed down",

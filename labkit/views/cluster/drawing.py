@@ -273,7 +273,7 @@ def _tasks(
 def _detail_lines(task: Row, card_w: float) -> list[str]:
     if task["state"] == "running":
         return []
-    return wrap(_condition(task), int((card_w - 42) / _CHARACTER_W), max_lines=2, placeholder="…")
+    return wrap(_condition(task), int((card_w - 42) / _CHARACTER_W), max_lines=3, placeholder="…")
 
 
 def _task_height(task: Row, card_w: float) -> float:

@@ -130,7 +130,7 @@ export class ActionPanel {
         "data-control": "object",
         onchange: ({ target }) => this.select(target.value),
       },
-      h("option", { value: "" }, "Choose here or in the picture…"),
+      this.selected ? null : h("option", { value: "" }, "Choose here or in the picture…"),
       [...objects.keys()].map((key) => h("option", { value: key, selected: key === this.selected }, nameOf(key))),
     );
   }

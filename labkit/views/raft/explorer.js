@@ -56,6 +56,7 @@ export class Explorer {
     this.electionButton = button("Replay the last election", () => send({ type: "election" }), {
       class: "lk-needs-kernel",
     });
+    this.header.moreButton.before(this.electionButton);
     this.ring = new Ring((control) => this.useControl(control));
     this.actions = new ActionPanel(model, { drawing: this.ring.element, onRun: () => this.controls.goToEnd() });
     this.lamport = new LamportDiagram((time) => this.controls.goToTime(time));
@@ -82,7 +83,7 @@ export class Explorer {
       this.header.element,
       this.warning,
       this.replay.frame.bar,
-      h("div", { class: "lkr-head" }, this.note, this.electionButton),
+      this.note,
       h("div", { class: "lkr-main" }, this.ring.element, h("div", { class: "lkr-more" }, this.logs, this.legend)),
       this.key,
       this.change.element,

@@ -5,7 +5,7 @@ import { flightsMarkup, stepMarkup } from "./flights.js";
 import { emptyPicture, esc, n1, RING_HEIGHT } from "./raftdrawing.js";
 import { describeServer, serverMarkup, serverRadius } from "./server.js";
 
-const LOW_HEIGHT = 280; // enough for three servers, beside a lesson on a laptop
+const LOW_HEIGHT = 264; // enough for three servers, beside a lesson on a laptop
 
 export class Ring {
   // `onControl` gets the name of a button in the picture (present.py). The action panel has the same for the keyboard.

@@ -38,7 +38,7 @@ export function chooseByNumber(box, event) {
 
 // Shows the question in place of its cell. The notebook is unchanged, so other front ends still run the cell.
 export function showQuestion(cell, question, save) {
-  const saved = "Saved. Now run the next cell and compare.";
+  const saved = "Saved. Now try it, and compare.";
   const prompt = "Predict before you run the next cell: click an answer, or press its number.";
   const status = element("div", { role: "status" }, question.chosen ? "Your prediction is saved." : prompt);
   let saving = Promise.resolve();
