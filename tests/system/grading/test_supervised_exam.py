@@ -5,12 +5,14 @@ from __future__ import annotations
 import csv
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
+import nbformat
 import pexpect
 import pytest
 
@@ -18,6 +20,9 @@ from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
 from labkit.exam.definition import Exam
 from labkit.exam.supervised import variant
 from labkit.exam_journal import JOURNAL
+from labkit.practice.drills.incident import drill_of, evidence_of
+from labkit.practice.drills.session import as_magics
+from tests.notebooks.test_false_starts import write_exercise
 
 pytestmark = [
     pytest.mark.namespaces,
@@ -163,3 +168,27 @@ def test_work_that_was_not_recorded_withholds_the_mark(room):
     assert marks == {"ada": ""}
     assert "task-1: the replay earns 0, but the state that the student left earns 10 more" in review
     assert "task-2: the replay earns 0, but the state that the student left earns 2.5" in review
+
+
+def test_an_incident_can_be_started_again_in_a_cell_and_in_a_terminal(room):
+    folder = write_exercise("volumes", 0, room.root)
+    drill = drill_of("volumes", room.begin(f"./{folder.name}").seed("ada", "task-1"))
+    damage = drill.fill("docker rm -f <app>\ndocker volume rm <volume>")
+    repair = re.sub(r"(?m)^", "labkit ", drill.fill(drill.faults[0].repair))
+    work = [
+        f"answer('evidence', {evidence_of(drill).answer!r})",
+        f"{as_magics(damage)}\n%lab drill incident volumes --again",
+    ]
+    path = room.root / "ada/task-1/task-1.ipynb"
+    notebook = nbformat.read(path, 4)
+    for cell in notebook.cells:
+        if cell.source == "# YOUR CODE HERE":
+            cell.source = work.pop(0)
+    nbformat.write(notebook, path)
+    room.run("jupyter execute --allow-errors --inplace task-1/task-1.ipynb")
+    assert "The incident has started again" in path.read_text()
+    room.run(re.sub(r"(?m)^", "labkit ", damage))
+    assert "The incident has started again" in room.run("labkit drill incident volumes --again")
+    room.run(f"{repair}\nlabkit exam finish; cp *.zip ../in")
+    marks, review = room.marks()
+    assert (marks, "ada" in review) == ({"ada": "4"}, False), review
