@@ -7,23 +7,56 @@ from typing import Any
 
 from labkit.coursefiles.notebook_file import Notebook, parse_notebook, serialize
 
-__all__ = ["ANSWER_ID", "has_question", "incident_names", "with_question"]
+__all__ = [
+    "ANSWER_ID",
+    "RELEASED_QUESTION",
+    "has_question",
+    "incident_cells",
+    "incident_names",
+    "with_question",
+]
 
 ANSWER_ID = "incident-explanation"
 _QUESTION_ID = f"{ANSWER_ID}-text"
 _LINE = re.compile(r"(?m)^%lab drill incident +([\w-]+)")
+_HEADING = re.compile("##? ")
 _QUESTION = """\
 ## Explain {incident}
 
-Write a few sentences for a colleague. What was the cause, and why did it lead to this symptom? \
-Which output showed you that? Why does your repair last? \
+Check tells you the cause once you have repaired it, so repeating that earns nothing. \
+Write a few sentences on what it does not tell you:
+
+1. What else could have led to the same report? Name one cause, and quote the output from your \
+lab that rules it out.
+2. What would keep this fault from happening again, or reveal it before a user does? Name one \
+change, and say why it would have worked in your case.
+
 Your instructor marks this, for {points}."""
+RELEASED_QUESTION = (
+    "Write a few sentences for a colleague. What was the cause, and why did it lead to this "
+    "symptom? Which output showed you that? Why does your repair last?"
+)
+"""What 0.8.0 asked. Its notebooks are still handed in."""
 
 
 def incident_names(notebook: Notebook) -> list[str]:
     """Return the incidents that a notebook's given cells build."""
     given = (cell for cell in notebook.code if not cell.solution)
     return [name for cell in given for name in _LINE.findall(cell.source)]
+
+
+def incident_cells(notebook: Notebook) -> dict[str, list[str]]:
+    """Return for each incident the grade IDs of the cells from its own to the next heading."""
+    cells: dict[str, list[str]] = {}
+    names: list[str] = []
+    for cell in notebook.cells:
+        if not cell.is_code and _HEADING.match(cell.source):
+            names = []
+        elif cell.is_code and not cell.solution:
+            names = _LINE.findall(cell.source) or names
+        for name in names:
+            cells.setdefault(name, []).append(cell.grade_id)
+    return cells
 
 
 def has_question(notebook: Notebook) -> bool:

@@ -28,7 +28,7 @@ from labkit.exercise.exercise_lab import exercise_lab
 from labkit.exercise.hand_in_summary import HandIn
 from labkit.exercise.hint_counts import hint_counts
 from labkit.exercise.last_check import last_check, remember_check
-from labkit.exercise.packing import Work, collect_work, secret_in
+from labkit.exercise.packing import Work, collect_work, secret_in, with_variants
 from labkit.grader_mode import is_grading
 from labkit.grading.exercise_lookup import find_exercise
 from labkit.grading.replay.progress import report_progress, showing_progress
@@ -140,6 +140,7 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
     # Written before the replay, so that an interrupt at the deadline leaves a file to upload.
     name = exercise.name
     receipt = Receipt(None, outcome.max, last_check=last_check(name), hints=hint_counts(name))
+    receipt = with_variants(receipt, path)
     outcome.has_hints = bool(receipt.hints)
     archive = _write(target, work, records, receipt)
     record_mark(path.parent, exercise.name, "handin", None, outcome.max)

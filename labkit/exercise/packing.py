@@ -9,16 +9,18 @@ import stat
 import time
 import zipfile
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
+from labkit.coursecopy.copy_seed import stored_seed
 from labkit.coursefiles.notebook_file import Attachment, read_file
-from labkit.grading.submissions.receipt import PROGRESS_FILE, RECEIPT_FILE
+from labkit.grading.submissions.receipt import PROGRESS_FILE, RECEIPT_FILE, Receipt
 from labkit.grading.submissions.uploads import MAX_ATTACHED_BYTES, MAX_ATTACHMENTS
 from labkit.judging.exercise import HANDOUT, PLANTED
+from labkit.lesson_labs.incident_records import recorded_variants
 
-__all__ = ["Work", "collect_work", "secret_in"]
+__all__ = ["Work", "collect_work", "secret_in", "with_variants"]
 
 _NOT_WORK = {"checks.py", "exercise.toml", PLANTED, HANDOUT, RECEIPT_FILE, PROGRESS_FILE}
 _CACHES = {"__pycache__", "__MACOSX", ".ipynb_checkpoints", ".DS_Store", ".git"}
@@ -78,6 +80,12 @@ def collect_work(notebook: Path, exercise: str) -> Work:
                 work.left_out[name] = error.message
     work.files.sort(key=lambda file: file.path)
     return work
+
+
+def with_variants(receipt: Receipt, notebook: Path) -> Receipt:
+    """Return a receipt with the selected lab's variants, and the seed of the notebook's copy."""
+    copy = notebook.resolve().parent.parent.parent  # COPY/exercises/NAME/NAME.ipynb
+    return replace(receipt, variants=recorded_variants(), drawn_seed=stored_seed(copy))
 
 
 def secret_in(data: bytes) -> str:

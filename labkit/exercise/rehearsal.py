@@ -14,10 +14,11 @@ from labkit.commands.grammar.dispatch import parse_command_line, whole_number
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface
 from labkit.coursefiles.editions import edition_folder
+from labkit.coursefiles.notebook_file import Attachment
 from labkit.exercise import instant
 from labkit.exercise.comparison import describe_rehearsal
 from labkit.exercise.exercise_lab import exercise_lab
-from labkit.exercise.packing import collect_work
+from labkit.exercise.packing import collect_work, with_variants
 from labkit.grader_mode import is_grading
 from labkit.grading.exercise_lookup import find_exercise
 from labkit.grading.reports.result import Result
@@ -26,6 +27,7 @@ from labkit.grading.runner import open_grader
 from labkit.grading.self_check import prepare_grader
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.grading.submissions.original import original_exercise
+from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
 from labkit.judging.exercise import Exercise
 from labkit.judging.report_json import ReportJson
 
@@ -78,7 +80,8 @@ def rehearse(path: Path, exercise: Exercise, seed: int | None) -> StudentView:
         )
     with original_exercise(exercise.folder) as original:
         work = collect_work(path, original.name)
-        result, seed = grade_archive(work.archive(), original, seed)
+        receipt = Attachment(RECEIPT_FILE, with_variants(Receipt(), path).encode())
+        result, seed = grade_archive(work.archive([receipt]), original, seed)
     if result.status != "ok":
         result.notes += [f"without {name}: {reason}" for name, reason in work.left_out.items()]
     return {**student_view(result, exercise.title), "reason": result.reason, "seed": seed}

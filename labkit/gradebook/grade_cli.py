@@ -38,17 +38,24 @@ from labkit.commands.grammar.dispatch import (
 from labkit.commands.grammar.flags import Flags, Validators
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface
-from labkit.coursefiles.incident_question import incident_names
+from labkit.coursefiles.course_config import Course
+from labkit.coursefiles.incident_question import incident_cells
 from labkit.coursefiles.schedule import course_of, exercise_dates
 from labkit.exam.definition import Exam, is_exam
 from labkit.exam.grader import ExamGrader, with_exam_doubts
 from labkit.gradebook import sample_class
 from labkit.gradebook.grade_directory import GradeDirectory, Publication, RunSettings
+from labkit.gradebook.incident_answers import answer_text, marker_notes, quoted_share, shown_texts
 from labkit.gradebook.lms.matching import RosterIndex
 from labkit.gradebook.lms.roster import Roster, read_roster
 from labkit.gradebook.marks import read_marks
 from labkit.gradebook.merging import ABSENT
-from labkit.gradebook.seeds import with_seed_doubts
+from labkit.gradebook.seeds import (
+    has_released_seeds,
+    with_public_seed_doubts,
+    with_seed_doubts,
+    with_undrawn_seed_doubts,
+)
 from labkit.gradebook.tables import Gradebook
 from labkit.gradebook.term import GradedExercise
 from labkit.gradebook.written_marks import WrittenMarks
@@ -57,11 +64,13 @@ from labkit.grading.replay.capacity import Capacity
 from labkit.grading.replay.exclusive import RunLock
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import Result
+from labkit.grading.reports.result_json import GradedIncident
 from labkit.grading.runner import Cancelled, Grader, open_grader
 from labkit.grading.self_check import format_duration, run_self_check
 from labkit.grading.submissions.discovery import Submission, find_submissions
 from labkit.judging.exercise import Exercise
-from labkit.practice.drills.incident_solution import model_explanation
+from labkit.practice.drills.catalog import INCIDENTS
+from labkit.practice.drills.incident import drill_of
 from labkit.sandbox.factory import offers_user_ids
 
 __all__ = ["TABLE", "Options", "main", "open_grader", "read_options"]
@@ -247,7 +256,8 @@ def _load_exam(options: Options) -> Exam | None:
 def _grade(options: Options) -> int:
     exam = _load_exam(options)
     exercise = exam.as_exercise() if exam else Exercise.load(options.exercise)
-    exercise = exercise.in_course(None if exam else course_of(exercise.folder))
+    course = None if exam else course_of(exercise.folder)
+    exercise = exercise.in_course(course)
     submissions_dir, out = options.submissions.resolve(), options.out.resolve()
     if out == submissions_dir or out.is_relative_to(submissions_dir):
         raise InvalidParameter(
@@ -264,8 +274,9 @@ def _grade(options: Options) -> int:
     if options.due:
         _report_undated(submissions, "--due")
     directory = GradeDirectory(out)
-    if options.seeds_differ and (listed := roster or directory.roster):
-        submissions = with_seed_doubts(submissions, exercise, listed)
+    if not exam and options.seed is None:
+        listed = roster or directory.roster
+        submissions = _with_seed_doubts(submissions, exercise, course, listed, options)
     read_marks(out)  # a damaged file is reported before the run, not after it
     WrittenMarks(out)
     if other := directory.store.other_exercise(exercise.name):
@@ -313,6 +324,21 @@ def _grade(options: Options) -> int:
         except Cancelled:
             print("interrupted before any submission was graded", file=sys.stderr)
             return _INTERRUPTED
+
+
+def _with_seed_doubts(
+    submissions: Sequence[Submission],
+    exercise: Exercise,
+    course: Course | None,
+    roster: Roster | None,
+    options: Options,
+) -> list[Submission]:
+    """Add a doubt to each submission whose student has chosen the seed."""
+    if roster is not None and has_released_seeds(submissions, exercise, roster):
+        submissions = with_seed_doubts(submissions, exercise, roster)
+    elif not options.seeds_differ:
+        return with_undrawn_seed_doubts(submissions, exercise, course)
+    return with_public_seed_doubts(submissions, exercise, but_default=options.seeds_differ)
 
 
 def _report_undated(submissions: Sequence[Submission], deadline: str) -> None:
@@ -469,6 +495,7 @@ class _GradingRun:
         self._products = products
         self._book = Gradebook(directory.path, grader.exercise.title, products)
         self._results: dict[str, Result] = {}
+        self._stored = {result.student: result for result in self._store.load_all()}
         self._line = _ProgressLine()
 
     def _deadline(self, submissions: Sequence[Submission]) -> _Deadline:
@@ -487,7 +514,7 @@ class _GradingRun:
         return _Deadline(due, is_course_due=True, timezone=dates.timezone)
 
     def run(self, submissions: Sequence[Submission]) -> int:
-        stored = self._store.load_all()
+        stored = list(self._stored.values())
         submissions = _with_stored_names(submissions, stored)
         self._keep_earlier_results(submissions, stored)
         submissions = [s for s in submissions if s.student not in self._results]
@@ -583,24 +610,41 @@ class _GradingRun:
         for attachment in submission.attachments:
             work.update(attachment.data)
         exercise = self._grader.exercise.for_notebook(submission.notebook)
-        return replace(
+        result = replace(
             result.with_hints(exercise.hint_texts),
             origin=submission.origin,
             code=self._grader.own_code(submission)[:_MAX_CODE],
             work=work.hexdigest(),
             written=self._grader.written_answers(submission),
             hints_read=submission.receipt.hints if submission.receipt else None,
-            incident_answer=self._incident_answer(exercise, submission),
         )
+        result = self._with_incidents(result, submission, exercise)
+        stored = self._stored.get(result.student)
+        if result.incidents and stored and stored.work == result.work:
+            is_released = stored.incidents is None
+            result.earlier_score = stored.score if is_released else stored.earlier_score
+        return result
 
-    def _incident_answer(self, exercise: Exercise, submission: Submission) -> str:
-        """Return the model answer to the question on the incidents of this student's seed."""
-        if not exercise.question_points:
-            return ""
-        seed = self._grader.seed_for(submission.notebook)
-        names = incident_names(exercise.notebook)
-        markdown = "\n\n".join(model_explanation(name, seed) for name in names)
-        return re.sub(r"\*\*|\n```", "", markdown)  # the marking page shows plain text
+    def _with_incidents(self, result: Result, submission: Submission, exercise: Exercise) -> Result:
+        """Return a result with the student's variants, and what their written answer needs."""
+        seed, cells = self._grader.seed_for(submission.notebook), incident_cells(exercise.notebook)
+        variants = self._grader.variants_for(submission) if submission.notebook else {}
+        incidents, notes, shown = [], [], []
+        for name, recorded in variants.items():
+            if name not in INCIDENTS:  # a mistake in the exercise, which its checks report
+                continue
+            checks = [check.name for check in exercise.checks if check.cell in cells[name]]
+            [variant] = drill_of(name, seed, recorded).names
+            incidents.append(GradedIncident(name=name, variant=variant, checks=checks))
+            if answer_text(result.written):
+                notes.append(marker_notes(name, seed, recorded))
+                shown += shown_texts(name, seed, recorded)
+        return replace(
+            result,
+            incidents=incidents,
+            incident_answer="\n\n".join(notes),
+            quoted_share=quoted_share(answer_text(result.written), shown),
+        )
 
     def _collect_result(self, future: Future[Result], submission: Submission) -> None:
         if future.cancelled():

@@ -16,6 +16,7 @@ from zoneinfo import ZoneInfo
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.listing import abbreviate
 from labkit.base.text_files import read_settings
+from labkit.gradebook.incident_answers import with_answer_doubts
 from labkit.gradebook.lms.roster import Roster, read_roster
 from labkit.gradebook.marks import read_marks
 from labkit.gradebook.merging import merge
@@ -24,6 +25,7 @@ from labkit.gradebook.policy import Policy, parse_policy
 from labkit.gradebook.resemblance import Pair, group_pairs, similar_pairs, solution_pairs
 from labkit.gradebook.tables import Gradebook
 from labkit.gradebook.written_marks import WrittenMarks
+from labkit.grading.replay.added_goals import EARNS_LESS
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import (
     Result,
@@ -35,6 +37,7 @@ from labkit.grading.reports.result import (
 )
 from labkit.grading.submissions.attempts import HAS_SOLUTION, SAME_CODE
 from labkit.grading.submissions.origin import Origin
+from labkit.judging.report import format_points
 
 __all__ = ["GradeDirectory", "Publication", "RunSettings"]
 
@@ -128,6 +131,17 @@ def _with_edition_doubts(results: Sequence[Result], settings: RunSettings) -> li
         replace(row, review=[*row.review, _EARLIER.format(row.edition)]) if row.edition else row
         for row in results
     ]
+
+
+def _with_regrade_doubt(result: Result) -> Result:
+    """List a mark below the one that 0.8.0 gave to the same files, whatever the cause."""
+    earlier = result.earlier_score
+    is_listed = any(reason.startswith(EARNS_LESS) for reason in result.review)
+    if earlier is None or result.score is None or result.score >= earlier or is_listed:
+        return result
+    reason = f"{EARNS_LESS}, which gave {format_points(earlier)} to the same files"
+    saved_score = min(max(earlier, result.saved_score or 0), result.max)
+    return replace(result, review=[reason, *result.review], saved_score=saved_score)
 
 
 class GradeDirectory:
@@ -235,6 +249,7 @@ class GradeDirectory:
         ]
         for add_doubts in (_with_solution_doubts, _with_group_doubts, _with_edition_doubts):
             results = add_doubts(results, settings)
+        results = with_answer_doubts(list(map(_with_regrade_doubt, results)))
         if settings.is_course_due:
             results = [_in_timezone(result, settings.timezone) for result in results]
         graded = {result.student for result in results}

@@ -32,7 +32,8 @@ class Mark:
     """A decision on one student or group. Without `points`, the checks' points stand.
 
     `work` identifies the files that were judged, and `maximum` the points that could be earned.
-    `reviewed` has the reasons for review that the decision settles.
+    `reviewed` has the reasons for review that the decision settles. A 0 for a case that had no
+    mark `is_whole`: it stands for the written answers too.
     """
 
     points: float | None = None
@@ -40,6 +41,7 @@ class Mark:
     work: str = ""
     maximum: float = 0.0
     reviewed: tuple[str, ...] = ()
+    is_whole: bool = False
 
     def settles(self, reason: str) -> bool:
         """Return whether a reason was reviewed. Its details, after a semicolon, may differ."""
@@ -96,7 +98,8 @@ def decide(
         )
     reasons = tuple(sorted({*earlier.reviewed, *(reason for row in rows for reason in row.review)}))
     comment = earlier.comment if comment is None else comment
-    marks[student] = Mark(points, comment, rows[0].work, rows[0].checks_max, reasons)
+    is_whole = points == 0 and (rows[0].score is None or earlier.is_whole)
+    marks[student] = Mark(points, comment, rows[0].work, rows[0].checks_max, reasons, is_whole)
 
 
 def parse_mark(text: str, row: Result) -> float:

@@ -166,6 +166,8 @@ def _apply(mark: Mark, row: Result) -> None:
         earned = "no mark" if row.score is None else format_points(row.score)
         row.reason = f"the mark was set by hand; it was {earned} ({row.status})"
         row.status, row.score = MARKED, mark.points
+        # Answers that came after the decision are marked as usual.
+        row.is_zeroed = mark.is_whole and mark.work == row.work
     if row.score is not None:
         row.review = [reason for reason in row.review if not mark.settles(reason)]
     if mark.work != row.work:

@@ -104,13 +104,13 @@ class ReviewServer(ThreadingHTTPServer):
             self.directory.publish(files)
         for group in groups[index + 1 :] + groups[:index]:
             if group.answer.score is None:
-                return group.answer.digest
+                return group.key
         return "../"
 
     def _find_answer(self, digest: str) -> tuple[list[AnswerGroup], int]:
         for groups in answer_groups(self.directory.grades()).values():
             for index, group in enumerate(groups):
-                if group.answer.digest == digest:
+                if group.key == digest:
                     return groups, index
         raise Conflict("this answer or its question has changed since the page was loaded")
 

@@ -1,14 +1,21 @@
-"""The seed of each student on a roster, and the files that take it to Moodle and Canvas."""
+"""Personal seeds: those of a roster, the files that deliver them, and doubts about a hand-in's."""
 
 from __future__ import annotations
 
 import hashlib
 import io
+import re
 import zipfile
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
+from labkit.base.errors import InvalidParameter
+from labkit.coursefiles.course_config import Course
+from labkit.coursefiles.course_directory import builtin_course
+from labkit.coursefiles.notebook_file import read_notebook
+from labkit.coursefiles.seed_cell import DRAWN_SEEDS
 from labkit.gradebook.lms.matching import RosterIndex
 from labkit.gradebook.lms.roster import Person, Roster
 from labkit.gradebook.tables import csv_text
@@ -17,9 +24,17 @@ from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.judging.exercise import Exercise
 
-__all__ = ["seeds_of", "with_seed_doubts", "write_deliveries"]
+__all__ = [
+    "has_released_seeds",
+    "seeds_of",
+    "with_public_seed_doubts",
+    "with_seed_doubts",
+    "with_undrawn_seed_doubts",
+    "write_deliveries",
+]
 
 _SEEDS = 10**6
+_WORKED_SEED = re.compile(r"(?m)^### \S+ \(seed (\d+)\)$")
 
 
 def _owner(person: Person) -> str:
@@ -40,27 +55,96 @@ def seeds_of(exercise: Exercise, people: Sequence[Person]) -> dict[str, int]:
     return seeds
 
 
+def has_released_seeds(
+    submissions: Sequence[Submission], exercise: Exercise, roster: Roster
+) -> bool:
+    """Return whether any submission has a seed of the roster. If not, none was handed out."""
+    released = seeds_of(exercise, roster.people).values()
+    return not set(released).isdisjoint(_used_seeds(submissions).values())
+
+
+def _used_seeds(submissions: Sequence[Submission]) -> dict[str, int | None]:
+    return {s.student: notebook_seed(s.notebook) for s in submissions if s.notebook is not None}
+
+
 def with_seed_doubts(
     submissions: Sequence[Submission], exercise: Exercise, roster: Roster
 ) -> list[Submission]:
-    """Add a doubt to each submission whose seed is not the one that was released to its student.
-
-    If nobody has a released seed, the students chose their own, and there is nothing to compare.
-    """
+    """Add a doubt to each submission whose seed is not the one that was released to its student."""
     seeds, index = seeds_of(exercise, roster.people), RosterIndex(roster)
     holders = {seed: owner for owner, seed in seeds.items()}
-    used = {s.student: notebook_seed(s.notebook) for s in submissions if s.notebook is not None}
-    is_released = not holders.keys().isdisjoint(used.values())
+    used = _used_seeds(submissions)
     checked = []
     for submission in submissions:
         seed = used.get(submission.student)
         own = {seeds[_owner(p)] for p in index.match(submission.student, submission.origin).owners}
         doubts = submission.doubts
-        if is_released and own and seed not in (None, notebook_seed(exercise.notebook), *own):
+        if own and seed not in (None, notebook_seed(exercise.notebook), *own):
             holder = holders.get(seed or 0, "nobody on the roster")
             doubts += (f"the seed {seed} was released to {holder}; this student's is {min(own)}",)
         checked.append(replace(submission, doubts=doubts))
     return checked
+
+
+def with_undrawn_seed_doubts(
+    submissions: Sequence[Submission], exercise: Exercise, course: Course | None
+) -> list[Submission]:
+    """Where copies of the course draw the seeds, add a doubt to each that was not drawn."""
+    used, public = _used_seeds(submissions), _public_seeds(exercise)
+    default = notebook_seed(exercise.notebook)
+    were_drawn = any(seed in DRAWN_SEEDS for seed in used.values() if seed is not None)
+    is_personal = were_drawn or (course is not None and course.personal_seeds)
+    # labkit's own exercises are also used in older copies and in releases, which draw no seed.
+    is_builtin = course is not None and course.root == builtin_course()
+    accepts_default = is_builtin and not were_drawn
+    checked = []
+    for submission in submissions:
+        seed = used.get(submission.student)
+        seed = default if seed is None else seed
+        drawn = submission.receipt.drawn_seed if submission.receipt else None
+        if seed is None or default is None or submission.is_blank(exercise):
+            cause = ""
+        elif drawn is not None:
+            cause = f"their copy of the course drew {drawn}" if seed != drawn else ""
+        elif is_personal and seed not in DRAWN_SEEDS and not (seed == default and accepts_default):
+            cause = "a copy of the course draws one of ten digits"
+        else:
+            cause = ""
+        if cause and seed is not None:
+            details = "; ".join(filter(None, (public.get(seed), cause)))
+            doubt = f"the seed {seed} is not the student's own; {details}"
+            checked.append(replace(submission, doubts=(*submission.doubts, doubt)))
+        else:
+            checked.append(submission)
+    return checked
+
+
+def with_public_seed_doubts(
+    submissions: Sequence[Submission], exercise: Exercise, *, but_default: bool
+) -> list[Submission]:
+    """Where seeds were handed out, add a doubt to each that everybody knows."""
+    used, public = _used_seeds(submissions), _public_seeds(exercise)
+    if but_default:  # the grader lists it
+        public.pop(notebook_seed(exercise.notebook) or 0, None)
+    checked = []
+    for submission in submissions:
+        seed, doubts = used.get(submission.student), submission.doubts
+        if seed is not None and seed in public:
+            doubts += (f"the seed {seed} is not the student's own; {public[seed]}",)
+        checked.append(replace(submission, doubts=doubts))
+    return checked
+
+
+def _public_seeds(exercise: Exercise) -> dict[int, str]:
+    """Return the seeds that everybody knows, each with the reason."""
+    seeds = {}
+    with suppress(InvalidParameter):  # the self-check reports a missing solution
+        for cell in read_notebook(exercise.solution_path).cells:
+            for seed in _WORKED_SEED.findall(cell.source):
+                seeds[int(seed)] = "the public solution works through it"
+    if (default := notebook_seed(exercise.notebook)) is not None:
+        seeds[default] = "it is the exercise's default"
+    return seeds
 
 
 def write_deliveries(

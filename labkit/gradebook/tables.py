@@ -6,10 +6,12 @@ import csv
 import io
 import json
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from labkit.base.sanitize import for_terminal
+from labkit.gradebook.check_points import decided_checks, incident_hints, incident_points
+from labkit.gradebook.merging import MARKED
 from labkit.gradebook.pages.html_report import render
 from labkit.gradebook.spreadsheet import spreadsheet
 from labkit.grading.reports.output_files import OutputFiles
@@ -25,6 +27,7 @@ __all__ = [
 
 GRADES_COLUMNS = ("student", "exercise", "score", "max", "status", "attempt", "seconds")
 _POLICY_COLUMNS = ("earned", "penalty", "bonus")
+_INCIDENT_COLUMNS = ("variant", "incident_points", "incident_hints")
 _REVIEW_COLUMNS = ("student", "exercise", "status", "score", "reason")
 # A cell starts at the beginning of the text and after the separators of other locales, since
 # quoting protects only commas. Some spreadsheets also accept full-width signs.
@@ -74,6 +77,10 @@ class Gradebook:
             columns += ("name",)
             for index, result in enumerate(ordered):
                 grades[index] += (result.origin.name,)
+        incident_columns = _incident_columns(ordered)
+        columns += incident_columns
+        for index, result in enumerate(ordered):
+            grades[index] += tuple(map(_as_text, _incident_cells(result, len(incident_columns))))
         review = [
             (
                 result.student,
@@ -97,6 +104,7 @@ class Gradebook:
         checks = list(dict.fromkeys(check for scores in points.values() for check in scores))
         titles = [title if number == 1 else f"{title} ({number})" for title, number in checks]
         has_policy = any(result.adjustments for result in ordered)
+        incident_columns = _incident_columns(ordered)
         columns = (
             "student",
             "score",
@@ -110,6 +118,7 @@ class Gradebook:
             "group",
             "comment",
             *(_POLICY_COLUMNS if has_policy else ()),
+            *incident_columns,
         )
         rows = [
             (
@@ -118,6 +127,7 @@ class Gradebook:
                 *(_flat("; ".join(_open_matters(result))), _flat(result.attempt)),
                 *(_flat(result.origin.late), _flat(result.submitted_as), result.comment),
                 *(_policy(result) if has_policy else ()),
+                *_incident_cells(result, len(incident_columns)),
             )
             for result in ordered
         ]
@@ -135,6 +145,31 @@ def _policy(result: Result) -> tuple[float | None, float, float]:
     changes = result.adjustments.values()
     earned = result.score if result.earned is None else result.earned
     return earned, sum(-min(n, 0) for n in changes), sum(max(n, 0) for n in changes)
+
+
+def _incident_columns(results: Sequence[Result]) -> tuple[str, ...]:
+    """Return the headings for each incident. From the second on, they end with its number."""
+    columns: tuple[str, ...] = ()
+    for index in range(max((len(result.variants) for result in results), default=0)):
+        columns += tuple(f"{name}_{index + 1}" if index else name for name in _INCIDENT_COLUMNS)
+    return columns
+
+
+def _incident_cells(result: Result, count: int) -> list[str | float | None]:
+    """Return `count` cells with the variant, the points and the hints of each incident."""
+    checks = decided_checks(result) if result.status == MARKED else result.checks
+    cells: list[str | float | None] = []
+    for incident in result.incidents or ():
+        points = incident_points(checks, incident)
+        score = points["score"] if points and result.score is not None else None
+        cells += [incident["variant"], score, incident_hints(result, incident)]
+    return cells + [None] * (count - len(cells))
+
+
+def _as_text(cell: str | float | None) -> str:
+    if cell is None:
+        return ""
+    return cell if isinstance(cell, str) else format_points(cell)
 
 
 def _in_a_list_of_names(result: Result) -> tuple[str, str]:

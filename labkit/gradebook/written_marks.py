@@ -76,7 +76,9 @@ class WrittenMarks:
         answers = []
         for answer in row.written:
             mark = self.get(row, answer)
-            if mark is not None and mark.digest == answer.digest:
+            if row.is_zeroed:
+                answers.append(replace(answer, score=0.0))
+            elif mark is not None and mark.digest == answer.digest:
                 answers.append(replace(answer, score=mark.points, comment=mark.comment))
             else:
                 answers.append(answer)

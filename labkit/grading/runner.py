@@ -18,10 +18,12 @@ from pathlib import Path
 from typing import Any, cast
 
 from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.coursefiles.incident_question import incident_names
 from labkit.coursefiles.notebook_file import Attachment, Notebook
 from labkit.coursefiles.seed_cell import DRAWN_SEEDS
 from labkit.grading.cell_runner import Journal, session_engine
 from labkit.grading.needs import unmet_needs
+from labkit.grading.replay.added_goals import explains_shortfall, list_added_goals
 from labkit.grading.replay.confirmations import reply_files
 from labkit.grading.replay.difference import first_difference
 from labkit.grading.replay.exclusive import RunLock
@@ -58,12 +60,14 @@ from labkit.grading.reports.status import Evidence, Suspicions, decide
 from labkit.grading.submissions.attempts import SAME_CODE
 from labkit.grading.submissions.discovery import Submission
 from labkit.grading.submissions.given_cells import notebook_seed
+from labkit.grading.submissions.variants import variant_files
 from labkit.grading.submissions.written import WrittenAnswer, written_answers, written_solutions
 from labkit.judging.checks import Check
 from labkit.judging.exercise import Exercise, Limits
 from labkit.judging.report import Report, first_code_line, run_all
 from labkit.judging.state.images import image_ids
 from labkit.judging.state.inventory import take_inventory
+from labkit.lesson_labs.incident_records import Variant
 from labkit.recording.exported_manifests import portable_file
 from labkit.recording.recorded_ids import RecordedIds
 from labkit.sandbox.factory import open_factory
@@ -114,6 +118,8 @@ class Grader:
     after_cell: Callable[[Shell, str], None] | None = None
     pauses: Mapping[str, float] = field(default_factory=dict)
     """The seconds to wait before typed commands, by their ID."""
+    variants: Mapping[str, Variant] = field(default_factory=dict)
+    """The variants to build and to judge, by incident. Without one, the seed selects it."""
     _maximum: float = field(init=False, default=0.0)
 
     def __post_init__(self) -> None:
@@ -168,14 +174,9 @@ class Grader:
             result.reason = "no code was written"
         else:
             trusted = self.exercise.notebook if self.exercise.files_only else notebook
-            result = self._run_until_sure(submission, trusted)
-        difference = result.evidence
-        compare_with_saved(result, self._students_checks(submission, notebook))
-        if receipt := submission.receipt:
-            compare_with_receipt(result, receipt)
-            # The receipt has no mark yet while the student hands in, and needs the evidence too.
-            if receipt.score is None or points_below(result, receipt):
-                result.evidence = result.evidence or difference
+            grader = replace(self, variants=self.variants_for(submission))
+            result = grader._run_until_sure(submission, trusted)
+        self._compare_with_seen(result, submission)
         for path in submission.discarded:
             remark = f"the given file {path} was edited, and is graded as it was handed out"
             result.notes.append(remark)
@@ -184,6 +185,23 @@ class Grader:
         if result.score is None or result.status == "timeout":
             result.review.insert(0, f"{result.status}: {result.reason}")
         return result
+
+    def _compare_with_seen(self, result: Result, submission: Submission) -> None:
+        """List a result for review if the student has seen another mark."""
+        saved, receipt = self._students_checks(submission, submission.notebook), submission.receipt
+        seen = [check.score for check in saved]
+        if receipt and receipt.score is not None:
+            seen.append(receipt.score)
+        if explains_shortfall(result, seen):
+            result.evidence = {}  # no cell is to blame
+            return
+        difference = result.evidence
+        compare_with_saved(result, saved)
+        if receipt:
+            compare_with_receipt(result, receipt)
+            # The receipt has no mark yet while the student hands in, and needs the evidence too.
+            if receipt.score is None or points_below(result, receipt):
+                result.evidence = result.evidence or difference
 
     def _students_checks(
         self, submission: Submission, notebook: Notebook | None
@@ -247,6 +265,8 @@ class Grader:
             conditions += exercise.digest.hex()
         if submission.receipt and submission.receipt.last_check:
             conditions += repr(submission.receipt.last_check)
+        if submission.variants:
+            conditions += repr(submission.variants)
         return submission_digest(submission, conditions + str(submission.receipt or ""))
 
     def seed_for(self, notebook: Notebook | None) -> int:
@@ -255,6 +275,12 @@ class Grader:
             return self.seed
         seed = notebook_seed(notebook) if notebook else None
         return default_seed(self.exercise.notebook) if seed is None else seed
+
+    def variants_for(self, submission: Submission) -> dict[str, Variant]:
+        """Return the record of each incident's variant. Work without one is taken for 0.8.0's."""
+        unrecorded = Variant(self.seed_for(submission.notebook))
+        names = incident_names(self.exercise.for_notebook(submission.notebook).notebook)
+        return {name: submission.variants.get(name, unrecorded) for name in names}
 
     def _seed_doubts(self, submission: Submission) -> list[str]:
         if submission.notebook is None or self.seed is not None:
@@ -349,7 +375,7 @@ class Grader:
         if self.cancelled():
             raise Cancelled
         evidence, start = Evidence(), time.monotonic()
-        files = (*map(portable_file, files), *reply_files(notebook))
+        files = (*map(portable_file, files), *reply_files(notebook), *variant_files(self.variants))
         try:
             lab = self.factory.open(
                 self.exercise, limits=self.limits, attachments=files, cancelled=self.cancelled
@@ -374,6 +400,9 @@ class Grader:
             result.report = report_json(evidence.report)
             result.score = evidence.report.score
         result.__post_init__()
+        if evidence.report is not None:
+            list_added_goals(result, evidence.report)
+            result.review += _doubts(evidence.report)
         if result.status != "ok":
             result.review += _missing_images(result.troubles)
         result.review += evidence.suspicions.remarks
@@ -451,7 +480,8 @@ class Grader:
         images = image_ids(lab.world(), exercise.images)
 
         def evaluate(checks: Sequence[Check]) -> Report:
-            return replace(run_all(exercise.name, checks, lab.world(seed=seed)), images=images)
+            world = lab.world(seed=seed, variants=self.variants)
+            return replace(run_all(exercise.name, checks, world), images=images)
 
         observer = LabObserver(*lab.clients(_OBSERVE_TIMEOUT_S))
         settler = None
@@ -561,6 +591,12 @@ def _quotes(notebook: Notebook, exercise: Exercise) -> dict[str, str]:
     grade_ids = {c.cell for c in exercise.checks if not c.hidden and c.stage is None}
     cells = ((name, notebook.by_grade_id(name)) for name in sorted(grade_ids))
     return {name: cell.source[:_MAX_QUOTE] for name, cell in cells if cell is not None}
+
+
+def _doubts(report: Report) -> list[str]:
+    """Return the reasons for review that the checks give."""
+    verdicts = (verdict for result in report.results for verdict in result.verdicts)
+    return list(dict.fromkeys(verdict.doubt for verdict in verdicts if verdict.doubt))
 
 
 def _missing_images(troubles: list[FailedCell]) -> list[str]:

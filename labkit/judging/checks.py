@@ -93,6 +93,10 @@ class Verdict:
     """Displays a view of the failure. `%check` calls it below the card."""
     conclude: Callable[[], str] | None = field(default=None, compare=False, repr=False)
     """Returns a debrief, and may record success. The student's Check calls it if all has passed."""
+    doubt: str = field(default="", compare=False, repr=False)
+    """A reason to list the submission for review, whether the verdict passes or not."""
+    added_goals: tuple[str, ...] = field(default=(), compare=False, repr=False)
+    """If work of 0.8.0 fails only on goals that were added since, their titles."""
 
     def __bool__(self) -> bool:
         return bool(self.passed)

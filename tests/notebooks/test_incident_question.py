@@ -11,6 +11,7 @@ from labkit.coursefiles.incident_question import ANSWER_ID
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.exercise.hint_counts import EXPLAIN, count_hint
 from labkit.gradebook.grade_directory import GradeDirectory
+from labkit.gradebook.pages.marking_page import answer_groups
 from labkit.gradebook.review_server import ReviewServer
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.practice.drills.incident import drill_of
@@ -69,9 +70,9 @@ def test_a_course_asks_for_an_explanation(tmp_path):
     assert not [reason for reason in early.review if "own code" in reason or "seed" in reason]
     assert (late.score, late.max) == (10, 12)
     with ReviewServer(directory) as server:
-        page = server.render_answer(late.written[0].digest)
+        page = server.render_answer(answer_groups([late])[ANSWER_ID][0].key)
     app = drill_of("volumes", seeds["late"]).values["app"]
-    assert "Model answer" in page
+    assert "What to look for" in page
     assert app in page
     assert "Cause:" not in (term / "grades/reports/late.html").read_text()
     report = (term / "grades/class-report.html").read_text()

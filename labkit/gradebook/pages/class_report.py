@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import statistics
 from collections import Counter, defaultdict
 from collections.abc import Sequence
@@ -10,13 +9,18 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from labkit.exercise.hint_counts import EXPLAIN
-from labkit.gradebook.merging import MARKED
+from labkit.gradebook.check_points import (
+    decided_checks,
+    incident_hints,
+    incident_points,
+    is_replay_in_doubt,
+)
 from labkit.gradebook.pages.charts import BLUE, VERMILION, as_image, new_axes
 from labkit.gradebook.pages.page import render_page, shortened
 from labkit.gradebook.pages.progress_report import class_progress
 from labkit.gradebook.term import GradedExercise, term_table
 from labkit.grading.reports.result import Result
-from labkit.grading.reports.result_json import GradedCheck
+from labkit.grading.reports.result_json import GradedIncident
 from labkit.judging.report import format_points
 
 if TYPE_CHECKING:
@@ -51,6 +55,8 @@ class _ExerciseSection:
     hardest: list[_CheckStatistics]
     helped: list[tuple[str, str]]
     """Each check's title, with how many of the students have read a hint for it."""
+    variants: list[tuple[str, int, str, str]]
+    """Each variant of the incidents, with its number of students, their points and their hints."""
     summary: str = ""
     charts: list[str] = field(default_factory=list)
 
@@ -63,13 +69,13 @@ def render_class_report(exercises: Sequence[GradedExercise], *, is_anonymous: bo
         title="Class report",
         is_anonymous=is_anonymous,
         progress=class_progress(exercises, is_anonymous=is_anonymous),
-        exercises=[_section(exercise) for exercise in exercises],
+        exercises=[_section(exercise, is_anonymous=is_anonymous) for exercise in exercises],
         term_headings=headings,
         term_rows=rows,
     )
 
 
-def _section(exercise: GradedExercise) -> _ExerciseSection:
+def _section(exercise: GradedExercise, *, is_anonymous: bool) -> _ExerciseSection:
     grades = exercise.grades
     scores = [row.score or 0 for row in grades if _is_final(row)]
     counts = Counter(row.status for row in grades)
@@ -79,6 +85,7 @@ def _section(exercise: GradedExercise) -> _ExerciseSection:
         waiting=sum(row.score is not None for row in grades) - len(scores),
         hardest=_hardest_checks(grades),  # known before the written answers are marked
         helped=_where_hints_were_read(grades),
+        variants=_variant_rows(grades, min_students=2 if is_anonymous else 1),
     )
     if scores:
         section.summary = (
@@ -94,35 +101,7 @@ def _section(exercise: GradedExercise) -> _ExerciseSection:
 
 def _is_final(row: Result) -> bool:
     """Return whether a row has a mark that is not waiting for the instructor."""
-    return row.score is not None and not row.unmarked and not _is_replay_in_doubt(row)
-
-
-def _is_replay_in_doubt(row: Result) -> bool:
-    is_doubtful = row.saved_score is not None or row.status == "timeout"
-    return is_doubtful and bool(row.review) and row.status != MARKED
-
-
-def _decided_checks(row: Result) -> list[GradedCheck]:
-    """Return the checks with the points that the final mark stands for, or none if unknown."""
-    if row.checks_score is None or _is_replay_in_doubt(row):
-        return []
-    checks = row.checks
-    if row.status != MARKED:
-        return checks
-    saved_scores = row.evidence.get("scores", {})
-    replayed = [entry["score"] for entry in checks]
-    full = [entry["max"] for entry in checks]
-    saved = [saved_scores.get(entry["name"], entry["score"]) for entry in checks]
-    for scores in (replayed, full, saved):
-        if math.isclose(sum(scores), row.checks_score, abs_tol=0.005):
-            return list(map(_with_score, checks, scores))
-    return []
-
-
-def _with_score(entry: GradedCheck, score: float) -> GradedCheck:
-    if score == entry["score"]:
-        return entry
-    return {**entry, "score": min(max(score, 0), entry["max"]), "losses": []}
+    return row.score is not None and not row.unmarked and not is_replay_in_doubt(row)
 
 
 def _hardest_checks(grades: Sequence[Result]) -> list[_CheckStatistics]:
@@ -132,7 +111,7 @@ def _hardest_checks(grades: Sequence[Result]) -> list[_CheckStatistics]:
     """
     checks: dict[str, _CheckStatistics] = {}
     for row in {row.submitted_as or row.student: row for row in grades}.values():
-        for entry in _decided_checks(row):
+        for entry in decided_checks(row):
             if entry["state"] not in ("broken", "ungradable"):
                 name, title = row.with_edition(entry["name"]), row.with_edition(entry["title"])
                 check = checks.setdefault(name, _CheckStatistics(title))
@@ -159,6 +138,38 @@ def _where_hints_were_read(grades: Sequence[Result]) -> list[tuple[str, str]]:
         titles[EXPLAIN] = "Explain, during an incident"
         students.update(titles[name] for name in row.hints_read or () if name in titles)
     return [(title, f"{count} of {len(reporting)}") for title, count in students.most_common()]
+
+
+def _variant_rows(grades: Sequence[Result], min_students: int) -> list[tuple[str, int, str, str]]:
+    """Return a row for each variant of the incidents. A group counts once, and no blank work."""
+    holders: dict[tuple[int, str], list[tuple[Result, GradedIncident]]] = defaultdict(list)
+    for row in {row.submitted_as or row.student: row for row in grades if row.report}.values():
+        for position, incident in enumerate(row.incidents or ()):
+            holders[position, row.with_edition(incident["variant"])].append((row, incident))
+    rows = []
+    for (_, variant), students in sorted(holders.items()):
+        points, hints = [], []
+        for row, incident in students:
+            if earned := incident_points(decided_checks(row), incident):
+                points.append(earned)
+            if (count := incident_hints(row, incident)) is not None:
+                hints.append(count)
+        mean_points = mean_hints = "not known"
+        if len(points) >= min_students:
+            mean = format_points(statistics.fmean(earned["score"] for earned in points))
+            mean_points = f"{mean} of {format_points(points[0]['max'])}"
+            mean_points += _counted(len(points), len(students))
+        if len(hints) >= min_students:
+            mean_hints = format_points(statistics.fmean(hints)) + _counted(
+                len(hints), len(students)
+            )
+        if len(students) >= min_students:
+            rows.append((variant, len(students), mean_points, mean_hints))
+    return rows
+
+
+def _counted(count: int, students: int) -> str:
+    return "" if count == students else f" (for {count} of them)"
 
 
 def _histogram(scores: Sequence[float], maximum: float) -> Axes:

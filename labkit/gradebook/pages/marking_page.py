@@ -1,17 +1,19 @@
 """The pages on which one written question is marked across the class.
 
 Names are folded away, and the order is that of the answers' digests, so marking is blind. Students
-with the same answer, such as a group or all who wrote nothing, are marked together.
+with the same answer, such as a group or all who wrote nothing, are marked together, unless the
+question is on an incident and they had different faults.
 """
 
 from __future__ import annotations
 
+import hashlib
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from string import ascii_lowercase
 
-from labkit.coursefiles.incident_question import ANSWER_ID
+from labkit.coursefiles.incident_question import ANSWER_ID, RELEASED_QUESTION
 from labkit.coursefiles.pictures import DATA_URL
 from labkit.gradebook.pages.page import render_page
 from labkit.gradebook.written_marks import WrittenMarks
@@ -29,6 +31,11 @@ class AnswerGroup:
     rows: list[Result] = field(default_factory=list)
 
     @property
+    def key(self) -> str:
+        """The group's part of an address."""
+        return _key(self.rows[0], self.answer)
+
+    @property
     def text(self) -> str:
         return self.answer.text or "(no answer)"
 
@@ -41,22 +48,30 @@ class AnswerGroup:
         return self.answer.score is not None
 
 
+def _key(row: Result, answer: WrittenAnswer) -> str:
+    """Return what the answers that are marked together have in common."""
+    if answer.id != ANSWER_ID or not answer.text:
+        return answer.digest
+    shared = (answer.digest, answer.question, row.variants)
+    return hashlib.sha256(ascii(shared).encode()).hexdigest()[:24]
+
+
 def answer_groups(grades: Sequence[Result]) -> dict[str, list[AnswerGroup]]:
     """Return the different answers to each question, by its ID."""
     questions: dict[str, dict[str, AnswerGroup]] = {}
     for row in grades:
         for answer in row.written:
             groups = questions.setdefault(answer.id, {})
-            if row.score is None and not answer.text:
+            if row.is_zeroed or (row.score is None and not answer.text):
                 continue
-            group = groups.setdefault(answer.digest, AnswerGroup(answer))
+            group = groups.setdefault(_key(row, answer), AnswerGroup(answer))
             group.rows.append(row)
             if answer.score is None:  # a latecomer reopens the group
                 group.answer = answer
     result = {}
     for question, groups in questions.items():
         if groups:
-            result[question] = [groups[digest] for digest in sorted(groups)]
+            result[question] = [groups[key] for key in sorted(groups)]
     return result
 
 
@@ -67,7 +82,7 @@ def render_marking(
     group = groups[index]
     answer = group.answer
     is_on_incident = answer.id == ANSWER_ID
-    if is_on_incident and answer.text:  # students with one answer may have two incidents
+    if is_on_incident and answer.text:  # one variant has other names for each seed
         reference = "\n\n".join(dict.fromkeys(row.incident_answer for row in group.rows))
     rubric = dict(zip(ascii_lowercase, marks.rubric(answer.id), strict=False))
     return render_page(
@@ -76,10 +91,13 @@ def render_marking(
         groups=groups,
         group=group,
         number=index + 1,
-        previous=groups[index - 1].answer,
-        following=groups[(index + 1) % len(groups)].answer,
+        previous=groups[index - 1],
+        following=groups[(index + 1) % len(groups)],
         earlier=next(filter(None, (marks.get(row, answer) for row in group.rows)), None),
         is_on_incident=is_on_incident,
+        asks_for_cause=RELEASED_QUESTION in answer.question,
+        quoted_share=max(row.quoted_share for row in group.rows) if is_on_incident else 0,
+        has_twin=any(other.answer.text == answer.text for other in groups if other is not group),
         rubric=rubric,
         rubric_json=json.dumps(rubric),
         reference=DATA_URL.sub("", reference).strip(),

@@ -12,6 +12,7 @@ from labkit.gradebook.merging import ABSENT, MARKED
 from labkit.gradebook.pages.marking_page import answer_groups
 from labkit.gradebook.pages.page import render_page
 from labkit.gradebook.resemblance import Pair
+from labkit.grading.replay.added_goals import EARNS_LESS
 from labkit.grading.reports.result import Result, slug
 from labkit.grading.reports.student_view import describe_adjustments
 from labkit.judging.report import format_points
@@ -84,7 +85,9 @@ def _choices(row: Result) -> dict[str, str]:
     """Return the label of each button that decides a case, by the value that it sends."""
     choices = {}
     if row.saved_score is not None:
-        choices["saved"] = f"Give the saved mark: {format_points(row.saved_score)}"
+        is_earlier = any(reason.startswith(EARNS_LESS) for reason in row.review)
+        kind = "earlier" if is_earlier else "saved"
+        choices["saved"] = f"Give the {kind} mark: {format_points(row.saved_score)}"
     if row.checks_score is not None:
         action = "Keep the mark" if row.status == MARKED else "Accept the replayed mark"
         choices["replayed"] = f"{action}: {format_points(row.checks_score)}"

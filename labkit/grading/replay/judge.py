@@ -155,5 +155,7 @@ def _may_be_decided_later(report: Report) -> bool:
     return not all(result.is_unavailable_stage for result in report.undecided)
 
 
-def _rank(report: Report) -> tuple[float, bool]:
-    return report.score, not report.undecided
+def _rank(report: Report) -> tuple[float, bool, bool]:
+    # Cleaning up after `%check` must not hide why earlier work has lost points.
+    has_added_goals = any(loss.added_goals for result in report.results for loss in result.losses)
+    return report.score, not report.undecided, has_added_goals

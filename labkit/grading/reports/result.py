@@ -15,7 +15,13 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
 from labkit.base.stored_file import replace_file
-from labkit.grading.reports.result_json import FailedCell, GradedCheck, GradedReport, ReviewEvidence
+from labkit.grading.reports.result_json import (
+    FailedCell,
+    GradedCheck,
+    GradedIncident,
+    GradedReport,
+    ReviewEvidence,
+)
 from labkit.grading.reports.status import NEVER_ZERO
 from labkit.grading.submissions.discovery import Submission
 from labkit.grading.submissions.origin import Origin
@@ -86,6 +92,14 @@ class Result:
     """The hints that the student has read, by check, if the hand-in reports them."""
     incident_answer: str = ""
     """The model answer to the written question on the student's incidents."""
+    incidents: list[GradedIncident] | None = None
+    """The student's incidents, or None in a result that 0.8.0 stored."""
+    earlier_score: float | None = None
+    """The mark that 0.8.0 stored for the same files, if they have an incident."""
+    quoted_share: float = 0.0
+    """How much of the written answer on the incidents is text that labkit shows to students."""
+    is_zeroed: bool = False
+    """Whether the instructor gave 0 for the checks and the written answers, in a final grade."""
 
     def __post_init__(self) -> None:
         if self.status in NEVER_ZERO:
@@ -100,6 +114,11 @@ class Result:
     def visible_checks(self) -> list[GradedCheck]:
         """The results of the checks that the student may see."""
         return [check for check in self.checks if not check.get("hidden")]
+
+    @property
+    def variants(self) -> list[str]:
+        """The variant of each incident."""
+        return [incident["variant"] for incident in self.incidents or ()]
 
     @property
     def images(self) -> dict[str, str]:

@@ -14,6 +14,7 @@ __all__ = [
     "CellDifference",
     "FailedCell",
     "GradedCheck",
+    "GradedIncident",
     "GradedReport",
     "ReviewEvidence",
     "StateComparison",
@@ -36,6 +37,16 @@ class GradedReport(Points):
     checks: list[GradedCheck]
     images: dict[str, str]
     """The IDs of the exercise's images in the grader's lab, by name."""
+
+
+class GradedIncident(TypedDict):
+    """One of a student's incidents."""
+
+    name: str
+    variant: str
+    """The name of the fault that it was graded with."""
+    checks: list[str]
+    """The names of the checks that judge it."""
 
 
 class FailedCell(ReplayedCell):

@@ -19,6 +19,7 @@ from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.receipt import Receipt
 from labkit.judging.exercise import Exercise
 from labkit.judging.similarity import is_distinctive
+from labkit.lesson_labs.incident_records import Variant
 
 __all__ = ["DUPLICATES", "CandidateFile", "Submission", "choose_submission"]
 
@@ -72,6 +73,8 @@ class Submission:
     receipt: Receipt | None = None
     progress: bytes = field(default=b"", repr=False)
     """The untrusted progress file that came with the notebook. No mark depends on it."""
+    variants: dict[str, Variant] = field(default_factory=dict)
+    """The untrusted record of the student's variants, by incident."""
 
     def is_blank(self, exercise: Exercise) -> bool:
         """Return whether the student has neither written a cell nor changed an editable file."""

@@ -42,6 +42,7 @@ from labkit.grading.submissions.uploads import (
     list_zip,
     read_attachments,
 )
+from labkit.grading.submissions.variants import saved_variants
 from labkit.judging.exercise import Exercise
 from labkit.judging.similarity import is_distinctive, max_unusual_holders
 from labkit.judging.solution_calls import solution_call
@@ -232,7 +233,7 @@ def _submission(student: str, files: _StudentFiles, source: Path, exercise: Exer
         missing = Submission(student, "", "none", b"", None, reason, is_missing=True)
         latest = max(files.uploads, key=lambda upload: upload.modified)
         return replace(missing, doubts=tuple(files.doubts), origin=latest.origin)
-    submission = _with_records(submission, beside)
+    submission = _with_variants(_with_records(submission, beside))
     origin = submission.origin
     if not origin.platform and "timestamp.txt" in beside:
         origin = _nbgrader_origin(beside["timestamp.txt"])
@@ -295,6 +296,19 @@ def _with_records(submission: Submission, beside: dict[str, Upload]) -> Submissi
         return replace(submission, receipt=Receipt.parse(_read_record(receipt)))
     except InvalidParameter as error:
         return replace(submission, doubts=(*submission.doubts, error.message))
+
+
+def _with_variants(submission: Submission) -> Submission:
+    """Add the variants that the receipt records, or else the notebook's outputs."""
+    variants = {}
+    try:
+        if submission.notebook is not None:
+            variants = saved_variants(submission.notebook)
+    except InvalidParameter as error:
+        submission = replace(submission, doubts=(*submission.doubts, error.message))
+    if receipt := submission.receipt:
+        variants |= {name: variant for name, variant in receipt.variants.items() if variant.name}
+    return replace(submission, variants=variants)
 
 
 def _read_record(upload: Upload) -> bytes:

@@ -12,6 +12,8 @@ from datetime import UTC, datetime
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.version import __version__
+from labkit.grading.submissions.variants import parse_variants
+from labkit.lesson_labs.incident_records import Variant
 
 __all__ = ["MAX_RECORD_BYTES", "PROGRESS_FILE", "RECEIPT_FILE", "Receipt"]
 
@@ -33,6 +35,10 @@ class Receipt:
     """The points of each check in the student's own lab, by name. 0.8.0 added them."""
     hints: dict[str, int] | None = field(default=None, repr=False, compare=False)
     """The number of hints that the student has read, by check. They cost no points."""
+    variants: dict[str, Variant] = field(default_factory=dict, repr=False, compare=False)
+    """The variant of each incident in the student's lab. 0.8.0 did not record them."""
+    drawn_seed: int | None = field(default=None, repr=False, compare=False)
+    """The seed that the student's copy of the course drew, if it drew one."""
 
     def encode(self) -> bytes:
         packed_at = datetime.now(UTC).isoformat(timespec="seconds")
@@ -53,8 +59,11 @@ class Receipt:
             hints = fields.get("hints")
             if hints is not None:
                 hints = {name: int(_points(count)) for name, count in dict(hints).items()}
-            return cls(score, _points(fields["max"]), paths, last_check, hints)
-        except (ValueError, LookupError, TypeError, RecursionError):
+            variants = parse_variants(fields.get("variants", {}))
+            seed = fields.get("drawn_seed")
+            seed = None if seed is None else int(seed)
+            return cls(score, _points(fields["max"]), paths, last_check, hints, variants, seed)
+        except (ValueError, LookupError, TypeError, OverflowError, RecursionError):
             raise InvalidParameter(f"{RECEIPT_FILE} is damaged") from None
 
 

@@ -1,7 +1,7 @@
 """The record of a student's variants, on its way from their lab into the grader's sandbox.
 
 The output of an incident's cell holds it, and so does the receipt. A student can edit both, so
-`gradebook/variant_doubts.py` compares them with the seed.
+the incident's checks compare the record with the seed.
 """
 
 from __future__ import annotations

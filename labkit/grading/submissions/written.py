@@ -14,7 +14,7 @@ from itertools import takewhile
 from urllib.parse import unquote
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.incident_question import ANSWER_ID
+from labkit.coursefiles.incident_question import ANSWER_ID, RELEASED_QUESTION
 from labkit.coursefiles.notebook_file import Attachment, Cell, Notebook, read_notebook
 from labkit.coursefiles.pictures import DATA_URL
 from labkit.judging.exercise import Exercise
@@ -95,7 +95,8 @@ def written_answers(
         return questions
     editions = exercise.editions(submitted)
     given = [cell for edition in editions for cell in edition.cells]
-    given_texts = {cell.normal for cell in given}
+    released = [cell for cell in submitted.cells if _is_released_question(cell)]
+    given_texts = {cell.normal for cell in (*given, *released)}
     given_pictures = {url for cell in given for url in cell.pictures.values()}
     question_ids = {question.id for question in questions}
 
@@ -115,8 +116,16 @@ def written_answers(
         cells = [cell for cell in cells if not is_given(cell)]
         if not any(cell.normal for cell in cells):
             cells = [cell for cell in submitted.cells if is_added(cell)]
-        answers.append(_answer(question, cells, files))
+        answer = _answer(question, cells, files)
+        if answer.id == ANSWER_ID and released:
+            answer = replace(answer, question=RELEASED_QUESTION)
+        answers.append(answer)
     return answers
+
+
+def _is_released_question(cell: Cell) -> bool:
+    """Return whether a cell has 0.8.0's question on the incident, and nothing after it."""
+    return RELEASED_QUESTION in cell.normal and cell.normal.endswith((" point.", " points."))
 
 
 def _answer(

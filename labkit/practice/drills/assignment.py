@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -61,16 +62,18 @@ def judge_assignment(world: World, topic: str, count: int) -> list[Verdict]:
     return judge_drill(world, choose_drill(world.seed, topic, count, assigned=True))
 
 
-def judge_drill(world: World, drill: Drill) -> list[Verdict]:
+def judge_drill(world: World, drill: Drill, *, is_earlier_work: bool = False) -> list[Verdict]:
     """Return a verdict for each requirement that a drill breaks.
 
     The other requirements earn nothing, because they hold from the start, but all must still hold.
     What would earn points is disturbed as by `drill check`, and must hold afterwards too.
+    If it `is_earlier_work`, and only goals that were added since fail, the verdicts name them.
     """
     verdicts = dict(zip(drill.requirements, drill.verdicts(world), strict=True))
     broken = [fault.breaks for fault in drill.faults]
     met = [requirement for requirement, verdict in verdicts.items() if verdict.passed]
-    if set(broken) & set(met) and set(verdicts) - set(broken) <= set(met):
+    added = {goal for goal in verdicts if goal.added_after and is_earlier_work}
+    if set(broken) & set(met) and set(verdicts) - set(broken) - added <= set(met):
         for disturbance in drill.disturbances:
             results = drill.evaluate_after(world, disturbance, met).results
             for requirement, later in zip(met, results, strict=True):
@@ -79,14 +82,17 @@ def judge_drill(world: World, drill: Drill) -> list[Verdict]:
                     problem = f"no longer true: {verdict.expected}\n{verdict.found}"
                     verdicts[requirement] = expect(False, expected=disturbance.title, found=problem)
     violated = [v for other, v in verdicts.items() if other not in broken and not v.passed]
+    unmet = [goal for goal, verdict in verdicts.items() if not verdict.passed]
+    titles = tuple(drill.fill(goal.title) for goal in unmet) if added.issuperset(unmet) else ()
     result = []
     for requirement in dict.fromkeys(broken):
         own = verdicts[requirement]
         verdict = violated[0] if own.passed and violated else own
         weight = broken.count(requirement)
-        result.append(
-            expect(verdict.passed, expected=verdict.expected, found=verdict.found, weight=weight)
+        verdict = expect(
+            verdict.passed, expected=verdict.expected, found=verdict.found, weight=weight
         )
+        result.append(replace(verdict, added_goals=titles))
     return result
 
 

@@ -27,16 +27,18 @@ from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.model import Evidence, Incident
 from labkit.practice.drills.runner import Runner
-from labkit.practice.drills.variants import resolve_variant
+from labkit.practice.drills.variants import doubt_about, resolve_variant
 from labkit.progress.store import load_state, save_state
 
 __all__ = [
     "OTHER_ENGINE",
     "REPAIRED_VARIANTS",
+    "debrief",
     "drill_of",
     "evidence_key",
     "evidence_of",
     "find_incident",
+    "hint_texts",
     "hints",
     "judge_evidence",
     "judge_repair",
@@ -87,21 +89,24 @@ def evidence_of(drill: Drill) -> Evidence:
 def judge_repair(world: World, name: str) -> Verdict:
     """Return whether every requirement of the student's variant holds, also after a disturbance."""
     drill = _drill_in(world, name)
-    [verdict] = judge_drill(world, drill)
-    return replace(verdict, conclude=partial(_conclude, name, drill))
+    recorded = (world.variants or {}).get(name)
+    is_earlier_work = recorded is not None and not recorded.name
+    [verdict] = judge_drill(world, drill, is_earlier_work=is_earlier_work)
+    return replace(verdict, conclude=partial(_conclude, name, drill), doubt=_doubt(world, name))
 
 
 def judge_evidence(world: World, name: str) -> Verdict:
     """Return whether the student has recorded the value that their variant asks for."""
     evidence = evidence_of(_drill_in(world, name))
     given = str(world.answer(evidence_key(name)))
-    return expect(
+    verdict = expect(
         _normal(given) in _accepted(evidence),
         expected=f"the answer to: {evidence.question}",
         found=given,
         hint="Give one whole value and no other text, as your lab showed it while it was broken.",
         final=True,
     )
+    return replace(verdict, doubt=_doubt(world, name))
 
 
 def hints(name: str, *, for_evidence: bool = False) -> Callable[[World], Sequence[str]]:
@@ -109,19 +114,28 @@ def hints(name: str, *, for_evidence: bool = False) -> Callable[[World], Sequenc
 
     def hints_of_variant(world: World) -> Sequence[str]:
         drill = drill_of(name, world.seed, _recorded_in(world, name))
-        [fault] = drill.faults
-        if for_evidence:
-            command = _indented(drill, evidence_of(drill).command)
-            return _EVIDENCE_IS_GONE, f"This shows it:\n{command}"
-        look = f"Look at this:\n{_indented(drill, fault.diagnose)}"
-        return drill.first_hint, drill.fill(fault.hint), look
+        return hint_texts(drill, for_evidence=for_evidence)
 
     return hints_of_variant
+
+
+def hint_texts(drill: Drill, *, for_evidence: bool = False) -> Sequence[str]:
+    """Return a variant's hints on the repair or on the evidence, from vague to explicit."""
+    [fault] = drill.faults
+    if for_evidence:
+        command = _indented(drill, evidence_of(drill).command)
+        return _EVIDENCE_IS_GONE, f"This shows it:\n{command}"
+    look = f"Look at this:\n{_indented(drill, fault.diagnose)}"
+    return drill.first_hint, drill.fill(fault.hint), look
 
 
 def _recorded_in(world: World, name: str) -> Variant | None:
     variants = recorded_variants() if world.variants is None else world.variants
     return variants.get(name)
+
+
+def _doubt(world: World, name: str) -> str:
+    return doubt_about(find_incident(name), world.seed, _recorded_in(world, name))
 
 
 def _drill_in(world: World, name: str) -> Drill:
@@ -159,6 +173,11 @@ def _conclude(name: str, drill: Drill) -> str:
         with closing(Runner(drill, Path(record.parent))) as runner:
             runner.relapses.watch([])
         save_state(REPAIRED_VARIANTS, {**load_state(REPAIRED_VARIANTS), name: drill.names[0]})
+    return debrief(name, drill)
+
+
+def debrief(name: str, drill: Drill) -> str:
+    """Return what Check tells a student who has repaired this variant."""
     [fault] = drill.faults
     return (
         f"The cause of the incident at {drill.values['app']}: {drill.fill(fault.cause)} "

@@ -13,6 +13,7 @@ import yaml
 
 from labkit.base.errors import LabkitError
 from labkit.base.polling import wait_until
+from labkit.lesson_labs.incident_records import Variant
 from labkit.practice.drills import session
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import drill_of, evidence_key, evidence_of, own_drill
@@ -76,9 +77,9 @@ def repair_cells(drill: Drill) -> list[str]:
     return cells + _cells(drill, script or drill.scenario.redeploy)
 
 
-def model_explanation(name: str, seed: int) -> str:
+def model_explanation(name: str, seed: int, recorded: Variant | None = None) -> str:
     """Return, in Markdown, what a student with this seed was told, and should have found."""
-    drill = drill_of(name, seed)
+    drill = drill_of(name, seed, recorded)
     [fault] = drill.faults
     paragraphs = [
         drill.fill(f"**Report:** {fault.report or fault.breaks.symptom}"),

@@ -8,7 +8,7 @@ from random import Random
 from labkit.lesson_labs.incident_records import Variant
 from labkit.practice.drills.model import Incident
 
-__all__ = ["released_variant", "resolve_variant", "selected_variant"]
+__all__ = ["doubt_about", "resolve_variant"]
 
 # The variants of 0.8.0, in its order. Students' marks depend on this table, so it never changes.
 _RELEASED = {
@@ -69,12 +69,12 @@ _RELEASED = {
 }
 
 
-def selected_variant(incident: Incident, seed: int) -> Variant:
+def _selected_variant(incident: Incident, seed: int) -> Variant:
     """Return the variant that a student with this seed gets if they start the incident now."""
     return _draw(incident.name, incident.kinds, seed)
 
 
-def released_variant(incident: Incident, seed: int) -> Variant:
+def _released_variant(incident: Incident, seed: int) -> Variant:
     """Return the variant that this seed selected in 0.8.0, or for a newer incident today's."""
     return _draw(incident.name, _RELEASED.get(incident.name, "").split() or incident.kinds, seed)
 
@@ -82,8 +82,25 @@ def released_variant(incident: Incident, seed: int) -> Variant:
 def resolve_variant(incident: Incident, seed: int, recorded: Variant | None) -> Variant:
     """Return a student's variant. A record counts if it is of this seed, and can be built."""
     if recorded is None or recorded.seed != seed:
-        return selected_variant(incident, seed)
-    return recorded if recorded.name in incident.kinds else released_variant(incident, seed)
+        return _selected_variant(incident, seed)
+    return recorded if recorded.name in incident.kinds else _released_variant(incident, seed)
+
+
+def doubt_about(incident: Incident, seed: int, recorded: Variant | None) -> str:
+    """Return why a hand-in's record cannot be believed, or "". A student can edit it."""
+    selections = (_selected_variant(incident, seed), _released_variant(incident, seed))
+    if recorded is None or not recorded.name or recorded.seed != seed or recorded in selections:
+        return ""
+    if recorded.name not in incident.kinds:
+        problem = f"the unknown variant {recorded.name!r}, and is graded with {selections[1].name}"
+    elif recorded.name == selections[0].name:
+        problem = f"other values for {recorded.name} than its seed selects, and is graded with them"
+    else:
+        problem = (
+            f"the variant {recorded.name}, and is graded with it, but its seed selects "
+            f"{selections[0].name}"
+        )
+    return f"the hand-in records {problem}; it was edited, or made by another release of labkit"
 
 
 def _draw(incident: str, kinds: Sequence[str], seed: int) -> Variant:

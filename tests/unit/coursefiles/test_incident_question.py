@@ -18,7 +18,7 @@ def test_the_question_follows_the_last_answer():
     notebook = replace(Exercise.load(EXERCISES / "07-volumes"), question_points=2).notebook
     [question] = written_questions(notebook)
     assert (question.id, question.points) == (ANSWER_ID, 2)
-    assert "What was the cause" in question.question
+    assert "rules it out" in question.question
     assert [cell for cell in notebook.cells if cell.solution][-1].grade_id == ANSWER_ID
     assert notebook.cells[-1].source == "%handin"
     assert with_question(notebook, 2) is notebook

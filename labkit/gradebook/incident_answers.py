@@ -1,0 +1,97 @@
+"""The written answer on an incident: what its marker needs, and the signs of a copy."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import replace
+
+from labkit.base.listing import abbreviate
+from labkit.coursefiles.incident_question import ANSWER_ID
+from labkit.grading.reports.result import Result
+from labkit.grading.submissions.written import WrittenAnswer
+from labkit.lesson_labs.incident_records import Variant
+from labkit.practice.drills.drill import Drill
+from labkit.practice.drills.incident import debrief, drill_of, find_incident, hint_texts
+from labkit.practice.drills.incident_solution import model_explanation
+
+__all__ = ["answer_text", "marker_notes", "quoted_share", "shown_texts", "with_answer_doubts"]
+
+_RUN_WORDS = 4
+_MOSTLY = 0.6
+_MAX_NAMED = 10
+
+
+def marker_notes(name: str, seed: int, recorded: Variant) -> str:
+    """Return a student's variant, and the other causes that they might rule out, as plain text."""
+    own = drill_of(name, seed, recorded)
+    explanation = re.sub(r"\*\*|\n```", "", model_explanation(name, seed, recorded))
+    others = [drill for drill in _all_variants(name, own) if drill != own]
+    causes = "\n".join(f"- {drill.fill(drill.faults[0].cause)}" for drill in others)
+    return f"Variant: {own.names[0]}\n\n{explanation}\n\nThe other variants' causes:\n{causes}"
+
+
+def shown_texts(name: str, seed: int, recorded: Variant) -> list[str]:
+    """Return the debriefs and the hints of an incident. A classmate may pass on another's."""
+    texts = []
+    for drill in _all_variants(name, drill_of(name, seed, recorded)):
+        texts += [debrief(name, drill), *hint_texts(drill), *hint_texts(drill, for_evidence=True)]
+    return texts
+
+
+def _all_variants(name: str, own: Drill) -> list[Drill]:
+    return [replace(own, names=(kind,)) for kind in find_incident(name).kinds]
+
+
+def answer_text(answers: Sequence[WrittenAnswer]) -> str:
+    """Return the answer on the incidents, or ""."""
+    return next((answer.text for answer in answers if answer.id == ANSWER_ID), "")
+
+
+def quoted_share(answer: str, sources: Sequence[str]) -> float:
+    """Return the share of an answer's words that are in passages of the `sources`."""
+    runs = {run for source in sources for run in _runs(_words(source))}
+    words, quoted = _words(answer), set[int]()
+    for start, run in enumerate(_runs(words)):
+        if run in runs:
+            quoted.update(range(start, start + _RUN_WORDS))
+    return len(quoted) / len(words) if words else 0.0
+
+
+def with_answer_doubts(results: Sequence[Result]) -> list[Result]:
+    """List an answer that is mostly quoted, or that was also given for a different fault."""
+    authors: dict[tuple[str, ...], list[Result]] = defaultdict(list)
+    for result in results:
+        if result.variants and (words := _words(answer_text(result.written))):
+            authors[tuple(words)].append(result)
+    checked = []
+    for result in results:
+        reasons = list(result.review)
+        if result.quoted_share >= _MOSTLY:
+            reasons.append(
+                "the written answer is mostly the incident's debrief or hints; "
+                f"{result.quoted_share:.0%} of its words are"
+            )
+        others = [
+            f"{other.student} ({', '.join(other.variants)})"
+            for other in authors.get(tuple(_words(answer_text(result.written))), ())
+            if result.variants and set(result.variants).isdisjoint(other.variants)
+        ]
+        if others:
+            reasons.append(
+                "the same written answer was given for a different fault; this student had "
+                f"{', '.join(result.variants)}, unlike {abbreviate(sorted(others), _MAX_NAMED)}"
+            )
+        checked.append(replace(result, review=reasons))
+    return checked
+
+
+def _words(text: str) -> list[str]:
+    """Return a text's words. Those with a digit count as one, because seeds draw them."""
+    return re.findall(r"\w+", re.sub(r"\b\w*\d\w*", "0", text.casefold()))
+
+
+def _runs(words: Sequence[str]) -> list[tuple[str, ...]]:
+    starts = range(len(words) - _RUN_WORDS + 1)
+    return [tuple(words[start : start + _RUN_WORDS]) for start in starts]
