@@ -30,6 +30,7 @@ from labkit.grading.submissions.original import original_exercise
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
 from labkit.judging.exercise import Exercise
 from labkit.judging.report_json import ReportJson
+from labkit.recording.exercise_history import ExerciseHistory
 
 __all__ = ["TABLE", "grade_archive", "main", "rehearse"]
 
@@ -80,6 +81,8 @@ def rehearse(path: Path, exercise: Exercise, seed: int | None) -> StudentView:
         )
     with original_exercise(exercise.folder) as original:
         work = collect_work(path, original.name)
+        history = ExerciseHistory(None, original.name, path.absolute())
+        work.notebook = history.with_restarts(work.notebook)
         receipt = Attachment(RECEIPT_FILE, with_variants(Receipt(), path).encode())
         result, seed = grade_archive(work.archive([receipt]), original, seed)
     if result.status != "ok":

@@ -36,7 +36,8 @@ def shown_texts(name: str, seed: int, recorded: Variant) -> list[str]:
     """Return the debriefs and the hints of an incident. A classmate may pass on another's."""
     texts = []
     for drill in _all_variants(name, drill_of(name, seed, recorded)):
-        texts += [debrief(name, drill), *hint_texts(drill), *hint_texts(drill, for_evidence=True)]
+        texts += [debrief(name, drill), *hint_texts(name, drill)]
+        texts += hint_texts(name, drill, for_evidence=True)
     return texts
 
 

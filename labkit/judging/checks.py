@@ -93,6 +93,8 @@ class Verdict:
     """Displays a view of the failure. `%check` calls it below the card."""
     conclude: Callable[[], str] | None = field(default=None, compare=False, repr=False)
     """Returns a debrief, and may record success. The student's Check calls it if all has passed."""
+    remedy: tuple[str, str] | None = None
+    """A button's label and its magic line, if the check cannot be met without that step."""
     doubt: str = field(default="", compare=False, repr=False)
     """A reason to list the submission for review, whether the verdict passes or not."""
     added_goals: tuple[str, ...] = field(default=(), compare=False, repr=False)
@@ -225,6 +227,12 @@ class Check:
     def stage(self) -> int | None:
         """The number N if its cell is `stage-N` or `stage-N-…`, for `%check --stage N`."""
         match = re.match(r"stage-(\d+)(-|$)", self.cell)
+        return int(match[1]) if match else None
+
+    @property
+    def level(self) -> int | None:
+        """The number N if its title begins with `Level N`, for `%check --level N`."""
+        match = re.match(r"Level (\d+)\b", self.title)
         return int(match[1]) if match else None
 
 

@@ -12,9 +12,11 @@ from labkit.base.stored_file import replace_file
 __all__ = [
     "IncidentRecord",
     "Variant",
+    "built_incidents",
     "read_incident",
     "recorded_variants",
     "save_incident",
+    "saved_at",
     "unsolved_incidents",
 ]
 
@@ -58,14 +60,14 @@ class IncidentRecord:
         return any(subject in text for subject in self.subjects for text in texts)
 
 
-def _directory() -> Path:
-    return LabPaths.from_environment().home / "incidents"
+def _directory(paths: LabPaths | None = None) -> Path:
+    return (paths or LabPaths.from_environment()).home / "incidents"
 
 
-def read_incident(name: str) -> IncidentRecord | None:
+def read_incident(name: str, paths: LabPaths | None = None) -> IncidentRecord | None:
     """Return an incident's record, or None if it is missing or damaged."""
     try:
-        return IncidentRecord(**json.loads((_directory() / f"{name}.json").read_bytes()))
+        return IncidentRecord(**json.loads((_directory(paths) / f"{name}.json").read_bytes()))
     except (OSError, ValueError, TypeError):
         return None
 
@@ -86,6 +88,17 @@ def unsolved_incidents() -> list[IncidentRecord]:
     return [record for record in _records() if not record.is_solved]
 
 
-def _records() -> list[IncidentRecord]:
-    records = (read_incident(path.stem) for path in sorted(_directory().glob("*.json")))
+def built_incidents(paths: LabPaths) -> list[IncidentRecord]:
+    """Return the incidents that have been started in a lab, whether repaired or not."""
+    return [record for record in _records(paths) if record.is_built]
+
+
+def saved_at(record: IncidentRecord) -> float:
+    """Return the Unix time at which a record was last stored. Raises OSError."""
+    return (_directory() / f"{record.name}.json").stat().st_mtime
+
+
+def _records(paths: LabPaths | None = None) -> list[IncidentRecord]:
+    files = sorted(_directory(paths).glob("*.json"))
+    records = (read_incident(file.stem, paths) for file in files)
     return [record for record in records if record]

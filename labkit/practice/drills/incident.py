@@ -7,13 +7,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from labkit.base.errors import NotFound
-from labkit.judging.checks import NotGradableHere, Verdict, expect
+from labkit.coursefiles.course_panel import START_AGAIN
+from labkit.judging.checks import CannotJudge, Missing, NotGradableHere, Verdict, expect
+from labkit.judging.state.commands import recording
 from labkit.judging.state.world import World
 from labkit.lesson_labs.incident_records import (
     Variant,
@@ -25,14 +27,16 @@ from labkit.practice.drills import session
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.drill import Drill
-from labkit.practice.drills.model import Evidence, Incident
+from labkit.practice.drills.model import App, Evidence, Incident
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.variants import doubt_about, resolve_variant
 from labkit.progress.store import load_state, save_state
+from labkit.recording.incident_restarts import restart_line
 
 __all__ = [
     "OTHER_ENGINE",
     "REPAIRED_VARIANTS",
+    "START_AGAIN",
     "debrief",
     "drill_of",
     "evidence_key",
@@ -49,8 +53,8 @@ OTHER_ENGINE = "an incident breaks things on purpose, so it runs only in labkit'
 REPAIRED_VARIANTS = "incidents"
 """The practice state with the variant of each incident that the learner has repaired."""
 _EVIDENCE_IS_GONE = (
-    "If your repair has removed the value, add `--again` to a copy of the incident's line and run "
-    "it. Then read the value, and run your repair again."
+    "If your repair or a break has removed the value, press “{button}”, or run `{line}`. Then read "
+    "the value, and run your repair again."
 )
 _QUOTES = "\"'`“”‘’"
 
@@ -92,7 +96,21 @@ def judge_repair(world: World, name: str) -> Verdict:
     recorded = (world.variants or {}).get(name)
     is_earlier_work = recorded is not None and not recorded.name
     [verdict] = judge_drill(world, drill, is_earlier_work=is_earlier_work)
-    return replace(verdict, conclude=partial(_conclude, name, drill), doubt=_doubt(world, name))
+    verdict = replace(verdict, doubt=_doubt(world, name))
+    if not verdict.passed and (loss := _loss(world, drill)):
+        hint = f"{loss} No repair can meet this goal now. Starting again costs no points."
+        return replace(verdict, hint=hint, remedy=(START_AGAIN, restart_line(name)), final=True)
+    return replace(verdict, conclude=partial(_conclude, name, drill))
+
+
+def _loss(world: World, drill: Drill) -> str:
+    """Return a sentence on what the student has destroyed for good, or ""."""
+    if drill.scenario.loss is None:
+        return ""
+    # Its commands would show where to look, and a lab that it cannot read has lost nothing.
+    with recording(), suppress(Missing, CannotJudge):
+        return drill.fill(drill.scenario.loss(App(world, drill.scenario, drill.values)))
+    return ""
 
 
 def judge_evidence(world: World, name: str) -> Verdict:
@@ -114,17 +132,18 @@ def hints(name: str, *, for_evidence: bool = False) -> Callable[[World], Sequenc
 
     def hints_of_variant(world: World) -> Sequence[str]:
         drill = drill_of(name, world.seed, _recorded_in(world, name))
-        return hint_texts(drill, for_evidence=for_evidence)
+        return hint_texts(name, drill, for_evidence=for_evidence)
 
     return hints_of_variant
 
 
-def hint_texts(drill: Drill, *, for_evidence: bool = False) -> Sequence[str]:
+def hint_texts(name: str, drill: Drill, *, for_evidence: bool = False) -> Sequence[str]:
     """Return a variant's hints on the repair or on the evidence, from vague to explicit."""
     [fault] = drill.faults
     if for_evidence:
         command = _indented(drill, evidence_of(drill).command)
-        return _EVIDENCE_IS_GONE, f"This shows it:\n{command}"
+        if_gone = _EVIDENCE_IS_GONE.format(button=START_AGAIN, line=restart_line(name))
+        return if_gone, f"This shows it:\n{command}"
     look = f"Look at this:\n{_indented(drill, fault.diagnose)}"
     return drill.first_hint, drill.fill(fault.hint), look
 

@@ -289,7 +289,7 @@ def test_one_text_for_two_faults_is_marked_separately_and_listed(course):
 def test_a_pasted_debrief_or_hint_is_listed_but_not_a_quoted_command(course):
     own, other = drill_of("volumes", MOUNT[0]), drill_of("volumes", OWNER[3])
     hand_in(course, "debrief", MOUNT[0], answer=f"I think: {debrief('volumes', own)}")
-    hand_in(course, "hint", MOUNT[1], answer=hint_texts(own)[1])
+    hand_in(course, "hint", MOUNT[1], answer=hint_texts("volumes", own)[1])
     hand_in(course, "classmate", MOUNT[2], answer=debrief("volumes", other).upper())
     hand_in(course, "own", MOUNT[3], answer=f"{OWN_WORDS} {evidence_of(own).command}")
     listed = [name for name, row in grades(course).items() if reasons(row, "debrief or hints")]
