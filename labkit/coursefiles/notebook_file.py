@@ -32,6 +32,7 @@ __all__ = [
     "document_text",
     "notebook_cell",
     "notebook_text",
+    "output_records",
     "parse_document",
     "parse_notebook",
     "read_document",
@@ -172,6 +173,21 @@ def _checked(document: dict[str, Any]) -> dict[str, Any]:
         if not isinstance(cell.get("source", ""), str | list):
             raise InvalidParameter(f"the source of cell {number} is not text")
     return document
+
+
+def output_records(notebook: Notebook) -> list[dict[str, Any]]:
+    """Return what labkit has stored in the metadata of the outputs, in the notebook's order."""
+    records = []
+    for cell in _objects(notebook.document.get("cells")):
+        for output in _objects(cell.get("outputs")):
+            metadata = output.get("metadata")
+            if isinstance(metadata, dict) and isinstance(metadata.get("labkit"), dict):
+                records.append(metadata["labkit"])
+    return records
+
+
+def _objects(value: Any) -> list[dict[str, Any]]:
+    return [item for item in value if isinstance(item, dict)] if isinstance(value, list) else []
 
 
 def clear_outputs(document: dict[str, Any]) -> None:

@@ -63,8 +63,13 @@ def has_released_seeds(
     return not set(released).isdisjoint(_used_seeds(submissions).values())
 
 
-def _used_seeds(submissions: Sequence[Submission]) -> dict[str, int | None]:
-    return {s.student: notebook_seed(s.notebook) for s in submissions if s.notebook is not None}
+def _used_seeds(submissions: Sequence[Submission]) -> dict[str, int]:
+    """Return the seed of each student whose notebook sets one."""
+    seeds = {}
+    for submission in submissions:
+        if submission.notebook and (seed := notebook_seed(submission.notebook)) is not None:
+            seeds[submission.student] = seed
+    return seeds
 
 
 def with_seed_doubts(
@@ -90,32 +95,27 @@ def with_undrawn_seed_doubts(
     submissions: Sequence[Submission], exercise: Exercise, course: Course | None
 ) -> list[Submission]:
     """Where copies of the course draw the seeds, add a doubt to each that was not drawn."""
-    used, public = _used_seeds(submissions), _public_seeds(exercise)
     default = notebook_seed(exercise.notebook)
-    were_drawn = any(seed in DRAWN_SEEDS for seed in used.values() if seed is not None)
-    is_personal = were_drawn or (course is not None and course.personal_seeds)
+    if default is None:
+        return list(submissions)
+    used, public = _used_seeds(submissions), _public_seeds(exercise)
+    is_personal = course is not None and course.personal_seeds
     # labkit's own exercises are also used in older copies and in releases, which draw no seed.
     is_builtin = course is not None and course.root == builtin_course()
-    accepts_default = is_builtin and not were_drawn
+    were_drawn = any(seed in DRAWN_SEEDS for seed in used.values())
+    accepted = default if is_builtin and not were_drawn else None
     checked = []
     for submission in submissions:
-        seed = used.get(submission.student)
-        seed = default if seed is None else seed
+        seed, doubts, cause = used.get(submission.student, default), submission.doubts, ""
         drawn = submission.receipt.drawn_seed if submission.receipt else None
-        if seed is None or default is None or submission.is_blank(exercise):
-            cause = ""
-        elif drawn is not None:
-            cause = f"their copy of the course drew {drawn}" if seed != drawn else ""
-        elif is_personal and seed not in DRAWN_SEEDS and not (seed == default and accepts_default):
+        if drawn not in (None, seed):
+            cause = f"their copy of the course drew {drawn}"
+        elif is_personal and seed not in DRAWN_SEEDS and seed != accepted:
             cause = "a copy of the course draws one of ten digits"
-        else:
-            cause = ""
-        if cause and seed is not None:
-            details = "; ".join(filter(None, (public.get(seed), cause)))
-            doubt = f"the seed {seed} is not the student's own; {details}"
-            checked.append(replace(submission, doubts=(*submission.doubts, doubt)))
-        else:
-            checked.append(submission)
+        if cause and submission.notebook is not None and not submission.is_blank(exercise):
+            details = f"{public[seed]}; {cause}" if seed in public else cause
+            doubts += (f"the seed {seed} is not the student's own; {details}",)
+        checked.append(replace(submission, doubts=doubts))
     return checked
 
 

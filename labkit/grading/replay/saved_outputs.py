@@ -6,7 +6,7 @@ import math
 from dataclasses import dataclass, field
 from typing import Any
 
-from labkit.coursefiles.notebook_file import Notebook
+from labkit.coursefiles.notebook_file import Notebook, output_records
 from labkit.judging.report import MIME_TYPE
 
 __all__ = ["SavedCheck", "output_text", "saved_checks", "saved_ids", "saved_outputs", "saved_texts"]
@@ -78,18 +78,11 @@ def saved_ids(notebook: Notebook) -> list[dict[str, Any]] | None:
 def saved_replies(notebook: Notebook) -> dict[str, list[str]]:
     """Return what the student replied to each yes-or-no question, in the notebook's order."""
     replies: dict[str, list[str]] = {}
-    for record in saved_records(notebook):
+    for record in output_records(notebook):
         if "reply" in record:
             question = _text(record.get("question")).strip()
             replies.setdefault(question, []).append(_text(record["reply"]))
     return replies
-
-
-def saved_records(notebook: Notebook) -> list[dict[str, Any]]:
-    """Return what labkit has stored in the metadata of each output, in the notebook's order."""
-    cells = _dicts(notebook.document.get("cells"))
-    outputs = [output for cell in cells for output in _dicts(cell.get("outputs"))]
-    return [_dict(_dict(output.get("metadata")).get("labkit")) for output in outputs]
 
 
 def saved_texts(notebook: Notebook) -> dict[str, list[str]]:

@@ -14,8 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.notebook_file import Attachment, Notebook
-from labkit.grading.replay.saved_outputs import saved_records
+from labkit.coursefiles.notebook_file import Attachment, Notebook, output_records
 from labkit.lesson_labs.incident_records import Variant
 from labkit.sandbox.plan import STUDENT_HOME
 
@@ -57,7 +56,7 @@ def parse_variants(entries: Any) -> dict[str, Variant]:
 def saved_variants(notebook: Notebook) -> dict[str, Variant]:
     """Return the variants that a notebook's outputs record. Raises InvalidParameter."""
     variants = {}
-    for record in saved_records(notebook):
+    for record in output_records(notebook):
         variants |= parse_variants(record.get("variants", {}))
     return variants
 

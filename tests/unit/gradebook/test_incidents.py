@@ -179,12 +179,8 @@ def test_a_chosen_seed_is_listed_without_a_flag(course):
     assert all(listed.values())
 
 
-@pytest.mark.parametrize("has_course", [True, False])
-def test_the_default_seed_is_accepted_where_nobody_drew_one(course, has_course):
-    settings = Path("course.toml")
-    settings.write_text(settings.read_text().replace("true", "false"))
-    if not has_course:
-        settings.unlink()
+def test_outside_a_course_the_default_seed_is_accepted_if_nobody_drew_one(course):
+    Path("course.toml").unlink()
     hand_in(course, "ada", 0)
     assert not grades(course)["ada"].review
     hand_in(course, "bo", OWNER[0])
