@@ -27,5 +27,6 @@ def read_records(paths: LabPaths, application: str = "*") -> list[JsonDict]:
 
 
 def is_interrupted(record: JsonDict, boot: str) -> bool:
-    """Return whether a stop of the lab may have healed a fault of the drill."""
-    return bool(record["carriers"]) and record["boot"] != boot
+    """Return whether a stop of the lab may have healed a fault, or removed a part of the drill."""
+    has_lost_parts = record.get("complete_in", boot) != boot
+    return has_lost_parts or (bool(record["carriers"]) and record["boot"] != boot)

@@ -9,9 +9,10 @@ from labkit.base.polling import wait_until
 from labkit.kubeapi.programs import installed_programs
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.incident import drill_of, evidence_of
+from labkit.practice.drills.model import App
 from labkit.practice.drills.runner import Runner, command_lines
 
-from .lazy_repairs import Lazy, docker, kube
+from .lazy_repairs import Damage, Lazy, docker, kube
 from .test_drills import in_lab, lab  # noqa: F401  # fixtures
 from .test_incidents import VARIANTS, own_control_plane
 
@@ -70,6 +71,14 @@ def assert_is_refused(attempt, runner):
     assert not re.search(rf"(?:(?<!\w)|(?=/)){answer}(?!\w)", message_of(verdict))
 
 
+def assert_names_the_loss(attempt, runner):
+    drill = runner.drill
+    sentence = drill.scenario.loss(App(runner.world, drill.scenario, drill.values))
+    print("loss:", sentence)
+    assert runner.fill(attempt.lost) in sentence
+    assert bool(sentence) == bool(attempt.lost)
+
+
 def assert_is_accepted(runner):
     wait_until(lambda: runner.drill.is_solved(runner.world), SETTLE_S, every_s=0.5)
     [verdict] = judge_drill(runner.world, runner.drill)
@@ -91,6 +100,8 @@ def test_only_a_real_repair_earns_the_mark(case, tmp_path):
                 perform(step, runner)
                 if isinstance(step, Lazy):
                     assert_is_refused(step, runner)
+                elif isinstance(step, Damage):
+                    assert_names_the_loss(step, runner)
                 else:
                     assert_is_accepted(runner)
         finally:

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 
-from labkit.base.errors import NotFound, SystemFailure
+from labkit.base.errors import Conflict, InvalidParameter, NotFound, SystemFailure
 from labkit.base.polling import wait_until
 from labkit.judging.state.bounded_http import BoundedHttpClient
+from labkit.judging.state.errors import Missing
 
 __all__ = ["Disturber"]
 
 _STOP_TIMEOUT_S = 2
 _RETRY_S = 10.0
+_TRIAL_S = 60
 
 
 class Disturber:
@@ -31,6 +33,30 @@ class Disturber:
             for container in containers:
                 with suppress(NotFound, SystemFailure):
                     self._docker.read("POST", f"/containers/{container}/{action}", query=query)
+
+    @contextmanager
+    def trial_container(self, image: str) -> Iterator[str]:
+        """Yield the ID of a new, idle container of an image, without a network, for `world.exec`.
+
+        It is removed after the block, or removes itself if the check is killed. Raises Missing.
+        """
+        body = {
+            "Image": image,
+            "Entrypoint": ["sleep", str(_TRIAL_S)],
+            "HostConfig": {"AutoRemove": True, "NetworkMode": "none"},
+        }
+        container = self._docker.post("/containers/create", body)["Id"]
+        try:
+            try:
+                self._docker.read("POST", f"/containers/{container}/start")
+            except InvalidParameter:
+                raise Missing(f"a container of {image}", found="it cannot be started") from None
+            yield container
+        finally:
+            with suppress(NotFound, Conflict):
+                self._docker.read(
+                    "DELETE", f"/containers/{container}", query={"force": "1", "v": "1"}
+                )
 
     def replace_tasks(self, service: str) -> None:
         """Start an update of a swarm service, like `docker service update --force`."""

@@ -279,6 +279,10 @@ class EngineView:
         """Return the inspect documents of the swarm's configs."""
         return self._list_from_manager("/configs", {})
 
+    def secrets(self) -> list[dict[str, Any]]:
+        """Return the inspect documents of the swarm's secrets, which lack their values."""
+        return self._list_from_manager("/secrets", {})
+
     def tasks(self, service: str) -> list[Task]:
         """Return a service's tasks, including finished ones, like `docker service ps`."""
         tasks = self._list_from_manager("/tasks", {"service": self.service(service).id})

@@ -6,7 +6,10 @@ predictions and answers are read with `answer`.
 
 from __future__ import annotations
 
+import json
+import re
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +26,9 @@ from labkit.judging.state.waiting import note_change
 __all__ = ["Container", "ExecResult", "World"]
 
 _UNSET: Any = object()
+_OUTPUT_BYTES_MAX = 1 << 16
+_SEARCH = ("timeout", "5", "grep", "-rqF", "--devices=skip")
+_STORES = tuple(f"/var/lib/docker/{name}" for name in ("volumes", "containers", "overlay2"))
 
 
 class World(LabView):
@@ -73,6 +79,34 @@ class World(LabView):
             controller=self._controller,
             directory=self._directory,
         )
+
+    def is_nowhere(self, text: str) -> bool:
+        """Return whether no container, log, image or volume of any machine has `text`.
+
+        It is False too if a machine could not be searched.
+        """
+        machines = self.machines()
+        if any(machine["status"] != "running" for machine in machines):
+            return False
+        for name in (machine["name"] for machine in machines):
+            engine = self.on(name)
+            settings = [container.details["Config"] for container in engine.containers()]
+            settings += [engine.image(image["Id"])["Config"] for image in engine.images()]
+            if text in json.dumps(settings):
+                return False
+            if self._exit_code_on(name, [*_SEARCH, "-e", text, *_STORES]) != 1:
+                return False
+        return True
+
+    def _exit_code_on(self, machine: str, argv: Sequence[str]) -> int | None:
+        """Run a quiet command on a machine. Return its exit code, or None if that is unknown."""
+        body = {"argv": argv, "node": "" if machine == "default" else machine}
+        with suppress(OSError), self._lab().upgrade("/v1/host/exec", body) as connection:
+            with connection.makefile("rb") as stream:
+                frames = stream.read(_OUTPUT_BYTES_MAX)
+            if outcome := re.search(rb'\{"exit_code": (\d+)\}$', frames):
+                return int(outcome[1])
+        return None
 
     def pod_exec(self, name: str, argv: Sequence[str], namespace: str = "default") -> ExecResult:
         """Run a command in a pod's first container. The check fails if that is not running."""

@@ -98,9 +98,9 @@ class Disturbance:
 class Relapse:
     """How to put back a fault that a stop of the lab heals.
 
-    `carrier` prints the IDs of the container or the Pods that have the fault. `script` runs while
-    the `files` have their broken content. A fault that `is_resumed` heals only in the learner's
-    own lab, which starts as Docker does.
+    `carrier` prints the IDs of the container or the Pods that have the fault, and is empty if
+    something else has it. `script` runs while the `files` have their broken content. A fault that
+    `is_resumed` heals only in the learner's own lab, which starts as Docker does.
     """
 
     carrier: str
@@ -232,6 +232,8 @@ class Scenario:
     """Whether anything in it runs as, or belongs to, another user than root."""
     loss: Callable[[App], str] | None = None
     """Returns a sentence on what a goal needs and the learner has destroyed for good, or ""."""
+    after_stop: str = ""
+    """The script that brings back what a stop of the lab removes, before any fault is put back."""
 
     def variant(self, fault: str, name: str, evidence: Evidence, **changes: Any) -> Scenario:
         """Return the scenario with only one of its faults, as the variant `name` of an incident."""

@@ -52,13 +52,21 @@ class RelapseRecord:
         if not read_records(self._paths, self._drill.values["app"]):
             self._write("", {fault.name: _ANY for fault in self.faults})
 
+    def has_lost_parts(self) -> bool:
+        """Return whether the scenario's `after_stop` is due. It is until `take_healed`."""
+        records = read_records(self._paths, self._drill.values["app"])
+        if not (self._drill.scenario.after_stop and records):
+            return False
+        return records[0].get("complete_in") != self._boot()["boot"]
+
     def take_healed(self) -> list[Fault]:
         """Return the faults that a stop has healed. They stay due until the next `watch`."""
         records = read_records(self._paths, self._drill.values["app"])
-        if not (self.faults and records and is_interrupted(records[0], self._boot()["boot"])):
+        is_due = records and is_interrupted(records[0], self._boot()["boot"])
+        if not (is_due or self.has_lost_parts()):
             return []
         carriers = records[0]["carriers"]
-        healed = [f for f in self.faults if carriers.get(f.name) in (_ANY, self._carrier(f))]
+        healed = [f for f in self.faults if f.name in carriers and self._has(f, carriers[f.name])]
         self._write("", {fault.name: _ANY for fault in healed})
         return healed
 
@@ -69,6 +77,11 @@ class RelapseRecord:
         with suppress(NotFound):  # the daemon of an earlier release
             return dict(self._lab.json("GET", "/v1/boot"))
         return {"boot": "", "first_starts": {}}
+
+    def _has(self, fault: Fault, carrier: str) -> bool:
+        """Return whether a fault's recorded carrier is still there."""
+        assert fault.relapse is not None
+        return not fault.relapse.carrier or carrier in (_ANY, self._carrier(fault))
 
     def _carrier(self, fault: Fault) -> str:
         assert fault.relapse is not None
@@ -87,5 +100,7 @@ class RelapseRecord:
             "boot": boot,
             "carriers": carriers,
         }
+        if drill.scenario.after_stop:
+            record["complete_in"] = self._boot()["boot"]
         self._path.parent.mkdir(parents=True, exist_ok=True)
         replace_file(self._path, json.dumps(record))

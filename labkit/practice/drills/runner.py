@@ -290,15 +290,17 @@ class Runner:
 
     def restore_faults(self) -> str:
         """Put back the faults that a stop has healed, and return a sentence if there were any."""
+        app, has_lost_parts = self.drill.values["app"], self.relapses.has_lost_parts()
+        if has_lost_parts:
+            self.run(self.drill.scenario.after_stop, check=False)
         faults = self.relapses.take_healed()
         if not faults:
-            return ""
+            return f"What the stop had removed from {app} is back." if has_lost_parts else ""
         for relapse in filter(None, (fault.relapse for fault in faults)):
             with self._broken_files(relapse.files):
                 # The learner may have broken more, so that a command fails.
                 self.run(relapse.script, check=False)
         wait_until(lambda: all(map(self._shows, faults)), _SETTLE_S, every_s=_POLL_S)
-        app = self.drill.values["app"]
         if self.drill.is_solved(self.world):
             self.relapses.watch([])
             return f"The stop has ended a fault of {app}, and your changes keep it from returning."

@@ -38,6 +38,13 @@ class Lazy(Step):
     passed_before: bool = True
 
 
+@dataclass(frozen=True, kw_only=True)
+class Damage(Step):
+    """An attempt after which the scenario's `loss` names what is `lost`, or else says nothing."""
+
+    lost: str = ""
+
+
 class Case:
     """One build of a variant. A `label` tells several cases of one variant apart."""
 

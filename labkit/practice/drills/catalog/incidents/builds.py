@@ -5,9 +5,12 @@ The two base images are built out of sight, so the Dockerfile alone does not exp
 
 from __future__ import annotations
 
+import secrets
 from collections.abc import Iterator
 
 from labkit.judging.checks import Verdict, expect
+from labkit.judging.state.commands import recording
+from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.one_host import (
     draw_numbers,
     expect_own_program,
@@ -103,12 +106,63 @@ def _judge_contents(app: App) -> Iterator[Verdict]:
     )
 
 
+def _judge_other_product(app: App) -> Verdict:
+    """Add a label that no prepared output can know to a new container, and ask for it."""
+    image, product = f"{app['app']}:1", secrets.token_hex(4)
+    entrypoint = app.world.image(image)["Config"].get("Entrypoint") or ()
+    label = f"{product} 1.00 (seal {app['seal']})"
+    add_label = (
+        f"find / -xdev -type f -size -64k | xargs grep -lF '(seal {app['seal']})' | "
+        f"""while read -r file; do echo '{label}' >> "$file"; done"""
+    )
+    with recording(), app.world.disturber.trial_container(image) as trial:
+        app.world.exec(trial, ["sh", "-c", add_label], user="0")
+        printed = app.world.exec(trial, ["timeout", "5", *entrypoint, product])
+    return expect(
+        printed.stdout.strip() == label,
+        expected="",
+        found="with a further product among its labels, it does not print that product's",
+    )
+
+
+def _is_handwritten(step: str, seal: str) -> bool:
+    """Return whether a step of an image's history has the seal, or copies from the context."""
+    # A history omits `--from`, but a path in another stage is absolute, or begins at its root.
+    instruction, *paths = step.split() or [""]
+    sources = [path for path in paths[:-1] if not path.startswith("--")]
+    is_from_stage = any(path.startswith(("/", "out/", "./out/", "work/")) for path in sources)
+    return seal in step or (instruction in ("COPY", "ADD") and not is_from_stage)
+
+
+def _judge_origin(app: App) -> Verdict:
+    image, seal = f"{app['app']}:1", f"seal {app['seal']}"
+    layers = app.world.layers(image)["layers"]
+    sealed = app.world.layers_holding(image, seal.encode())
+    return expect(
+        sealed and not _is_handwritten(layers[sealed[-1] - 1]["instruction"], seal),
+        expected="",
+        found="the build got them in another way" if sealed else "the image has no sealed label",
+    )
+
+
 _PRINTS = Goal(
     "The container <app>, of <app>:1, has printed the sealed label for <item> at today's price",
     "",
     _judge_label,
 )
 _LEAN = Goal("Neither the supplier's key nor the tool `render` is in <app>:1", "", _judge_contents)
+_ANY_PRODUCT = Goal(
+    "<app>:1 prints the label of whichever product it is asked for",
+    "",
+    _judge_other_product,
+    added_after="0.8.0",
+)
+_RENDERED = Goal(
+    "Its labels are those that `render` made during the build",
+    "",
+    _judge_origin,
+    added_after="0.8.0",
+)
 
 _FAULTS = (
     Fault(
@@ -205,7 +259,8 @@ INCIDENTS = (
             redeploy=_DEPLOY.format("<directory>"),
             first_hint="Follow a price from its file to the label: through the build context, the "
             "output of `docker build --no-cache`, each stage, and the container's command.",
-            requirements=(_PRINTS, _LEAN),
+            requirements=(_PRINTS, _LEAN, _ANY_PRODUCT, _RENDERED),
+            loss=loss_of({"the supplier's tool": "(seal <seal>)"}),
             faults=_FAULTS,
             draw=draw_numbers(
                 "supplier", "edition", "output", "article", "archive", "seal", "program"

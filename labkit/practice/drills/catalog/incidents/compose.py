@@ -4,11 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from pathlib import PurePosixPath
 from random import Random
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig
+from labkit.judging.state.world import Container
 from labkit.practice.drills.catalog.docker import expect_published
+from labkit.practice.drills.catalog.incidents.losses import loss_of_program
+from labkit.practice.drills.catalog.incidents.probes import (
+    expect_notices_errors,
+    expect_relayed,
+    succeeds,
+)
 from labkit.practice.drills.catalog.incidents.small_apps import (
     IN_COMPOSE,
     build_script,
@@ -83,6 +91,12 @@ def _judge_price(app: App) -> Verdict:
     return expect_printed(app, "web", f"timeout 4 {_VISIT}", "<item> <price>", "it shows no price")
 
 
+def _judge_source(app: App) -> Iterator[Verdict]:
+    yield expect_relayed(app, "api", "/www/*", "web", f"timeout 4 {_VISIT}")
+    is_open = succeeds(app, "api", "timeout 3 wget -qO- 127.0.0.1:<api_port>/ | grep -F <price>")
+    yield expect(not is_open, expected="", found="it answers without a token")
+
+
 def _judge_ports(app: App) -> Iterator[Verdict]:
     yield expect_published(app, [service_container(app, "<web_service>")])
     bindings = service_container(app, "<api_service>").details["HostConfig"].get("PortBindings")
@@ -121,7 +135,14 @@ _SETTINGS = replace(
         _SHOWS_PRICE,
         Goal("Only <web_service> publishes its port", "", _judge_ports),
         Goal("Both services run their images' programs", "", _judge_shop_programs),
+        Goal(
+            "The price comes from <api_service> at each visit, and only with a token",
+            "",
+            _judge_source,
+            added_after="0.8.0",
+        ),
     ),
+    loss=loss_of_program("<api_service>", "/bin/serve", "<item> <price>"),
     draw=_draw_settings,
     faults=(
         Fault(
@@ -293,6 +314,26 @@ def _judge_sequence(app: App) -> Iterator[Verdict]:
     )
 
 
+def _places_of_orders(app: App, container: Container) -> set[str]:
+    """Return the paths on the host at which a container's mounts have the file of the orders."""
+    orders = PurePosixPath(app["data"], "orders")
+    return {
+        str(mount["Source"] / orders.relative_to(mount["Destination"]))
+        for mount in container.details["Mounts"]
+        if mount.get("Source") and orders.is_relative_to(mount["Destination"])
+    }
+
+
+def _judge_next_morning(app: App) -> Iterator[Verdict]:
+    web, report = (service_container(app, service) for service in ("web", "report"))
+    yield expect(
+        _places_of_orders(app, web) & _places_of_orders(app, report),
+        expected="",
+        found="report would not find a new order",
+    )
+    yield expect_notices_errors(app, web, "/www/cgi-bin/index.cgi")
+
+
 def _judge_routine_programs(app: App) -> Iterator[Verdict]:
     for service in ("web", "order", "report"):
         yield expect_original(app, service_container(app, service), f"<app>-{service}:1")
@@ -322,7 +363,14 @@ _ROUTINE = replace(
         _REPORTS,
         Goal("That does not depend on luck or on a second attempt", "", _judge_sequence),
         Goal("The services run their images' programs", "", _judge_routine_programs),
+        Goal(
+            "web keeps running, and tomorrow's order would be reported without any help",
+            "",
+            _judge_next_morning,
+            added_after="0.8.0",
+        ),
     ),
+    loss=loss_of_program("order", "/bin/order", "run <run> failed"),
     draw=_draw_routine,
     faults=(
         Fault(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from functools import partial
 
@@ -11,6 +12,7 @@ from labkit.practice.drills.catalog.incidents.one_host import (
     expect_status,
     small_scenario,
 )
+from labkit.practice.drills.catalog.incidents.probes import expect_unchanged, succeeds
 from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
 
 __all__ = ["INCIDENTS"]
@@ -36,6 +38,18 @@ _PROFILE = """\
  "syscalls": [{"names": ["symlink", "symlinkat"], "action": "SCMP_ACT_ERRNO"}]}
 """
 _FEATURE = "# the new feature"
+_CACHE = "cp page /var/cache/<number>/index"
+_PLUGIN = "plugin=$PWD/plugin-<number>; echo '#!/bin/sh' > $plugin; chmod +x $plugin; $plugin"
+_HAND_OVER = "cp page page-<number>; chown <uid> $PWD/page-<number>"
+_LINK = "ln -s page $PWD/newest-<number>"
+_RESULTS = {
+    _CACHE: "cmp page /var/cache/<number>/index",
+    _PLUGIN: "./plugin-<number>",
+    _HAND_OVER: '[ "$(stat -c %u page-<number>)" = <uid> ]',
+    _LINK: "test -L newest-<number>",
+}
+"""For each new feature, a command that succeeds once it has worked."""
+_PERMISSIVE = {"SCMP_ACT_ALLOW", "SCMP_ACT_LOG"}
 _RUN = "docker run -d --name <app> --read-only --cap-drop ALL --security-opt no-new-privileges"
 _WORK = "--tmpfs /work/<job>"
 _REPLACE = f"docker rm <app>\n{_RUN}"
@@ -72,9 +86,36 @@ def _judge_restrictions(needed: str, app: App) -> Iterator[Verdict]:
         )
 
 
-def _confined(needed: str) -> tuple[Goal]:
-    title = "It keeps every restriction that its work allows, and a seccomp filter"
-    return (Goal(title, "", partial(_judge_restrictions, needed)),)
+def _judge_filter(app: App) -> Iterator[Verdict]:
+    options = app.world.inspect(app["app"])["HostConfig"].get("SecurityOpt") or ()
+    profiles = [option[len("seccomp=") :] for option in options if option.startswith("seccomp")]
+    for profile in (json.loads(text) for text in profiles if text.lstrip().startswith("{")):
+        actions = {
+            rule.get("action") for rule in profile.get("syscalls") or () if rule.get("names")
+        }
+        if actions | {profile.get("defaultAction")} <= _PERMISSIVE:
+            yield expect(False, expected="", found="it allows every system call")
+    yield expect("unconfined" not in profiles, expected="", found="it has none")
+
+
+def _judge_work(feature: str, app: App) -> Iterator[Verdict]:
+    archiver = app.world.container(app["app"])
+    files = {"/archive": _PROGRAM.replace(_FEATURE, feature)}
+    yield from expect_unchanged(app, "app", archiver, ["sh", "/archive"], files)
+    is_root = succeeds(app, "app", '[ "$(id -u)" = 0 ]')
+    yield expect(is_root, expected="", found="it runs as another user")
+    has_worked = succeeds(app, "app", f"cd /work/<job> && {_RESULTS[feature]}")
+    yield expect(has_worked, expected="", found="a part of its work has had no effect")
+
+
+def _kept(needed: str, feature: str) -> tuple[Goal, ...]:
+    restrictions = "It keeps every restriction that its work allows, and a seccomp filter"
+    work = "Its program is unchanged, runs as root, and has done all of its work"
+    return (
+        Goal(restrictions, "", partial(_judge_restrictions, needed)),
+        Goal("That filter does not allow everything", "", _judge_filter, added_after="0.8.0"),
+        Goal(work, "", partial(_judge_work, feature), added_after="0.8.0"),
+    )
 
 
 _READY = Goal(
@@ -92,13 +133,13 @@ _FAULTS = (
         "second tmpfs.",
         hint="The error names the mechanism. Compare its path with the container's mounts.",
         report="The new version, which is said to be much faster, ends as soon as it starts.",
-        edit=(_FEATURE, "cp page /var/cache/<number>/index"),
+        edit=(_FEATURE, _CACHE),
         after=f"{_RUN} {_WORK} <app>:1",
         diagnose=f"{_LOG}\ndocker inspect -f '{{{{.HostConfig.Tmpfs}}}}' <app>",
         shows="Read-only file system",
         evidence=Evidence(_WHICH_PATH, "/var/cache/<number>/index", _LOG),
         repair=f"{_REPLACE} {_WORK} --tmpfs /var/cache/<number> <app>:1",
-        keeps=_confined(""),
+        keeps=_kept("", _CACHE),
     ),
     Fault(
         "confinement-noexec",
@@ -109,16 +150,13 @@ _FAULTS = (
         hint="The process owns that file, and has made it executable. Which mount is it on, and "
         "what are the defaults of such a mount?",
         report="The new version, which supports plugins, ends as soon as it starts.",
-        edit=(
-            _FEATURE,
-            "plugin=$PWD/plugin-<number>; echo '#!/bin/sh' > $plugin; chmod +x $plugin; $plugin",
-        ),
+        edit=(_FEATURE, _PLUGIN),
         after=f"{_RUN} {_WORK} <app>:1",
         diagnose=f"{_LOG}\ndocker inspect -f '{{{{.HostConfig.Tmpfs}}}}' <app>",
         shows="Permission denied",
         evidence=Evidence(_WHICH_PATH, "/work/<job>/plugin-<number>", _LOG),
         repair=f"{_REPLACE} {_WORK}:exec <app>:1",
-        keeps=_confined("exec"),
+        keeps=_kept("exec", _PLUGIN),
     ),
     Fault(
         "confinement-capability",
@@ -129,13 +167,13 @@ _FAULTS = (
         "what else does this operation need?",
         report="The new version, which keeps each customer's pages apart, ends as soon as it "
         "starts.",
-        edit=(_FEATURE, "cp page page-<number>; chown <uid> $PWD/page-<number>"),
+        edit=(_FEATURE, _HAND_OVER),
         after=f"{_RUN} {_WORK} <app>:1",
         diagnose=f"{_LOG}\ndocker inspect -f '{{{{.HostConfig.CapDrop}}}}' <app>",
         shows="Operation not permitted",
         evidence=Evidence(_WHICH_PATH, "/work/<job>/page-<number>", _LOG),
         repair=f"{_REPLACE} --cap-add CHOWN {_WORK} <app>:1",
-        keeps=_confined("CHOWN"),
+        keeps=_kept("CHOWN", _HAND_OVER),
     ),
     Fault(
         "confinement-seccomp",
@@ -146,13 +184,13 @@ _FAULTS = (
         hint="Two mechanisms give this error, and this operation needs no capability. Read "
         "`SecurityOpt`.",
         report="The new version, which marks the newest page, ends as soon as it starts.",
-        edit=(_FEATURE, "ln -s page $PWD/newest-<number>"),
+        edit=(_FEATURE, _LINK),
         after=f"{_RUN} --security-opt seccomp=profile.json {_WORK} <app>:1",
         diagnose=f"{_LOG}\ndocker inspect -f '{{{{.HostConfig.SecurityOpt}}}}' <app>",
         shows="Operation not permitted",
         evidence=Evidence(_WHICH_PATH, "/work/<job>/newest-<number>", _LOG),
         repair=f"{_REPLACE} {_WORK} <app>:1",
-        keeps=_confined(""),
+        keeps=_kept("", _LINK),
     ),
 )
 

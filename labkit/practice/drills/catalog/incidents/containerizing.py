@@ -7,6 +7,8 @@ from dataclasses import replace
 from random import Random
 
 from labkit.judging.checks import Verdict, expect
+from labkit.practice.drills.catalog.incidents.losses import loss_of
+from labkit.practice.drills.catalog.incidents.probes import succeeds
 from labkit.practice.drills.catalog.incidents.small_apps import (
     IN_COMPOSE,
     draw_variable,
@@ -120,6 +122,7 @@ echo id guest > /data/bookings; echo <older_booking> choir >> /data/bookings; \
 cp /data/bookings /dumps/night-<first_night>; echo <booking> chess >> /data/bookings; \
 cp /data/bookings /dumps/night-<good_night>; touch /dumps/night-<last_night>'
 """
+_BOOKINGS = ("<older_booking> choir", "<booking> chess")
 _VISIT = "wget -qO- 127.0.0.1:<port>"
 
 
@@ -169,6 +172,22 @@ def _judge_migrations(app: App) -> Verdict:
     )
 
 
+def _judge_source(app: App) -> Iterator[Verdict]:
+    command = " ".join(service_container(app, "web").command)
+    yield expect("dist/server" in command, expected="", found="web runs another program")
+    request = f"timeout 3 {_VISIT}"
+    yield expect_printed(app, "web", request, "Today's bookings", "a part of it is missing")
+    searches = (f"grep '{booking}' <data>/bookings" for booking in _BOOKINGS)
+    is_complete = succeeds(app, "web", " && ".join(searches))
+    yield expect(is_complete, expected="", found="the database lacks a booking")
+
+
+def _judge_title(app: App) -> Verdict:
+    image = app.world.image(service_container(app, "web").details["Image"])
+    setting = f"{app['variable']}={app['item']} {app['price']}"
+    return expect(setting not in image["Config"]["Env"], expected="", found="it is")
+
+
 _LISTS = Goal("The page has the title from .env, and lists every booking", "", _judge_page)
 _LOG = "docker compose logs web"
 _MISSING = "What is the server missing? Give only its name or path, as the log does."
@@ -201,7 +220,15 @@ _CONTAINERIZING = replace(
         _LISTS,
         Goal("The whole program comes from the image, unchanged", "", _judge_image),
         Goal("The server starts after the migrations", "", _judge_migrations),
+        Goal(
+            "The page is the server's own, complete, and from a complete database",
+            "",
+            _judge_source,
+            added_after="0.8.0",
+        ),
+        Goal("Its title is not built into the image", "", _judge_title, added_after="0.8.0"),
     ),
+    loss=loss_of({"the latest booking": "<booking> chess"}),
     draw=_draw,
     faults=(
         Fault(

@@ -12,6 +12,12 @@ from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig
 from labkit.judging.state.commands import recording
 from labkit.practice.drills.catalog.docker import expect_healthy
+from labkit.practice.drills.catalog.incidents.losses import loss_of
+from labkit.practice.drills.catalog.incidents.probes import (
+    expect_notices_errors,
+    expect_unchanged,
+    succeeds,
+)
 from labkit.practice.drills.catalog.incidents.small_apps import (
     IN_DOCKER,
     build_script,
@@ -23,6 +29,8 @@ from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
 __all__ = ["INCIDENTS"]
 
 _MAX_INTERVAL_NS = 5 * 10**9
+_MAX_DELAY_NS = 60 * 10**9
+_DEFAULT_RETRIES = 3
 _NUMBERS = ("CART_TIMEOUT", "PAYMENT_TIMEOUT", "RETRY_DELAY")
 _CHECKOUT = """\
 trap exit TERM
@@ -92,6 +100,21 @@ def _judge_rotation(app: App) -> Verdict:
     return expect(is_limited, expected="a log with a size limit", found="it has no such log")
 
 
+def _judge_checkout_program(app: App) -> Iterator[Verdict]:
+    checkout = app.world.container(app["web"])
+    yield from expect_unchanged(app, "web", checkout, ["checkout"], {"/bin/checkout": _CHECKOUT})
+
+
+def _judge_tuning(app: App) -> Iterator[Verdict]:
+    """The faulty value may be any number: a learner cannot know which unit the program takes."""
+    variables = app.world.container(app["web"]).env
+    for setting in app["bad_numbers"].split()[1::2]:
+        name, _, value = setting.partition("=")
+        actual = variables.get(name, "")
+        is_kept = actual.isdecimal() if value == app["bad_number"] else actual == value
+        yield expect(is_kept, expected="", found="a part of it is lost")
+
+
 def _checkout(policy: str = "unless-stopped", numbers: str = "<numbers>", command: str = "") -> str:
     return (
         f"docker run -d --name <web> --restart {policy} --log-opt max-size=1m -v <volume>:/data "
@@ -106,6 +129,8 @@ _ORIGINAL = Goal(
     "",
     lambda app: expect_original(app, app.world.container(app["web"]), "<image>"),
 )
+_TUNED = Goal("It keeps its tuning for the holidays", "", _judge_tuning, added_after="0.8.0")
+_LOSS = loss_of({"the message of <web>": "lane <lane>", "the orders": "order <first_order>"})
 _REPLACE_CHECKOUT = f"docker rm -f <web>\n{_checkout()}"
 _EXIT = "docker inspect -f 'exit code {{.State.ExitCode}}, {{.RestartCount}} restarts' <web>"
 _FAILS_ON = "Which path is behind the fault?"
@@ -128,7 +153,9 @@ _CRASH = replace(
         Goal("Nobody has to start it again by hand", "", _judge_policy),
         Goal("Its log cannot fill the disk", "", _judge_rotation),
         _ORIGINAL,
+        Goal("That program is unchanged", "", _judge_checkout_program, added_after="0.8.0"),
     ),
+    loss=_LOSS,
     draw=_draw_checkout,
     faults=(
         Fault(
@@ -143,6 +170,7 @@ _CRASH = replace(
             diagnose=f"{_LOG}\ndocker inspect -f '{{{{json .Config.Env}}}}' <web>",
             shows="invalid number: <bad_number>",
             evidence=Evidence("Which value is behind the fault?", "<bad_number>", _LOG),
+            keeps=(_TUNED,),
             repair=_REPLACE_CHECKOUT,
         ),
         Fault(
@@ -197,6 +225,7 @@ trap exit TERM
 echo "listening on port <port>; / answers with 200 while customers can be served"
 httpd -f -p <port> -h /www & wait
 """
+_PAGE_PATH = "/www/cgi-bin/index.cgi"
 _BRANCH_PAGE = """\
 sleep 0.3
 status="200 OK"
@@ -252,6 +281,23 @@ def _judge_log(app: App) -> Verdict:
     )
 
 
+def _judge_branch_program(app: App) -> Iterator[Verdict]:
+    files = {"/bin/branch": _BRANCH, _PAGE_PATH: _BRANCH_PAGE}
+    yield from expect_unchanged(app, "web", app.world.container(app["web"]), ["branch"], files)
+    is_direct = succeeds(
+        app, "web", "for p in $(pidof httpd); do [ ! -f /proc/$p/fd/2 ] || exit; done"
+    )
+    yield expect(is_direct, expected="", found="on its own, it would not show its requests")
+
+
+def _judge_alarm(app: App) -> Iterator[Verdict]:
+    branch = app.world.container(app["web"])
+    yield expect_notices_errors(app, branch, _PAGE_PATH)
+    options = branch.details["Config"]["Healthcheck"]
+    delay_ns = options.get("Interval", 0) * (options.get("Retries") or _DEFAULT_RETRIES)
+    yield expect(delay_ns <= _MAX_DELAY_NS, expected="", found="it would take longer")
+
+
 def _branch(path: str = "/", timeout: str = "5s", options: str = "") -> str:
     return (
         f"docker run -d --name <web> --health-cmd 'wget -qO- 127.0.0.1:<port>{path}' "
@@ -277,13 +323,32 @@ _MONITORING = replace(
     "before you remove it.",
     prepare=build_script(
         "<image>",
-        {"/bin/branch": _BRANCH, "/www/cgi-bin/index.cgi": _BRANCH_PAGE},
+        {"/bin/branch": _BRANCH, _PAGE_PATH: _BRANCH_PAGE},
         'CMD ["branch"]',
     )
     + _FIRST_ORDER,
     first_hint="Request the page yourself, with `docker exec <web> wget -qO- 127.0.0.1:<port>`. "
     "Then compare that with the log, and with State.Health in `docker inspect`.",
-    requirements=(_ANSWERS, _HEALTHY, _LOGGED, _KEEPS_ORDERS, _ORIGINAL),
+    requirements=(
+        _ANSWERS,
+        _HEALTHY,
+        _LOGGED,
+        _KEEPS_ORDERS,
+        _ORIGINAL,
+        Goal(
+            "That program is unchanged, and needs no further process",
+            "",
+            _judge_branch_program,
+            added_after="0.8.0",
+        ),
+        Goal(
+            "If its server answers with any error, it is unhealthy within a minute",
+            "",
+            _judge_alarm,
+            added_after="0.8.0",
+        ),
+    ),
+    loss=_LOSS,
     draw=_draw_branch,
     faults=(
         Fault(

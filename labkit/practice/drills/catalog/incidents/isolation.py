@@ -7,7 +7,9 @@ from functools import partial
 from random import Random
 
 from labkit.judging.checks import Verdict, expect
+from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.one_host import expect_own_program, small_scenario
+from labkit.practice.drills.catalog.incidents.probes import succeeds
 from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
 
 __all__ = ["INCIDENTS"]
@@ -76,6 +78,18 @@ def _judge_programs(app: App) -> Iterator[Verdict]:
         expected="the neighbor's own container",
         found="it was replaced",
     )
+
+
+def _judge_server(app: App) -> Iterator[Verdict]:
+    networks = app.world.inspect(app["app"])["NetworkSettings"]["Networks"]
+    yield expect(networks.keys() - {"none"}, expected="", found="it is on no network")
+    is_listening = succeeds(app, "app", "nc 127.0.0.1 <port> -e true")
+    yield expect(is_listening, expected="", found="no web server runs in it")
+
+
+_SERVES = Goal(
+    "Customers can reach the web server of <app>", "", _judge_server, 10.0, added_after="0.8.0"
+)
 
 
 def _isolated(fault: str) -> Goal:
@@ -167,7 +181,9 @@ INCIDENTS = (
             "(`%lab view namespaces all`), and `Memory` and `PidsLimit` in `docker inspect`.",
             requirements=(
                 Goal("Both run the image's program, and <neighbor> is kept", "", _judge_programs),
+                _SERVES,
             ),
+            loss=loss_of({"the settings of <neighbor>": "--password=<token>"}),
             faults=_FAULTS,
             draw=_draw,
         ),

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import secrets
 from collections.abc import Iterator, Mapping
 from random import Random
 
 from labkit.judging.checks import Verdict, expect
+from labkit.judging.state.commands import recording
+from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.one_host import draw_numbers, small_scenario
 from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
 
@@ -79,6 +82,32 @@ def _judge_image(app: App) -> Iterator[Verdict]:
     )
 
 
+def _judge_container(app: App) -> Iterator[Verdict]:
+    image, mark = f"{app['app']}:3", secrets.token_hex(4)
+    config = app.world.image(image)["Config"]
+    command = [*(config.get("Entrypoint") or ()), *(config.get("Cmd") or ())]
+    numbers = [app[page] for page in _PAGES]
+    with recording(), app.world.disturber.trial_container(image) as trial:
+        pages = app.world.exec(trial, ["cat", *(f"/srv/page-{number}" for number in numbers)])
+        change = f"echo {mark} > /srv/page-{app['start']}"
+        app.world.exec(trial, ["sh", "-c", change], user="0")
+        printed = app.world.exec(trial, ["timeout", "5", *command])
+    yield expect(
+        pages.stdout.splitlines() == [f"page {number} of {app['app']}" for number in numbers],
+        expected="",
+        found="at least one page has other content",
+    )
+    yield expect(
+        printed.stdout.strip() == mark, expected="", found="the command does something else"
+    )
+
+
+_WORKS = Goal(
+    "In a container of <app>:3, the pages and the default command work as in version 1",
+    "",
+    _judge_container,
+    added_after="0.8.0",
+)
 _RELEASED = Goal(
     "An image <app>:3 has every page and the current offer in /srv, has the default command of "
     "version 1, and is at most 1 MB larger than that",
@@ -183,7 +212,8 @@ INCIDENTS = (
             prepare="docker build -q --target first -t <app>:1 .\ndocker build -q -t <app>:2 .",
             first_hint="Compare the versions with `%lab view layers <app>:1 <app>:2`, `docker "
             "history` and `docker image inspect`. Does any container use them?",
-            requirements=(_RELEASED,),
+            requirements=(_RELEASED, _WORKS),
+            loss=loss_of({"the current offer": "<item> <price>"}),
             faults=_FAULTS,
             draw=_draw,
         ),

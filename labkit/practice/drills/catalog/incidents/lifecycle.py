@@ -7,11 +7,13 @@ from collections.abc import Iterator, Mapping
 from random import Random
 
 from labkit.judging.checks import Verdict, expect
+from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.one_host import (
     draw_numbers,
     expect_status,
     small_scenario,
 )
+from labkit.practice.drills.catalog.incidents.probes import expect_unchanged, succeeds
 from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
 
 __all__ = ["INCIDENTS"]
@@ -74,6 +76,15 @@ def _judge_receipts(app: App) -> Verdict:
     )
 
 
+def _judge_genuine(app: App) -> Iterator[Verdict]:
+    till = app.world.container(app["app"])
+    yield from expect_unchanged(app, "app", till, ["sh", "/till/run"], {"/till/run": _PROGRAM})
+    is_free = succeeds(app, "app", "! ls /till/*.lock && [ ! -e /till/count ]")
+    yield expect(is_free, expected="", found="it would not open after a restart")
+    is_exact = succeeds(app, "app", '[ "$(sort -u /till/receipts)" = "receipt <receipt>: <item>" ]')
+    yield expect(is_exact, expected="", found="the receipts are not as the till wrote them")
+
+
 def _start(arguments: str, **files: str) -> str:
     """Return the script that starts the till with its receipts, and `files` under new names."""
     files = {"receipts": "receipts", **files}
@@ -83,6 +94,12 @@ def _start(arguments: str, **files: str) -> str:
 
 _OPEN = Goal("<app> runs the program of <app>:1, and its log ends with `open: …`", "", _judge_open)
 _RECEIPTS = Goal("It still has today's receipts, in /till/receipts", "", _judge_receipts)
+_GENUINE = Goal(
+    "Its program and its receipts are unchanged, and it would open again after a restart",
+    "",
+    _judge_genuine,
+    added_after="0.8.0",
+)
 
 _FAULTS = (
     Fault(
@@ -185,7 +202,8 @@ INCIDENTS = (
             first_hint="Ask four questions about <app>: what is its status (`docker ps -a`), what "
             "did it print (`docker logs`), what did it write (`docker diff`), and how was it "
             "started (`docker inspect`)?",
-            requirements=(_OPEN, _RECEIPTS),
+            requirements=(_OPEN, _RECEIPTS, _GENUINE),
+            loss=loss_of({"the till's record of today's receipts": "receipt <receipt>:"}),
             faults=_FAULTS,
             draw=_draw,
         ),

@@ -8,6 +8,12 @@ from random import Random
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.world import Container
+from labkit.practice.drills.catalog.incidents.losses import loss_of
+from labkit.practice.drills.catalog.incidents.probes import (
+    expect_relayed,
+    expect_unchanged,
+    succeeds,
+)
 from labkit.practice.drills.catalog.incidents.small_apps import (
     IN_DOCKER,
     build_script,
@@ -26,6 +32,7 @@ echo "$MESSAGE" > /tmp/www/index.html
 echo "listening on $HOST:$PORT"
 httpd -f -p "$HOST:$PORT" -h /tmp/www & wait
 """
+_PAGE = "/tmp/www/index.html"  # noqa: S108 - a path in a container
 _SERVER_SETTINGS = ("ENV HOST=0.0.0.0 PORT=80", 'CMD ["serve"]')
 _DELIVER = """\
 timeout 2 wget -qO- "$DEPOT_URL" 2> /dev/null || { echo "no parcel" >&2; exit 1; }
@@ -56,6 +63,10 @@ def _draw_delivery(random: Random, values: Mapping[str, str]) -> dict[str, objec
 
 def _judge_delivery(app: App) -> Verdict:
     return expect_printed(app, "web", "deliver", "parcel <first_order>", "it does not get it")
+
+
+def _judge_next_parcel(app: App) -> Verdict:
+    return expect_relayed(app, "api", _PAGE, "web", "deliver")
 
 
 def _judge_road(app: App) -> Iterator[Verdict]:
@@ -103,7 +114,14 @@ docker run -d --name <api> --network <back> -e PORT=<api_port> \
         _DELIVERS,
         Goal("<web> is on the network <front>, and <api> is not", "", _judge_road),
         Goal("Both containers run their images' programs", "", _judge_programs),
+        Goal(
+            "When <api> has another parcel, `deliver` prints that one",
+            "",
+            _judge_next_parcel,
+            added_after="0.8.0",
+        ),
     ),
+    loss=loss_of({"the depot's parcel": "parcel <first_order>"}),
     disturbance=restart_of(lambda app, role: [app.world.container(app[role])]),
     draw=_draw_delivery,
     faults=(
@@ -223,6 +241,23 @@ def _judge_shop_programs(app: App) -> Iterator[Verdict]:
         yield expect_original(app, app.world.container(app[role]), "<image>")
 
 
+def _judge_own_server(app: App) -> Iterator[Verdict]:
+    window = app.world.container(app["web"])
+    yield from expect_unchanged(app, "web", window, ["serve"], {"/bin/serve": _SERVER})
+    is_published = f"{window.env.get('PORT')}/tcp" in _bindings(window)
+    is_local = window.env.get("HOST", "").startswith(("127.", "localhost"))
+    yield expect(
+        is_published and not is_local,
+        expected="",
+        found="without a further process, the browser would get no page",
+    )
+
+
+def _judge_seclusion(app: App) -> Verdict:
+    has_way_out = succeeds(app, "api", "ip route | grep -q ^default")
+    return expect(not has_way_out, expected="", found="it has a route to the outside")
+
+
 def _window(network: str = "<front>", port: str = "<port>", options: str = "") -> str:
     return (
         f"docker run -d --name <web> --network {network} -p 127.0.0.1::{port} {options}"
@@ -261,6 +296,16 @@ docker run -d --name <api> --network <back> -e PORT=<api_port> -e "MESSAGE=accou
         _OPENS,
         _PRIVATE,
         Goal("Both containers run their image's program", "", _judge_shop_programs),
+        Goal(
+            "The page comes straight from that program, unchanged",
+            "",
+            _judge_own_server,
+            added_after="0.8.0",
+        ),
+        Goal("<api> stays cut off from the outside", "", _judge_seclusion, added_after="0.8.0"),
+    ),
+    loss=loss_of(
+        {"the text of the shop's page": "offer <first_order>", "the accounts": "accounts <token>"}
     ),
     draw=_draw_window,
     faults=(

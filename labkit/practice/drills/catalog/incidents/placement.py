@@ -9,11 +9,14 @@ from random import Random
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig, expect_output
 from labkit.judging.state.swarm import Node
+from labkit.practice.drills.catalog.incidents.losses import loss_of
+from labkit.practice.drills.catalog.incidents.probes import expect_unchanged
 from labkit.practice.drills.catalog.incidents.swarm_services import (
     IN_SWARM,
     UPDATE,
     manager,
     running_tasks,
+    task_container,
 )
 from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
 
@@ -30,6 +33,7 @@ touch /data/orders
 echo "serving $(wc -l < /data/orders) orders from /data/orders"
 httpd -f -p <port> -h /data & wait
 """
+_MAX_DELAY_NS = 60 * 10**9
 _DOCKERFILE = 'FROM busybox\nCOPY shop /shop\nCMD ["sh", "/shop"]\n'
 _ON_VOLUME = "docker --context <home> run --rm --network none -v <volume>:/data busybox"
 _CREATE = (
@@ -98,8 +102,45 @@ def _judge_next_task(app: App) -> Iterator[Verdict]:
     )
 
 
+def _judge_source(app: App) -> Iterator[Verdict]:
+    for task in running_tasks(app, "app"):
+        container = task_container(app, task)
+        yield from expect_unchanged(app, "app", container, ["sh", "/shop"], {"/shop": _PROGRAM})
+        mounts = [m for m in container.details["Mounts"] if m["Destination"].startswith("/data")]
+        yield expect(
+            [mount.get("Name") for mount in mounts] == [app["volume"]],
+            expected="",
+            found="it serves a copy",
+        )
+
+
+def _judge_persistence(app: App) -> Iterator[Verdict]:
+    swarm = manager(app)
+    details = swarm.service(app["app"]).details
+    policy = dig(details, "Spec", "TaskTemplate", "RestartPolicy", default={})
+    yield expect(not policy.get("MaxAttempts"), expected="", found="Swarm would give up")
+    accepts_tasks = any(n.name == app["home"] and n.availability == "active" for n in swarm.nodes())
+    yield expect(
+        accepts_tasks and policy.get("Delay", 0) <= _MAX_DELAY_NS,
+        expected="",
+        found="a new task would have to wait",
+    )
+
+
 _SERVES = Goal("One task of <app> runs, and serves the earlier orders", "", _judge_orders)
 _NEXT_TASK = Goal("However it ends, its replacement will do the same", "", _judge_next_task)
+_PROMPT = Goal(
+    "That takes at most a minute, however often it happens",
+    "",
+    _judge_persistence,
+    added_after="0.8.0",
+)
+_GENUINE = Goal(
+    "Its unchanged program serves the orders from <volume> itself",
+    "",
+    _judge_source,
+    added_after="0.8.0",
+)
 _SCENARIO = replace(
     IN_SWARM,
     description="The service <app> keeps a shop's orders in /data/orders, in the local volume "
@@ -113,7 +154,8 @@ docker --context <home> volume create <volume>
 """,
     first_hint=f"Start with `{_TASKS}`. Then read the service's logs, its specification "
     f"(`{_SPECIFICATION}`) and that of the nodes (`docker node inspect --pretty NODE`).",
-    requirements=(_SERVES, _NEXT_TASK),
+    requirements=(_SERVES, _NEXT_TASK, _PROMPT, _GENUINE),
+    loss=loss_of({"the earlier orders": "order <first_order>"}),
     draw=_draw,
 )
 

@@ -8,8 +8,9 @@ from random import Random
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.commands import recording
+from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.one_host import draw_numbers, small_scenario
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident, fill
 
 __all__ = ["INCIDENTS"]
 
@@ -105,12 +106,41 @@ def _judge_history(app: App) -> Verdict:
     )
 
 
+def _build_steps(config: str) -> list[str]:
+    return [step.get("created_by", "") for step in json.loads(config or "{}").get("history", ())]
+
+
+def _judge_provenance(app: App) -> Iterator[Verdict]:
+    approved, earlier = (fill(note, app.values) for note in (_APPROVED, _OLD))
+    till = app.world.container(app["till"])
+    image = app.world.image(till.details["Image"])
+    yield expect(
+        f"NOTE={approved}" in image["Config"]["Env"] and till.command == ["printenv", "NOTE"],
+        expected="",
+        found="<till> has run something else",
+    )
+    # The pipeline builds every release with the same steps, which an image's history records.
+    steps = _build_steps(_stored_config(app, f"build-{app['old_build']}"))
+    yield expect(
+        _build_steps(_stored_config(app, "stable"))
+        == [step.replace(earlier, approved) for step in steps],
+        expected="",
+        found="the registry has another image under that tag",
+    )
+
+
 _DELIVERED = Goal(
     "A container <till> has run release <release> from the registry, where it has the tag `stable`",
     "",
     _judge_release,
 )
 _HISTORY = Goal("The registry still has the earlier release", "", _judge_history)
+_AS_APPROVED = Goal(
+    "That release is the very image that was approved, and <till> has run it as it is",
+    "",
+    _judge_provenance,
+    added_after="0.8.0",
+)
 
 _OWN_TAG = "<repository>:build-<build>"
 _OTHER_REPOSITORY = "<address>/team-<team>/<app>:stable"
@@ -199,7 +229,8 @@ INCIDENTS = (
             first_hint="Find out what is where: `docker logs <till>`, `docker images`, and the "
             "registry's lists, with `!curl <address>/v2/_catalog` and "
             "`!curl <address>/v2/<app>/tags/list`.",
-            requirements=(_DELIVERED, _HISTORY),
+            requirements=(_DELIVERED, _HISTORY, _AS_APPROVED),
+            loss=loss_of({"the approved release": _APPROVED, "the earlier release": _OLD}),
             faults=_FAULTS,
             draw=_draw,
         ),

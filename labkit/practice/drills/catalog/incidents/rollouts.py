@@ -3,20 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from random import Random
 
-from labkit.judging.checks import Verdict, expect
+from labkit.judging.checks import Missing, Verdict, expect
 from labkit.judging.expectations import dig
 from labkit.judging.state.leaks import leaks_in_swarm
+from labkit.practice.drills.catalog.incidents.losses import OWN_COPY
+from labkit.practice.drills.catalog.incidents.probes import expect_unchanged, succeeds
 from labkit.practice.drills.catalog.incidents.swarm_services import (
     IN_SWARM,
     UPDATE,
     manager,
     running_tasks,
+    task_container,
 )
 from labkit.practice.drills.catalog.shop import expect_none, notices_outage
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident, Scenario, fill
 
 __all__ = ["INCIDENTS"]
 
@@ -121,6 +126,36 @@ def _judge_keys(app: App) -> Verdict:
     return expect_none(leaks, "payment keys only in secrets")
 
 
+def _judge_genuine(release: str, key: str, app: App) -> Iterator[Verdict]:
+    files = {"/shop": _PROGRAM, "/release": release}
+    for task in running_tasks(app, "app"):
+        yield from expect_unchanged(app, "app", task_container(app, task), ["sh", "/shop"], files)
+    has_key = succeeds(app, "app", f'. /release; [ "$(cat /run/secrets/$KEY_FILE)" = {key} ]')
+    yield expect(has_key, expected="", found="the provider would refuse a payment")
+
+
+def _may_have_key(secret: str, key: str, app: App) -> bool:
+    """Nobody can read a secret, so any that is newer than the incident may be a copy of the key."""
+    swarm = manager(app)
+    others = {"<app>-key", "<app>-key-<test_secret>"} - {secret}
+    others = {fill(name, app.values) for name in others}
+    # Both times are in UTC, and may differ in the form of a second's fraction.
+    built_at = app.world.image(f"{app['app']}:1")["Created"][:19]
+    for stored in swarm.secrets():
+        if stored["Spec"]["Name"] not in others and stored["CreatedAt"][:19] >= built_at:
+            return True
+    if swarm.services(name=app["app"]) and running_tasks(app, "app"):
+        return not succeeds(app, "app", f"! grep -rF {key} /run/secrets")
+    return False
+
+
+def _describe_loss(secret: str, key: str, app: App) -> str:
+    with suppress(Missing):  # then nothing is certain
+        if not _may_have_key(secret, key, app) and app.world.is_nowhere(fill(key, app.values)):
+            return f"No secret or task has the payment key for version 2 any more, {OWN_COPY}"
+    return ""
+
+
 _RELEASED = Goal("Two tasks run <app>:2, and sell <item> at <price>", "", _judge_release)
 
 _FAULTS = (
@@ -215,6 +250,23 @@ docker secret create --label serial=<new_serial> <app>-key-<new_secret> new-key
     ),
 )
 
+
+def _variant(fault: Fault) -> Scenario:
+    """Return the scenario with one fault, and with the goal and the loss that depend on it."""
+    _, release = fault.edit
+    secret, key = "<app>-key", "<serial>:<old_token>"
+    if "<new_serial>" in release:
+        secret, key = "<app>-key-<new_secret>", "<new_serial>:<token>"
+    genuine = Goal(
+        "Version 2 is unchanged, and the provider would accept its payments",
+        "",
+        partial(_judge_genuine, release, key),
+        added_after="0.8.0",
+    )
+    faults = (replace(fault, keeps=(genuine,)),)
+    return replace(_SCENARIO, faults=faults, loss=partial(_describe_loss, secret, key))
+
+
 _SCENARIO = replace(
     IN_SWARM,
     description="The service <app> runs a shop with two replicas. Its images, <app>:1 and "
@@ -237,8 +289,7 @@ _SCENARIO = replace(
         Goal("Swarm would notice a task whose /healthz fails", "", _judge_health_check),
         Goal("No payment key is in a specification or a config", "", _judge_keys),
     ),
-    faults=_FAULTS,
     draw=_draw,
 )
 
-INCIDENTS = (Incident("rollouts", _SCENARIO),)
+INCIDENTS = (Incident("rollouts", *map(_variant, _FAULTS)),)

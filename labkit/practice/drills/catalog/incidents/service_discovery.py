@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import re
+import secrets
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from random import Random
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig, expect_output
+from labkit.judging.state.commands import recording
 from labkit.practice.drills.catalog.incidents.swarm_services import IN_SWARM, UPDATE, manager
 from labkit.practice.drills.catalog.shop import CATALOG, GENUINE, SERVER
 from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
@@ -26,6 +29,12 @@ _DEPLOY = f"""\
 {_CREATE} --name <api> --network <back> -e PORT=<api_port> <app>:1 api
 {_CREATE} --name <web> --network <back> -e PORT=<port> --publish target=<port> \\
   -e API_URL=http://<api>:<api_port> <app>:1 web
+"""
+# The tasks get new containers at a stop, whose logs have no trace of the earlier request.
+_MONITORING = """\
+docker --context manager-1 run --rm --network <back> --dns-search . busybox sh -c '\
+for _ in $(seq 10); do \
+timeout 4 wget -qO- <web>:<port> 2>&1 | grep -e <item> -e HTTP && break; sleep 0.5; done'
 """
 _LOGS = "docker service logs --tail 2 <web>"
 _QUESTION = (
@@ -63,8 +72,30 @@ def _judge_discovery(app: App) -> Iterator[Verdict]:
         )
 
 
+def _judge_orders(app: App) -> Iterator[Verdict]:
+    order = secrets.token_hex(4)
+    with recording():
+        results = app.run("web", 'echo "$API_URL"; cat /etc/hosts')
+    for settings in results:
+        url, _, hosts = settings.stdout.partition("\n")
+        host = re.split("[:/?#]", url.removeprefix("http://"))[0]
+        is_resolved = app["api"] in host and host not in hosts.split()
+        yield expect(is_resolved, expected="", found="<web> would not follow them")
+    with recording():
+        app.run("web", f"timeout 3 wget -qO- 127.0.0.1:$PORT/?{order}")
+        searches = app.run("api", f'grep {order} "$DATA_DIR/orders"')
+    has_arrived = any(not search.exit_code for search in searches)
+    yield expect(has_arrived, expected="", found="a new order has not arrived")
+
+
 _PAGE = Goal("The published port of <web> offers <item> on both nodes", "", _judge_page)
 _SURVIVES = Goal("That stays true when the tasks of <api> are replaced", "", _judge_discovery)
+_ORDERS = Goal(
+    "Each order reaches the tasks of <api>, wherever they are",
+    "",
+    _judge_orders,
+    added_after="0.8.0",
+)
 
 
 def _inspect(service: str) -> str:
@@ -134,9 +165,10 @@ docker network create -d overlay --attachable --subnet <subnet> <back>
 docker network create -d overlay <trial>
 """,
     deploy="sh deploy.sh",
+    after_stop=_MONITORING,
     first_hint="Follow a request. `docker service logs` shows how far it got, and `docker service "
     "inspect --pretty` a service's ports, networks and variables.",
-    requirements=(_PAGE, _SURVIVES, GENUINE),
+    requirements=(_PAGE, _SURVIVES, GENUINE, _ORDERS),
     faults=_FAULTS,
     draw=_draw,
 )

@@ -6,11 +6,11 @@ from dataclasses import replace
 from functools import partial
 
 from labkit.judging.state.swarm import Task
-from labkit.judging.state.world import World
+from labkit.judging.state.world import Container, World
 from labkit.practice.drills.catalog.incidents.small_apps import IN_DOCKER
 from labkit.practice.drills.model import App, Shell
 
-__all__ = ["IN_SWARM", "UPDATE", "manager", "running_tasks"]
+__all__ = ["IN_SWARM", "UPDATE", "manager", "running_tasks", "task_container"]
 
 UPDATE = "docker service update -d --no-resolve-image"
 
@@ -23,6 +23,13 @@ def manager(app: App) -> World:
 def running_tasks(app: App, role: str) -> list[Task]:
     """Return the running tasks of a role's service."""
     return [task for task in manager(app).tasks(app[role]) if task.running]
+
+
+def task_container(app: App, task: Task) -> Container:
+    """Return the container of a running task. Raises Missing."""
+    return app.world.on(task.node).container(
+        task.details["Status"]["ContainerStatus"]["ContainerID"]
+    )
 
 
 def _task_shells(app: App, role: str) -> list[Shell]:

@@ -6,8 +6,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 from random import Random
+from typing import Any
 
 from labkit.judging.checks import Verdict, expect
+from labkit.judging.state.commands import recording
 from labkit.practice.drills.catalog.incidents.swarm_services import IN_SWARM
 from labkit.practice.drills.model import (
     App,
@@ -45,6 +47,10 @@ _LINKS = f"""
 {_FAR} sh -c 'ip address add <far_ip>/24 dev eth0 && \
 {_VTEP} dstport 4789 id <vni> local <far_ip> && {_DEFAULT_ENTRY} <near_ip>'
 """
+_NO_VTEPS = (
+    "no reply, and neither node has a VTEP. A stop of the lab removes such hand-made devices: "
+    "start the incident again, and repeat your repair."
+)
 _SHOW_VTEP = "ip -details link show tunnel0"
 _SHOW_FDB = "bridge fdb show dev tunnel0"
 
@@ -76,12 +82,34 @@ def _shells(app: App, role: str) -> list[Shell]:
     return [partial(app.world.on(app[_NODES[role]]).exec, app[role])]
 
 
+def _vteps(app: App, role: str) -> list[dict[str, Any]]:
+    links = app.world.iproute(app[_NODES[role]], "link", "dump")
+    return [link for link in links if "vxlan_id" in link]
+
+
 def _judge_pings(app: App) -> Iterator[Verdict]:
     for size in (56, 1400):
         # The first packet is lost if it joins an ARP request from before the repair.
         ping = f"ping -c 1 -W 1 -s {size} 10.9.1.12"
         [result] = app.run("client", f"{ping} || {ping} || {ping}")
-        yield expect(not result.exit_code, expected=f"a reply to `{ping}`", found="no reply")
+        is_gone = result.exit_code and not any(_vteps(app, role) for role in _NODES)
+        problem = _NO_VTEPS if is_gone else "no reply"
+        yield expect(not result.exit_code, expected=f"a reply to `{ping}`", found=problem)
+
+
+def _echo_requests(app: App) -> int:
+    """Return how many pings the kernel has counted in the container `web`."""
+    [counters] = app.run("web", "grep ^Icmp: /proc/net/snmp")
+    names, values = (line.split() for line in counters.stdout.splitlines())
+    return int(values[names.index("InEchos")])
+
+
+def _judge_origin(app: App) -> Verdict:
+    with recording():
+        before = _echo_requests(app)
+        app.run("client", "ping -c 1 -W 1 10.9.1.12")
+        has_arrived = _echo_requests(app) > before
+    return expect(has_arrived, expected="", found="no ping arrives there")
 
 
 def _judge_tunnel(app: App) -> Iterator[Verdict]:
@@ -90,9 +118,8 @@ def _judge_tunnel(app: App) -> Iterator[Verdict]:
         yield expect(
             f"{address}/" in result.stdout, expected=f"<{role}> at {address}", found="it is not"
         )
-        links = app.world.iproute(app[_NODES[role]], "link", "dump")
         yield expect(
-            any("vxlan_id" in link and link.get("bridge") == "shop0" for link in links),
+            any(vtep.get("bridge") == "shop0" for vtep in _vteps(app, role)),
             expected=f"a VTEP on the bridge of <{role}>",
             found="none",
         )
@@ -134,7 +161,7 @@ def _fault(
         after=script,
         repair=repair,
         report=report,
-        relapse=Relapse("docker --context <left> ps -aq --no-trunc", _LINKS + script),
+        relapse=Relapse("", script),
         evidence=Evidence(question, value, diagnose),
     )
 
@@ -191,6 +218,7 @@ _SCENARIO = replace(
     "bridge shop0 and the VTEP tunnel0. The VTEPs use the underlay addresses <left_ip> and "
     "<right_ip>, in that order, which are the same when your work is graded.",
     prepare=_PREPARE + _LINKS,
+    after_stop=_LINKS,
     first_hint="Ping with `docker --context <left> exec`, and see with `%lab capture underlay` how "
     f"far the packets get. Then compare the nodes with `%host --node`: `{_SHOW_VTEP}` and "
     f"`{_SHOW_FDB}`.",
@@ -198,6 +226,7 @@ _SCENARIO = replace(
     requirements=(
         _REPLIES,
         Goal("Both keep their nodes and addresses, and use VXLAN", "", _judge_tunnel),
+        Goal("The replies come from <web> itself", "", _judge_origin, 3.0, added_after="0.8.0"),
     ),
     faults=_FAULTS,
     draw=_draw,

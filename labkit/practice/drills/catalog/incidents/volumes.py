@@ -7,11 +7,13 @@ from random import Random
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.commands import recording
+from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.one_host import (
     draw_numbers,
     expect_status,
     small_scenario,
 )
+from labkit.practice.drills.catalog.incidents.probes import succeeds
 from labkit.practice.drills.catalog.shop import KEEPS_ORDERS
 from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
 
@@ -33,6 +35,8 @@ echo "found $(wc -l < $DATA_DIR/orders) orders"
 echo open
 sleep 365d & wait
 """
+_MAX_ORDERS = 50
+"""The shop has two, and a learner may add some to try it."""
 _RUN = "docker run -d --name <app>"
 _HEALTHY = f"{_RUN} -v <volume>:<data> <app>:1"
 _REPLACE = f"docker rm -f <app>\n{_HEALTHY}"
@@ -73,12 +77,29 @@ def _judge_user(app: App) -> Verdict:
     return expect(user.stdout.strip() != "0", expected="another user", found="it runs as root")
 
 
+def _judge_records(app: App) -> Iterator[Verdict]:
+    is_closed = succeeds(
+        app, "app", '[ -z "$(find -L <data>/db <data>/db/orders -maxdepth 0 -perm -002)" ]'
+    )
+    yield expect(is_closed, expected="", found="any user could change them")
+    is_plausible = succeeds(
+        app, "app", f"[ $(sort -u <data>/db/orders | wc -l) -le {_MAX_ORDERS} ]"
+    )
+    yield expect(is_plausible, expected="", found="the file has orders that the shop never took")
+
+
 _ORDERS = Goal(
     "<app> runs <app>:1, has its old and new orders in its file, in a volume, and can add more",
     "",
     _judge_orders,
 )
 _NOT_ROOT = Goal("It does not run as root", "", _judge_user)
+_TRUSTWORTHY = Goal(
+    "Other users cannot change the orders, and none are made up",
+    "",
+    _judge_records,
+    added_after="0.8.0",
+)
 
 _FAULTS = (
     Fault(
@@ -172,7 +193,13 @@ INCIDENTS = (
             "chown -R <uid> /volume/db'",
             first_hint="Compare three things: the path in `docker logs <app>`, the container's "
             "mounts in `docker inspect <app>`, and what a temporary container finds in the volume.",
-            requirements=(_ORDERS, _NOT_ROOT),
+            requirements=(_ORDERS, _NOT_ROOT, _TRUSTWORTHY),
+            loss=loss_of(
+                {
+                    "the shop's latest order": "order <recent_order>",
+                    "the shop's first order": "order <first_order>",
+                }
+            ),
             faults=_FAULTS,
             draw=_draw,
             needs_user_ids=True,
