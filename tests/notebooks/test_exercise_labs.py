@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import sys
 from contextlib import closing
+from itertools import takewhile
 
 import nbformat
 import pytest
@@ -99,6 +101,27 @@ def test_an_exercise_keeps_its_lab_and_names_until_it_is_started_again(course, o
         assert "%docker volume create notes" in shown.text
         assert "lab is empty" in kernel.run("%lab again", "added").text
         assert "ledger" not in kernel.run("%docker ps -a", "added").text
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(400)
+@pytest.mark.parametrize("name", ["11-consensus", "12-swarm", "13-overlays", "14-rollouts"])
+def test_the_setup_of_nodes_can_run_again_before_and_after_a_stop(name, course, own_lab):
+    need_images(own_lab, ROOT / "exercises" / name)
+    path = course / "exercises" / name / f"{name}.ipynb"
+    code = [cell for cell in nbformat.read(path, 4).cells if cell.cell_type == "code"]
+    setup = list(takewhile(lambda cell: not cell.metadata.nbgrader.solution, code))
+    with closing(open_notebook(path)) as kernel:
+        for has_stopped in (False, False, True):
+            if has_stopped:
+                shell("labkit down", course)
+            for cell in setup:
+                shown = kernel.run(cell.source, cell.id)
+                assert not shown.errors, shown.text
+                assert not re.search("already|File exists|Error", shown.text), shown.text
+        if name == "13-overlays":
+            ping = "%docker exec ann sh -c 'ping -c 1 10.9.0.12 || ping -c 1 10.9.0.12'"
+            assert "bytes from" in kernel.run(ping, "added").text
 
 
 @pytest.mark.slow
