@@ -116,6 +116,8 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
         )
     work = _collect(path, exercise)
     exercise = exercise.for_notebook(parse_notebook(work.notebook))
+    saved = work.notebook
+    work.notebook = ExerciseHistory(None, exercise.name, path).with_restarts(saved)
     target = path.with_name(f"{exercise.name}.zip")
     outcome = HandIn(
         exercise=exercise.name,
@@ -139,7 +141,8 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
         records.append(Attachment(PROGRESS_FILE, data))
     # Written before the replay, so that an interrupt at the deadline leaves a file to upload.
     name = exercise.name
-    receipt = Receipt(None, outcome.max, last_check=last_check(name), hints=hint_counts(name))
+    hints = hint_counts(name, path.parent)
+    receipt = Receipt(None, outcome.max, last_check=last_check(name), hints=hints)
     outcome.has_hints = bool(receipt.hints)
     archive = _write(target, work, records, receipt)
     record_mark(path.parent, exercise.name, "handin", None, outcome.max)
@@ -154,6 +157,8 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
     outcome.checks = result.visible_checks
     outcome.differences = result.evidence.get("cells", [])
     outcome.failed_cells, outcome.notes = result.troubles, result.notes
+    if work.notebook != saved:
+        outcome.notes.append("the packed notebook starts the incident again where you did")
     _write(target, work, records, replace(receipt, score=outcome.score))
     record_mark(path.parent, exercise.name, "handin", outcome.score, outcome.max)
     return outcome

@@ -56,6 +56,7 @@ def with_kept_points(report: Report) -> Report:
             passes[key] = _basis(result.reads, boot["hand_made"], facts)
         elif lost:
             results[index] = CheckResult(result.check, "passed", result.check.points)
+            results[index].reads = result.reads
             titles.append(f"“{result.check.title}”")
             causes |= lost
         elif result.outcome == "unmet":

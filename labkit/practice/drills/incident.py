@@ -7,27 +7,36 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from random import Random
 
 from labkit.base.errors import NotFound
-from labkit.judging.checks import NotGradableHere, Verdict, expect
+from labkit.coursefiles.course_panel import START_AGAIN
+from labkit.judging.checks import CannotJudge, Missing, NotGradableHere, Verdict, expect
+from labkit.judging.state.commands import recording
 from labkit.judging.state.world import World
-from labkit.lesson_labs.incident_records import read_incident, save_incident
+from labkit.lesson_labs.incident_records import (
+    Variant,
+    read_incident,
+    recorded_variants,
+    save_incident,
+)
 from labkit.practice.drills import session
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.drill import Drill
-from labkit.practice.drills.model import Evidence, Incident
+from labkit.practice.drills.model import App, Evidence, Incident
 from labkit.practice.drills.runner import Runner
+from labkit.practice.drills.variants import resolve_variant
 from labkit.progress.store import load_state, save_state
+from labkit.recording.incident_restarts import restart_line
 
 __all__ = [
     "OTHER_ENGINE",
     "REPAIRED_VARIANTS",
+    "START_AGAIN",
     "drill_of",
     "evidence_key",
     "evidence_of",
@@ -35,14 +44,15 @@ __all__ = [
     "hints",
     "judge_evidence",
     "judge_repair",
+    "own_drill",
 ]
 
 OTHER_ENGINE = "an incident breaks things on purpose, so it runs only in labkit's own lab"
 REPAIRED_VARIANTS = "incidents"
 """The practice state with the variant of each incident that the learner has repaired."""
 _EVIDENCE_IS_GONE = (
-    "If your repair has removed the value, add `--again` to a copy of the incident's line and run "
-    "it. Then read the value, and run your repair again."
+    "If your repair or a break has removed the value, press “{button}”, or run `{line}`. Then read "
+    "the value, and run your repair again."
 )
 _QUOTES = "\"'`“”‘’"
 
@@ -54,13 +64,16 @@ def find_incident(name: str) -> Incident:
     return INCIDENTS[name]
 
 
-def drill_of(name: str, seed: int) -> Drill:
-    """Return the variant of an incident that a student's seed selects. Raises NotFound."""
+def drill_of(name: str, seed: int, recorded: Variant | None = None) -> Drill:
+    """Return the `recorded` variant of an incident, or else the seed's. Raises NotFound."""
     incident = find_incident(name)
-    # With the name, two students who share one exercise's variant do not share all the others.
-    random = Random(f"incident {name} {seed}")  # noqa: S311 - must be repeatable
-    kind = random.choice(incident.kinds)
-    return Drill(random.randrange(10**9), (kind,), incident.suffix)
+    variant = resolve_variant(incident, seed, recorded)
+    return Drill(variant.values_seed, (variant.name,), incident.suffix)
+
+
+def own_drill(name: str, seed: int) -> Drill:
+    """Return the variant that the student has in the selected lab. Raises NotFound."""
+    return drill_of(name, seed, recorded_variants().get(name))
 
 
 def evidence_key(name: str) -> str:
@@ -79,7 +92,20 @@ def judge_repair(world: World, name: str) -> Verdict:
     """Return whether every requirement of the student's variant holds, also after a disturbance."""
     drill = _drill_in(world, name)
     [verdict] = judge_drill(world, drill)
+    if not verdict.passed and (loss := _loss(world, drill)):
+        hint = f"{loss} No repair can meet this goal now. Starting again costs no points."
+        return replace(verdict, hint=hint, remedy=(START_AGAIN, restart_line(name)), final=True)
     return replace(verdict, conclude=partial(_conclude, name, drill))
+
+
+def _loss(world: World, drill: Drill) -> str:
+    """Return a sentence on what the student has destroyed for good, or ""."""
+    if drill.scenario.loss is None:
+        return ""
+    # Its commands would show where to look, and a lab that it cannot read has lost nothing.
+    with recording(), suppress(Missing, CannotJudge):
+        return drill.fill(drill.scenario.loss(App(world, drill.scenario, drill.values)))
+    return ""
 
 
 def judge_evidence(world: World, name: str) -> Verdict:
@@ -99,21 +125,27 @@ def hints(name: str, *, for_evidence: bool = False) -> Callable[[World], Sequenc
     """Return the `hint` of a check: a function that gives those of the student's variant."""
 
     def hints_of_variant(world: World) -> Sequence[str]:
-        drill = drill_of(name, world.seed)
+        drill = drill_of(name, world.seed, _recorded_in(world, name))
         [fault] = drill.faults
         if for_evidence:
             command = _indented(drill, evidence_of(drill).command)
-            return _EVIDENCE_IS_GONE, f"This shows it:\n{command}"
+            if_gone = _EVIDENCE_IS_GONE.format(button=START_AGAIN, line=restart_line(name))
+            return if_gone, f"This shows it:\n{command}"
         look = f"Look at this:\n{_indented(drill, fault.diagnose)}"
         return drill.first_hint, drill.fill(fault.hint), look
 
     return hints_of_variant
 
 
+def _recorded_in(world: World, name: str) -> Variant | None:
+    variants = recorded_variants() if world.variants is None else world.variants
+    return variants.get(name)
+
+
 def _drill_in(world: World, name: str) -> Drill:
     if world.target:
         raise NotGradableHere(OTHER_ENGINE)
-    drill = drill_of(name, world.seed)
+    drill = drill_of(name, world.seed, _recorded_in(world, name))
     if drill.scenario.needs_user_ids:
         world.require_user_ids()
     return drill

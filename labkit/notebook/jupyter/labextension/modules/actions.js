@@ -15,6 +15,7 @@ import {
   goToCell,
   indexOfCell,
   keepPlace,
+  levelInSight,
   milestoneHeadings,
   milestoneInSight,
   partAt,
@@ -30,13 +31,18 @@ import { isRunning } from "./workspace.js";
 const PANEL_CELL = "labkit-panel"; // as in coursefiles/course_panel.py
 const PROMPT_TIMEOUT_MS = 4000;
 const SAVE_DELAY_MS = 1500;
-const OUTDATED_BY_A_CELL = ["Check", "Start again"];
+export const INCIDENT_AGAIN = "Start the incident again"; // as in coursefiles/course_panel.py
+const OUTDATED_BY_A_CELL = ["Check", "Start again", INCIDENT_AGAIN];
 const NOT_RUN = "The selected cell has not run since you edited it. Check judges the lab, so run it with Shift+Enter.";
 const TYPED =
   "The grader runs only the notebook. These cells repeat what you did in the terminal and the editor, " +
   "with your mistakes and their corrections. To leave one out, delete its text.";
+const OVERWRITTEN =
+  "Your file got fewer points than your lab. This code ran in your lab, and is no longer in the notebook. " +
+  "Each cell goes where it ran. To leave one out, delete its text.";
 const SECRETS = "Your instructor can read everything that you include, also any password or key in it.";
 const BUSY_GRACE_MS = 500;
+const LEVEL_DELAY_MS = 100;
 const MAX_ABORTS = 3;
 const DRILLS = `# Drills
 
@@ -48,6 +54,11 @@ const AGAIN = {
   exercise: "The exercise's lab goes to the trash. Your cells and files stay.",
   drill: "Your changes are undone, and the same drill is built again.",
 };
+const INCIDENT_AGAIN_EFFECT =
+  "This discards your repair and all your other changes to this incident, and brings back the same fault. " +
+  "What you edited or added in its directory goes to the trash. Your cells, your answers and the other levels stay. " +
+  "It costs no points: run your repair again afterwards.";
+export const incidentAgainCommand = (name) => `%lab drill incident ${name} --again`;
 
 // The tutor resumes a lesson only for requests that look like a learner's cell.
 const execute = (kernel, code, metadata = {}) =>
@@ -68,8 +79,10 @@ export class Actions {
   /**
    * @param {Course} course
    * @param {Workspace} workspace
+   * @param {(name: keyof Actions, ...args: unknown[]) => (event?: Event) => Promise<void>} act
    */
-  constructor(app, course, jupyter, workspace, rendermime) {
+  constructor(app, course, jupyter, workspace, rendermime, act) {
+    this.act = act;
     this.app = app;
     this.course = course;
     this.jupyter = jupyter;
@@ -82,7 +95,7 @@ export class Actions {
   adopt(panel) {
     if (this.#notebooks.has(panel)) return this.#notebooks.get(panel);
     const { kind } = this.course.requireLesson(panel.context.path);
-    const state = { kind, edited: new WeakSet(), release: keepPlace(panel, this.course), view: new ViewInSight(panel) };
+    const state = { edited: new WeakSet(), release: keepPlace(panel, this.course), view: new ViewInSight(panel) };
     this.#notebooks.set(panel, state);
     // A style shows this in the tab, because a new label would rename the file.
     panel.title.dataset = { ...panel.title.dataset, lesson: kind };
@@ -94,6 +107,11 @@ export class Actions {
       if (panel.content.widgets.some(stageOf)) this.workspace.saveFiles();
     });
     panel.addClass("lkp-lesson");
+    panel.node.addEventListener("click", (event) => {
+      const button = event.target.closest(".lk-card .lk-action[data-command]");
+      if (button) this.act("runFromCard", button.textContent, button.dataset.command)(event);
+    });
+    if (kind === "exercise") this.#followLevel(panel, state);
     const followLink = (event) => {
       const id = event.target
         .closest("a")
@@ -111,13 +129,47 @@ export class Actions {
     return state;
   }
 
+  // The panel's buttons depend on the level on screen.
+  #followLevel(panel, state) {
+    const { content } = panel;
+    const update = () => {
+      if (panel.isDisposed) return;
+      const number = levelInSight(panel, state.lastRun)?.number;
+      if (number !== state.level) this.course.onChange();
+      state.level = number;
+    };
+    const updateSoon = () => {
+      clearTimeout(state.levelTimer);
+      state.levelTimer = setTimeout(update, LEVEL_DELAY_MS);
+    };
+    content.activeCellChanged.connect(updateSoon);
+    content.node.addEventListener("scroll", updateSoon, true);
+    content.node.addEventListener("pointerdown", () => {
+      state.lastRun = null;
+      updateSoon();
+    });
+  }
+
+  // Returns the `number` and the `incident` of the open exercise's level on screen, if there is one.
+  get level() {
+    const panel = this.workspace.textOf(this.course.path);
+    const state = this.course.lesson?.kind === "exercise" && this.#notebooks.get(panel);
+    return state ? levelInSight(panel, state.lastRun) : undefined;
+  }
+
+  // The playground is the drill's notebook only while it has a drill.
+  #isDrill(panel) {
+    return this.course.lessonAt(panel.context.path)?.kind === "drill";
+  }
+
   beforeCell(panel, cell) {
     const state = this.#notebooks.get(panel);
     if (!state) return;
     state.release();
     state.view.beforeCell(cell);
     state.edited.delete(cell);
-    if (state.kind === "drill" && panel.sessionContext.session?.kernel) this.#prepare(panel);
+    state.lastRun = cell;
+    if (this.#isDrill(panel) && panel.sessionContext.session?.kernel) this.#prepare(panel);
     const result = this.#results.get(panel);
     if (OUTDATED_BY_A_CELL.includes(result?.title.textContent) && !result.request) result.pane.hide();
   }
@@ -136,7 +188,7 @@ export class Actions {
     const state = this.adopt(panel);
     const kernel = panel.sessionContext.session?.kernel;
     if (!kernel) throw new Error("This notebook has no kernel. Choose one with Kernel > Change Kernel.");
-    if (state.preparedKernel !== kernel) execute(kernel, state.kind === "drill" ? `${LOAD}\n%lab env practice` : LOAD);
+    if (state.preparedKernel !== kernel) execute(kernel, this.#isDrill(panel) ? `${LOAD}\n%lab env practice` : LOAD);
     state.preparedKernel = kernel;
     return kernel;
   }
@@ -317,9 +369,13 @@ export class Actions {
     return this.course.requireLesson().kind === "project";
   }
 
-  #forStage(command, panel) {
-    const stage = this.adopt(panel).kind === "exercise" && stageInSight(panel);
-    return stage ? `${command} --stage ${stage}` : command;
+  // Adds the stage or the level on screen to a command.
+  #forPlace(command, panel) {
+    if (this.course.requireLesson().kind !== "exercise") return command;
+    const stage = stageInSight(panel);
+    if (stage) return `${command} --stage ${stage}`;
+    const level = levelInSight(panel, this.adopt(panel).lastRun);
+    return level ? `${command} --level ${level.number}` : command;
   }
 
   async check() {
@@ -333,7 +389,7 @@ export class Actions {
       });
     const panel = await this.#notebook();
     const note = this.adopt(panel).edited.has(panel.content.activeCell) ? NOT_RUN : "";
-    const result = await this.show("Check", this.#forStage("%check", panel), { note, origin, needsLesson: true });
+    const result = await this.show("Check", this.#forPlace("%check", panel), { note, origin, needsLesson: true });
     if (result) await this.#moveVerdictToCell(panel, result);
     return result;
   }
@@ -359,7 +415,7 @@ export class Actions {
     const origin = this.app.shell.currentWidget;
     if (this.#isProject) return this.show("Hint", `%lab project hint ${await this.#milestone()}`, { origin });
     await this.workspace.saveFiles();
-    return this.show("Hint", this.#forStage("%hint", await this.#notebook()), { origin, showsEnd: true });
+    return this.show("Hint", this.#forPlace("%hint", await this.#notebook()), { origin, showsEnd: true });
   }
 
   async catchUp() {
@@ -385,46 +441,71 @@ export class Actions {
     if (index >= 0) await goToCell(result.notebook, index + 1); // the command did the work of the part's first cell
   }
 
+  async incidentAgain(name) {
+    if (!(await this.#confirm(INCIDENT_AGAIN, INCIDENT_AGAIN_EFFECT))) return;
+    await this.workspace.saveFiles(); // so that the trash has the last version
+    await this.show(INCIDENT_AGAIN, incidentAgainCommand(name), { needsLesson: true, isLarge: true });
+  }
+
+  // A card may come from someone else's notebook, so any other command is shown before it runs.
+  async runFromCard(label, command) {
+    const name = command.match(/^%lab drill incident ([\w-]+) --again$/)?.[1];
+    if (name) await this.incidentAgain(name);
+    else if (await this.#confirm(label, `This runs: ${command}`))
+      await this.show(label, command, { needsLesson: true });
+  }
+
   // `%handin` needs a cell: it recognizes the saved notebook by its own output.
   async handIn() {
     const panel = await this.#notebook();
     if (isRunning(panel)) throw new Error("A cell is still running. Wait for it or stop it, and then hand in.");
     await this.workspace.saveFiles();
-    if (!(await this.#offerTerminalCells(panel))) return;
+    if ((await this.#offerCells(panel, await this.#missingWork(panel), "Hand in without")) === "cancel") return;
+    await this.#runHandIn(panel);
+    // Only now is it known whether code that the student has overwritten mattered.
+    const offer = await this.#missingWork(panel);
+    if (offer.has_overwritten && (await this.#offerCells(panel, offer)) === "include") await this.#runHandIn(panel);
+  }
+
+  async #runHandIn(panel) {
     const index = panel.content.widgets.findLastIndex((cell) => sourceOf(cell).trim() === "%handin");
     await this.#runCell(panel, index < 0 ? this.#append(panel, "%handin") : index);
   }
 
-  // Returns whether to go on.
-  async #offerTerminalCells(panel) {
+  async #missingWork(panel) {
     await panel.context.save();
     const { run } = await this.#runner(panel, true);
     const future = run(panelRequest("publish_terminal_cells", panel.context.path.split("/").at(-1)));
-    /** @type {{cells: [string, string][], gaps: string[]}} */
-    const offer = { cells: [], gaps: [] };
+    /** @type {{cells: [string, string][], gaps: string[], has_overwritten: boolean}} */
+    const offer = { cells: [], gaps: [], has_overwritten: false };
     future.onIOPub = ({ content }) => Object.assign(offer, content.data?.["application/json"]);
     await future.done;
-    const { cells, gaps } = offer;
-    if (!cells.length && !gaps.length) return true;
-    const notes = [TYPED, SECRETS, ...gaps.map((gap) => `⚠ ${gap}.`)];
+    return offer;
+  }
+
+  // Returns the student's choice: "include", "without" or "cancel".
+  async #offerCells(panel, { cells, gaps, has_overwritten }, withoutLabel = "") {
+    if (!cells.length && !gaps.length) return "without";
+    const notes = [has_overwritten ? OVERWRITTEN : TYPED, SECRETS, ...gaps.map((gap) => `⚠ ${gap}.`)];
     const paragraphs = notes.map((note) => text("p", note));
     const { Dialog, showDialog, Widget } = this.jupyter;
     const fields = cells.map(([, code]) =>
       element("textarea", { rows: code.split("\n").length + 1, "aria-label": "Commands", spellcheck: "false" }, code),
     );
     const include = Dialog.okButton({ label: "Include and hand in" });
+    const without = withoutLabel ? [Dialog.cancelButton({ label: withoutLabel })] : [];
     const { button } = await showDialog({
-      title: "Include your work in the terminal?",
+      title: has_overwritten ? "Include code that the notebook has lost?" : "Include your work in the terminal?",
       body: new Widget({ node: text("div.lkp-typed", paragraphs, fields) }),
-      buttons: [Dialog.cancelButton(), Dialog.cancelButton({ label: "Hand in without" }), include],
+      buttons: [Dialog.cancelButton(), ...without, include],
     });
-    if (button.label !== include.label) return button.label === "Hand in without";
+    if (button.label !== include.label) return button.label === withoutLabel ? "without" : "cancel";
     // Several may follow the same cell, so the last is inserted first.
     for (const [index, [above]] of [...cells.entries()].reverse()) {
       const code = fields[index].value;
       if (code.trim()) panel.model.sharedModel.insertCell(indexOfCell(panel, above) + 1, codeCell(code));
     }
-    return true;
+    return "include";
   }
 
   #append({ model }, source) {
