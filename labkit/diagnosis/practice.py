@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 from labkit.exam_journal import running_exam
+from labkit.lesson_labs.drill_records import read_records
 from labkit.lesson_labs.incident_records import unsolved_incidents
 from labkit.lesson_labs.labs import current_lab
 
@@ -39,6 +40,10 @@ def is_in_incident() -> bool:
     Automatic advice is then only about what was typed. That holds for the whole lab, because a
     fault can show in any object: in kube-system, on a node, or in a container of the student's.
     """
+    practised = _unsolved_drill()
+    records = read_records(LabPaths.from_environment(), practised) if practised else []
+    if any(record.get("is_incident") for record in records):  # `drill --like`
+        return True
     incidents = [incident for incident in unsolved_incidents() if incident.is_built]
     if not incidents or current_lab():
         return bool(incidents)
@@ -57,6 +62,13 @@ def _drill_file() -> Path:
     return LabPaths.from_environment().own.home / "unsolved-drill"
 
 
+def _unsolved_drill() -> str:
+    try:
+        return _drill_file().read_text()
+    except (OSError, ValueError):
+        return ""
+
+
 def set_unsolved_drill(application: str) -> None:
     """Record the name with which all objects of the current drill begin, or "" for none."""
     replace_file(_drill_file(), application)
@@ -66,10 +78,7 @@ def names_drill(*texts: str) -> bool:
     """Return whether a text names an object of a drill or an incident that is not solved yet."""
     if any(incident.is_named_in(*texts) for incident in unsolved_incidents()):
         return True
-    try:
-        application = _drill_file().read_text()
-    except (OSError, ValueError):
-        return False
+    application = _unsolved_drill()
     return bool(application) and any(application in text for text in texts)
 
 

@@ -82,10 +82,11 @@ def explain(argv: Sequence[str], surface: Surface, program: str) -> Report | Non
     incidents = [item for item in unsolved_incidents() if is_whole_lab or _concerns(report, item)]
     if incidents:
         return _as_hint(report, incidents, surface)
-    if is_in_incident():  # its fault may show in an object with any name
-        _count(unsolved_incidents()[0], surface)
+    # An incident's fault may show in an object with any name.
+    if is_in_incident() and (incidents := unsolved_incidents()):
+        _count(incidents[0], surface)
         return report
-    is_in_drill = names_drill(*(section.title for section in report.sections))
+    is_in_drill = is_in_incident() or names_drill(*(section.title for section in report.sections))
     if is_in_drill or (report.connection and concerns_drill(report.connection)):
         from labkit.practice.drills.cli import count_diagnosis
 

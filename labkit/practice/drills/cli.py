@@ -25,6 +25,7 @@ from labkit.practice.drills import choice, session
 from labkit.practice.drills.catalog import FAULTS, KINDS
 from labkit.practice.drills.catalog.starters import STARTER
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
+from labkit.practice.drills.incident import describe_loss
 from labkit.practice.drills.location import announce, in_lab_of
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.session import open_runner, program, say
@@ -341,6 +342,11 @@ def check(call: Call) -> int:
     drill, state = _resume(call)
     with open_runner(call, drill, state["parent"]) as runner:
         checklist = runner.check()
+        loss = describe_loss(runner.world, drill) if checklist.outcome == "unmet" else ""
+    if loss:
+        way_back = f"No repair can help now. To start again: `{program(call)} drill again`"
+        session.show_checklist(call, checklist, f"{loss} {way_back}")
+        return 1
     if checklist.outcome != "met":
         how = (
             "run `labkit drill hint`" if program(call) == "labkit" else "click Hint or run `%hint`"

@@ -37,6 +37,7 @@ __all__ = [
     "OTHER_ENGINE",
     "REPAIRED_VARIANTS",
     "START_AGAIN",
+    "describe_loss",
     "drill_of",
     "evidence_key",
     "evidence_of",
@@ -92,13 +93,13 @@ def judge_repair(world: World, name: str) -> Verdict:
     """Return whether every requirement of the student's variant holds, also after a disturbance."""
     drill = _drill_in(world, name)
     [verdict] = judge_drill(world, drill)
-    if not verdict.passed and (loss := _loss(world, drill)):
+    if not verdict.passed and (loss := describe_loss(world, drill)):
         hint = f"{loss} No repair can meet this goal now. Starting again costs no points."
         return replace(verdict, hint=hint, remedy=(START_AGAIN, restart_line(name)), final=True)
     return replace(verdict, conclude=partial(_conclude, name, drill))
 
 
-def _loss(world: World, drill: Drill) -> str:
+def describe_loss(world: World, drill: Drill) -> str:
     """Return a sentence on what the student has destroyed for good, or ""."""
     if drill.scenario.loss is None:
         return ""

@@ -15,6 +15,8 @@ from labkit.commands.advice.messages import advise_unasked
 from labkit.commands.compose.execution.conditions import last_probe
 from labkit.commands.kubectl.suggestions import advise_on_kubectl, hint_for_error
 from labkit.commands.surface import BufferSurface
+from labkit.diagnosis.practice import set_unsolved_drill
+from labkit.lesson_labs.drill_records import record_path
 from labkit.lesson_labs.incident_records import IncidentRecord, save_incident
 from tests.unit.commands.fake_daemon import FakeEngine
 
@@ -135,4 +137,15 @@ def test_a_typing_mistake_still_gets_advice(incident, case):
 
 def test_in_the_learners_own_lab_other_directories_keep_their_advice(incident, tmp_path):
     save_incident(replace(incident, parent=str(tmp_path / "07-volumes")))
+    assert "run-4711" in docker("logs till")
+
+
+@pytest.mark.usefixtures("incident")
+def test_practice_on_a_variant_is_an_incident_too(lab_paths):
+    path = record_path(lab_paths, "bakery123")
+    path.parent.mkdir(parents=True)
+    path.write_text(json.dumps({"boot": "", "carriers": {}, "is_incident": True}))
+    set_unsolved_drill("bakery123")
+    assert docker("logs till") is None
+    set_unsolved_drill("")
     assert "run-4711" in docker("logs till")

@@ -51,7 +51,7 @@ Then press **Check**.`;
 const AGAIN = {
   chapter:
     "The part that you last ran or checked starts again. Its lab and files go to the trash, and your cells stay.",
-  exercise: "The exercise's lab goes to the trash. Your cells and files stay.",
+  exercise: "The exercise's lab goes to the trash, with your work on every level. Your cells and files stay.",
   drill: "Your changes are undone, and the same drill is built again.",
 };
 const INCIDENT_AGAIN_EFFECT =
@@ -444,7 +444,7 @@ export class Actions {
   async incidentAgain(name) {
     if (!(await this.#confirm(INCIDENT_AGAIN, INCIDENT_AGAIN_EFFECT))) return;
     await this.workspace.saveFiles(); // so that the trash has the last version
-    await this.show(INCIDENT_AGAIN, incidentAgainCommand(name), { needsLesson: true, isLarge: true });
+    await this.show(INCIDENT_AGAIN, incidentAgainCommand(name), { needsLesson: true });
   }
 
   // A card may come from someone else's notebook, so any other command is shown before it runs.
