@@ -38,6 +38,7 @@ __all__ = [
     "REPAIRED_VARIANTS",
     "START_AGAIN",
     "debrief",
+    "describe_loss",
     "drill_of",
     "evidence_key",
     "evidence_of",
@@ -97,13 +98,13 @@ def judge_repair(world: World, name: str) -> Verdict:
     is_earlier_work = recorded is not None and not recorded.name
     [verdict] = judge_drill(world, drill, is_earlier_work=is_earlier_work)
     verdict = replace(verdict, doubt=_doubt(world, name))
-    if not verdict.passed and (loss := _loss(world, drill)):
-        hint = f"{loss} No repair can meet this goal now. Starting again costs no points."
+    if not verdict.passed and (loss := describe_loss(world, drill)):
+        hint = f"{loss} Starting the incident again brings it back, and costs no points."
         return replace(verdict, hint=hint, remedy=(START_AGAIN, restart_line(name)), final=True)
     return replace(verdict, conclude=partial(_conclude, name, drill))
 
 
-def _loss(world: World, drill: Drill) -> str:
+def describe_loss(world: World, drill: Drill) -> str:
     """Return a sentence on what the student has destroyed for good, or ""."""
     if drill.scenario.loss is None:
         return ""
