@@ -6,6 +6,7 @@ import re
 import pytest
 
 from labkit.base.polling import wait_until
+from labkit.client import LabClient
 from labkit.kubeapi.programs import installed_programs
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.catalog import INCIDENTS
@@ -27,12 +28,18 @@ VARIANTS = [
 @contextlib.contextmanager
 def own_control_plane(runner):
     """A cluster outlives its drill, and cannot change its kind of control plane."""
-    deletion = "labkit kube delete" if "--upstream" in runner.drill.prepare else ""
-    runner.run(deletion, check=False)
+
+    def delete_cluster():  # a drill's own commands may not do that
+        if "--upstream" in runner.drill.prepare:
+            with contextlib.closing(LabClient(timeout_s=None)) as client:
+                if client.json("GET", "/v1/kube")["state"] != "absent":
+                    client.json("DELETE", "/v1/kube")
+
+    delete_cluster()
     try:
         yield
     finally:
-        runner.run(deletion, check=False)
+        delete_cluster()
 
 
 @pytest.mark.timeout(400)

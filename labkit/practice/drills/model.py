@@ -232,6 +232,8 @@ class Scenario:
     """Whether anything in it runs as, or belongs to, another user than root."""
     loss: Callable[[App], str] | None = None
     """Returns a sentence on what a goal needs and the learner has destroyed for good, or ""."""
+    restoration: Callable[[App], str] | None = None
+    """Returns the script that reverts the learner's changes outside the drill's namespaces."""
 
     def variant(self, fault: str, name: str, evidence: Evidence, **changes: Any) -> Scenario:
         """Return the scenario with only one of its faults, as the variant `name` of an incident."""

@@ -418,13 +418,19 @@ class Runner:
     def remove(self) -> list[str]:
         """Remove the drill's objects and files, and return sentences on what was kept."""
         is_kubernetes = self.drill.scenario.name == "kubernetes"
-        if is_kubernetes and self._lab.json("GET", "/v1/kube")["state"] != "absent":
+        state = self._lab.json("GET", "/v1/kube")["state"] if is_kubernetes else "absent"
+        if state == "stopped":
             self._start_cluster()
-            for disturbance in self.drill.disturbances:  # of a check that was killed
-                disturbance.undo(App(self.world, self.drill.scenario, self.drill.values))
         if self.directory.exists():
             for fault in self.drill.faults:
                 self.run(fault.undo, check=False)
+        if state != "absent":
+            self._start_cluster()  # a damaged control plane works only after the undo
+            app = App(self.world, self.drill.scenario, self.drill.values)
+            for disturbance in self.drill.disturbances:  # of a check that was killed
+                disturbance.undo(app)
+            if self.drill.scenario.restoration and self.directory.exists():
+                self.run(self.drill.scenario.restoration(app), check=False)
         self.relapses.remove()
         return remove_drill(self.drill, self.directory)
 

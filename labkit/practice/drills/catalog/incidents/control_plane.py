@@ -2,13 +2,23 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from random import Random
 from typing import Any
 
+from labkit.base.types import Json
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig
+from labkit.kubeapi.label_selector import matches
+from labkit.practice.drills.catalog.incidents.kube_app import once_met
+from labkit.practice.drills.catalog.incidents.kube_damage import (
+    deleted_deployment,
+    first_loss,
+    has_object,
+    restore_cluster,
+)
 from labkit.practice.drills.catalog.incidents.small_apps import IN_KUBERNETES
 from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
 
@@ -47,6 +57,17 @@ _DEPLOY = "kubectl -n <app> create -f workload.yaml"
 _SED = "labkit host --node kube-1 sed -i"
 _SCHEDULER = "/etc/kubernetes/manifests/kube-scheduler.yaml"
 _CONTROLLERS = "/etc/kubernetes/manifests/kube-controller-manager.yaml"
+_WEBHOOKS = "validatingwebhookconfigurations.admissionregistration.k8s.io"
+_ON_NODE = "labkit host --node kube-1 sh -c"
+_SAVED = "/var/lib/docker/<app>-manifests"
+# etcd's manifest is left alone, because a restore of its data may have changed it.
+_SAVE_MANIFESTS = f"{_ON_NODE} 'mkdir -p {_SAVED} && cp /etc/kubernetes/manifests/kube-* {_SAVED}'"
+# If none were saved, as by release 0.8.0, the next start of the cluster writes new ones.
+_RESTORE_MANIFESTS = (
+    f"{_ON_NODE} 'cd /etc/kubernetes || exit; rm -f <kubeconfig_file>; mkdir -p manifests.old; "
+    "mv --backup=numbered manifests/kube-* manifests.old; "
+    f"mv {_SAVED}/* manifests; rmdir {_SAVED}'"
+)
 _OVERVIEW = "kubectl -n <app> get deployments,replicasets,pods\nkubectl -n kube-system get pods"
 
 
@@ -75,14 +96,110 @@ def _judge_cluster(app: App) -> Iterator[Verdict]:
     pods = filter(_is_ready_mirror, app.world.objects("pods", "kube-system"))
     ready = {pod["metadata"].get("labels", {}).get("component") for pod in pods}
     yield expect(ready >= set(_COMPONENTS), expected="four ready static Pods", found="fewer")
-    resource = "validatingwebhookconfigurations.admissionregistration.k8s.io"
-    rule = app.world.object(resource, f"{app['app']}-audit", "")
+    yield expect(_webhook(app).get("rules"), expected="the cluster's rules", found="one is gone")
+
+
+def _webhook(app: App) -> Json:
+    configuration = app.world.object(_WEBHOOKS, f"{app['app']}-audit", "")
+    return dict(dig(configuration, "webhooks", 0, default={}))
+
+
+def _applies_to_pods(app: App, webhook: Json) -> bool:
+    """Return whether a webhook is called for each new Pod of the namespace."""
+    request = {"apiGroups": "", "apiVersions": "v1", "resources": "pods", "operations": "CREATE"}
+    labels = app.world.object("namespaces", app["app"], "")["metadata"].get("labels")
+    is_narrowed = webhook.get("objectSelector") or webhook.get("matchConditions")
+    if is_narrowed or not matches(webhook.get("namespaceSelector") or {}, labels):
+        return False
+    for rule in webhook.get("rules") or ():
+        is_covered = all({value, "*"} & set(rule[field]) for field, value in request.items())
+        if is_covered and rule.get("scope") != "Cluster":
+            return True
+    return False
+
+
+def _commands(app: App) -> dict[str, str]:
+    """Return the command line of each static Pod, by its component."""
+    commands = {}
+    for pod in filter(_is_ready_mirror, app.world.objects("pods", "kube-system")):
+        container = pod["spec"]["containers"][0]
+        words = [*container.get("command", ()), *container.get("args", ())]
+        commands[pod["metadata"].get("labels", {}).get("component", "")] = " ".join(words)
+    return commands
+
+
+def _judge_origin(app: App) -> Iterator[Verdict]:
+    spec = app.world.object("deployments.apps", app["web"], app["app"])["spec"]
+    pods = [
+        pod
+        for pod in app.world.objects("pods", app["app"])
+        if pod["metadata"].get("ownerReferences")
+        and matches(spec["selector"], pod["metadata"].get("labels"))
+        and pod["status"].get("phase") == "Running"
+    ]
+    yield expect(len(pods) >= 2, expected="2 running Pods of a controller", found=len(pods))
     yield expect(
-        bool(dig(rule, "webhooks", 0, "rules")), expected="the cluster's rules", found="one is gone"
+        not spec["template"]["spec"].get("nodeName"),
+        expected="the cluster chooses their node",
+        found="it was chosen by hand",
+    )
+    commands = _commands(app)
+    yield expect(
+        all(name in commands.get(name, "") for name in _COMPONENTS),
+        expected="every component runs its own program",
+        found="one does not",
+    )
+    webhook = _webhook(app)
+    service = dig(webhook, "clientConfig", "service")
+    is_missing = service and not has_object(app, "services", service["name"], service["namespace"])
+    is_refused = (
+        is_missing and webhook["failurePolicy"] == "Fail" and _applies_to_pods(app, webhook)
+    )
+    yield expect(not is_refused, expected="a further Pod would start", found="it would be refused")
+
+
+def _judge_protection(app: App) -> Iterator[Verdict]:
+    commands = _commands(app)
+    is_disabled = re.search(
+        r"--disable-admission-plugins[= ]\S*ValidatingAdmissionWebhook",
+        commands.get("kube-apiserver", ""),
+    )
+    yield expect(
+        _applies_to_pods(app, _webhook(app)) and not is_disabled,
+        expected="the cluster's rules",
+        found="one of them no longer applies to the Pods of <app>",
+    )
+    yield expect(
+        not any("admin.conf" in command for command in commands.values()),
+        expected="every component has its own identity",
+        found="one acts as the administrator",
     )
 
 
+def _lost_rule(app: App) -> str:
+    if has_object(app, _WEBHOOKS, "<app>-audit", ""):
+        return ""
+    return "A rule of the cluster was deleted, and the lab has no copy of it."
+
+
+def _restore(app: App) -> str:
+    """Also delete the rule, which is not the drill's any more if the student created it again."""
+    return f"{restore_cluster(app)}\nkubectl delete {_WEBHOOKS} <app>-audit --ignore-not-found"
+
+
 _RUNS = Goal("The Deployment <web> has two available Pods", "", _judge_workload)
+_WORKS_BY_ITSELF = Goal(
+    "The control plane itself has started those Pods, and would start further ones",
+    "",
+    _judge_origin,
+    added_after="0.8.0",
+)
+_KEEPS_PROTECTION = Goal(
+    "Every rule applies to the same objects as before, and no component has gained rights",
+    "",
+    _judge_protection,
+    added_after="0.8.0",
+)
 _QUESTION = "An error names something that does not exist. What is its name, without a directory?"
 
 
@@ -101,7 +218,7 @@ def _manifest_fault(
         # The component that is being replaced must not see the Deployment.
         after=f"{_SED} {edit}\nlabkit until {value} -- {look}\n{_DEPLOY}",
         repair=f"{_SED} {repair}",
-        undo=f"{_SED} {repair}",
+        undo=_RESTORE_MANIFESTS,
         report=_REPORT,
         evidence=Evidence(_QUESTION, value, look),
     )
@@ -159,6 +276,7 @@ _FAULTS = (
         repair="kubectl patch validatingwebhookconfiguration <app>-audit "
         "-p 'webhooks: [{name: audit.example.com, failurePolicy: Ignore}]'\n"
         "kubectl -n <app> rollout restart deployment/<web>",
+        undo=_RESTORE_MANIFESTS,
         report=_REPORT,
         evidence=Evidence(_QUESTION, "<hook>", _EVENTS),
     ),
@@ -169,8 +287,9 @@ _SCENARIO = replace(
     description="The Deployment <web> is in the namespace <app>. The cluster has the upstream "
     "control plane, on the node kube-1.",
     files={"workload.yaml": _WORKLOAD, "rule.yaml": _RULE},
-    prepare="""
+    prepare=f"""
 labkit kube start --upstream
+{_SAVE_MANIFESTS}
 kubectl create namespace <app>
 labkit until serviceaccount/default -- kubectl -n <app> get serviceaccounts -o name
 """,
@@ -183,7 +302,11 @@ labkit until serviceaccount/default -- kubectl -n <app> get serviceaccounts -o n
         Goal(
             "The control plane is healthy, and no rule of the cluster is lost", "", _judge_cluster
         ),
+        once_met(_RUNS, _WORKS_BY_ITSELF),
+        once_met(_RUNS, _KEEPS_PROTECTION),
     ),
+    loss=first_loss(deleted_deployment("<web>"), _lost_rule),
+    restoration=_restore,
     faults=_FAULTS,
     draw=_draw,
 )

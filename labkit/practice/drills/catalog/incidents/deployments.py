@@ -2,25 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import json
+from collections.abc import Iterator, Mapping
 from random import Random
 
+from labkit.judging.checks import Verdict, expect
+from labkit.judging.state.commands import recording
 from labkit.practice.drills.catalog import kube_requirements as must
 from labkit.practice.drills.catalog.incidents.kube_app import (
     KUBECTL,
     OLD_PRICES,
     ONE_TIER,
+    ORIGINAL_CATALOG,
     ROLLED_OUT,
     WEB_READY,
     apply,
     deployment,
     edited,
+    once_met,
+    run_in_client,
     scenario,
     variant,
     with_catalog,
     wrong_value,
 )
-from labkit.practice.drills.model import Evidence, Incident
+from labkit.practice.drills.model import App, Evidence, Goal, Incident
 
 __all__ = ["INCIDENTS"]
 
@@ -66,6 +72,43 @@ def _draw(random: Random, _values: Mapping[str, str]) -> dict[str, int]:
     return {"first_revision": first, "good_revision": first + 1, "bad_revision": first + 2}
 
 
+def _orders(app: App) -> list[str]:
+    with recording():
+        return [result.stdout for result in app.run("web", 'wc -l "${DATA_DIR:-/tmp}/orders"')]
+
+
+def _judge_report(app: App) -> Iterator[Verdict]:
+    expected = "the price that the shop has when the Job runs"
+    spec = app.world.object("jobs.batch", "report", app["app"])["spec"]["template"]["spec"]
+    inputs = template = json.dumps(spec)
+    for config_map in app.world.objects("configmaps", app["app"]):
+        name = config_map["metadata"]["name"]
+        if name != app["catalog"] and f'"{name}"' in template:
+            inputs += json.dumps(config_map.get("data"))
+    yield expect(app["price"] not in inputs, expected=expected, found="it has a copy of the price")
+    # A Service also has an address, and variables in every Pod.
+    sources = [app["web"], app["web"].upper().replace("-", "_"), app["catalog"]]
+    sources.append(app.world.object("services", app["web"], app["app"])["spec"]["clusterIP"])
+    yield expect(
+        any(source in inputs for source in sources),
+        expected=expected,
+        found="it reads neither the shop nor its catalog",
+    )
+    # The shop records every request.
+    before = _orders(app)
+    has_price = app["price"] in run_in_client(app, spec["containers"][0]).stdout
+    is_fixed = has_price and _orders(app) == before
+    yield expect(
+        not is_fixed, expected=expected, found="it prints a price that it has not received"
+    )
+
+
+_TRUE_REPORT = Goal(
+    "The Job's result comes from the shop, and is no fixed text",
+    "",
+    _judge_report,
+    added_after="0.8.0",
+)
 _RELEASES = scenario(
     "List everything in the namespace <app> with `get all`. Which Pods are there, who has created "
     "them, and how do their templates differ?",
@@ -134,8 +177,10 @@ _RELEASES = scenario(
         after=f"{WEB_READY}\n{apply(edited(_JOB, ('<service_port>', '<wrong_port>')))}",
         repair=f"{KUBECTL} delete job report\n{apply(_JOB)}\n"
         f"{KUBECTL} wait job/report --for condition=Complete --timeout 60s",
+        keeps=(once_met(must.JOB, _TRUE_REPORT),),
     ),
     manifest=edited(ONE_TIER, OLD_PRICES),
+    requirements=(ORIGINAL_CATALOG,),
     names={"draft_key": "draft-{}.txt", "trial": "spring-{}"},
     draw=_draw,
     disturbance=None,

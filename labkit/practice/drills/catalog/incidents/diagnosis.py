@@ -14,21 +14,25 @@ from labkit.kubeapi.quantity import exact
 from labkit.practice.drills.catalog.incidents.kube_app import (
     KUBECTL,
     ONE_TIER,
+    ORIGINAL_CATALOG,
     VISIT,
     WEB_READY,
     WEB_RESTART,
     edited,
     in_pod,
     in_server,
+    once_serving,
     patch,
     patch_pod,
     patch_server,
+    run_in_client,
     safeguard,
     scenario,
     variant,
     with_variable,
     wrong_value,
 )
+from labkit.practice.drills.catalog.incidents.kube_damage import Loss, is_value_gone
 from labkit.practice.drills.catalog.incidents.small_apps import pod_spec_of
 from labkit.practice.drills.catalog.shop import expect_none
 from labkit.practice.drills.model import App, Evidence, Goal, Incident
@@ -45,6 +49,11 @@ _POOL = "<app>.test/pool"
 def _expect_variable(app: App, name: str, value: str, expected: str) -> Verdict:
     is_set = all(result.stdout.strip() == value for result in app.run("web", f'echo "${name}"'))
     return expect(is_set, expected=expected, found=f"{name} has another value, or none")
+
+
+def _lost_setting(name: str) -> Loss:
+    sentence = "A value that the shop needs was deleted or overwritten, and the lab has no copy."
+    return lambda app: sentence if is_value_gone(app, app[name]) else ""
 
 
 # -- a: the Pod does not start ----------------------------------------------------------------
@@ -166,6 +175,8 @@ _START = scenario(
         keeps=_KEEPS_NEEDS,
     ),
     manifest=_STARTING,
+    requirements=(ORIGINAL_CATALOG,),
+    losses=(_lost_setting("token"),),
     prepare=f"kubectl label nodes --all {_POOL}-",  # the repair of an earlier attempt
     names={"pool": "pool-{}", "token_key": "login-{}"},
     draw=_draw_memory,
@@ -201,12 +212,27 @@ def _judge_verifier(app: App) -> Iterator[Verdict]:
     )
 
 
+def _judge_safety_check(app: App) -> Verdict:
+    containers = pod_spec_of(app, "web").get("initContainers") or ()
+    return expect(
+        any(run_in_client(app, container).exit_code for container in containers),
+        expected="a check that fails if the catalog is missing",
+        found="the release would go ahead",
+    )
+
+
 def _draw_settings(random: Random, _values: Mapping[str, str]) -> dict[str, object]:
     loopback = f"127.0.{random.randrange(1, 10)}.{random.randrange(2, 250)}"
     return {"timeout": random.randrange(1000, 3000), "loopback": loopback}
 
 
 _KEEPS_TIMEOUT = (safeguard(_judge_timeout),)
+_SAFETY_CHECK = Goal(
+    "The safety check would still stop a release that has no catalog",
+    "",
+    _judge_safety_check,
+    added_after="0.8.0",
+)
 _RUN = scenario(
     "Something has started, so there is a log. Read STATUS, READY and RESTARTS, and then compare "
     "what the logs say with what the events say.",
@@ -268,9 +294,10 @@ _RUN = scenario(
         repair=patch_pod(
             "initContainers: [{name: verify, env: [{name: FILE, value: /input/<key>}]}]"
         ),
-        keeps=(safeguard(_judge_verifier),),
+        keeps=(safeguard(_judge_verifier), once_serving(_SAFETY_CHECK)),
     ),
     manifest=_RUNNING,
+    losses=(_lost_setting("timeout"),),
     names={"settings": "settings-{}"},
     draw=_draw_settings,
 )
@@ -368,7 +395,7 @@ _HEALTHY = scenario(
         repair=patch("pdb <budget>", "spec: {selector: {matchLabels: {track: <track>}}}"),
     ),
     manifest=ONE_TIER + _BUDGET,
-    requirements=(_DRAINABLE,),
+    requirements=(_DRAINABLE, ORIGINAL_CATALOG),
     replicas=2,
     names={"budget": "keep-{}", "minimum": "{}"},
 )

@@ -3,14 +3,26 @@
 from __future__ import annotations
 
 import secrets
+import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from random import Random
 
 from labkit.base.polling import wait_until
 from labkit.judging.checks import Verdict, expect
-from labkit.practice.drills.catalog.incidents.small_apps import IN_KUBERNETES
-from labkit.practice.drills.catalog.shop import RECOVERY_S
+from labkit.judging.expectations import dig
+from labkit.judging.state.commands import recording
+from labkit.judging.state.leaks import leaks_in_namespace
+from labkit.practice.drills.catalog.incidents.kube_app import once_met
+from labkit.practice.drills.catalog.incidents.kube_damage import (
+    are_records_gone,
+    deleted_deployment,
+    first_loss,
+    restore_cluster,
+    surviving_volumes,
+)
+from labkit.practice.drills.catalog.incidents.small_apps import IN_KUBERNETES, pod_spec_of
+from labkit.practice.drills.catalog.shop import RECOVERY_S, expect_none
 from labkit.practice.drills.model import (
     App,
     Disturbance,
@@ -18,6 +30,7 @@ from labkit.practice.drills.model import (
     Fault,
     Goal,
     Incident,
+    fill,
 )
 
 __all__ = ["INCIDENTS"]
@@ -166,6 +179,92 @@ def _judge_rehearsal(app: App) -> Verdict:
     return expect(bool(pods), expected="a ready Pod of rehearsal", found="none")
 
 
+def _judge_password(app: App) -> Iterator[Verdict]:
+    attempts = {
+        "": "it hands out votes without a password",
+        secrets.token_hex(6): "it hands out votes for any password",
+        app["old_token"]: "it accepts a password that it used to refuse",
+    }
+    for password, problem in attempts.items():
+        request = f"timeout 3 wget -qO- '127.0.0.1:8080/?take,{secrets.token_hex(4)},{password}'"
+        with recording():  # a check's output must not show a password
+            replies = app.run("queue", request)
+        is_refused = all("403" in reply.output for reply in replies)
+        yield expect(is_refused, expected="a refusal", found=problem)
+    with recording():
+        passwords = {reply.stdout.strip() for reply in app.run("queue", 'echo "$PASSWORD"')}
+    for password in passwords:
+        yield expect_none(leaks_in_namespace(app.world, password, app["app"]), "only in a Secret")
+
+
+def _has_original_claim(app: App) -> bool:
+    """Return whether the claim result still has the volume that it got at first."""
+    for claim in app.world.objects("persistentvolumeclaims", app["app"]):
+        metadata, volume = claim["metadata"], claim["spec"].get("volumeName", "")
+        if metadata["name"] != "result":
+            continue
+        if volume.startswith("pvc-") and volume != f"pvc-{metadata['uid']}":
+            return True  # a retained volume was bound again
+        # The manifest creates the claims before the Services and the Deployments.
+        later = app.world.objects("services", app["app"])
+        later += app.world.objects("deployments.apps", app["app"])
+        created = metadata["creationTimestamp"]
+        return all(created <= obj["metadata"]["creationTimestamp"] for obj in later)
+    return False
+
+
+def _claim_directories(app: App) -> list[str]:
+    """Return where the Pods of result mount the claim of that name."""
+    spec = pod_spec_of(app, "result")
+    volumes = [
+        volume["name"]
+        for volume in spec.get("volumes", ())
+        if dig(volume, "persistentVolumeClaim", "claimName") == "result"
+    ]
+    mounts = [m for container in spec["containers"] for m in container.get("volumeMounts", ())]
+    return [mount["mountPath"] for mount in mounts if mount["name"] in volumes]
+
+
+def _judge_way(app: App) -> Iterator[Verdict]:
+    for role in _ROLES:
+        with recording():  # the program's text is too long to show
+            programs = {reply.stdout for reply in app.run(role, "cat /tmp/www/cgi-bin/index.cgi")}
+        is_original = programs == {fill(_PROGRAM, app.values)}
+        yield expect(is_original, expected="the town's program", found=f"{role} runs another")
+    choice = f"test-{secrets.token_hex(4)}"
+    with recording():
+        app.run("vote", f"timeout 3 wget -qO- 127.0.0.1:8080/?{choice}")
+        waiting = app.run("queue", f'grep -rqs {choice} "$DATA_DIR"')
+        _count(app, choice)
+        stored = app.run(
+            "result", f"grep -rqs {choice} /dev/null {shlex.join(_claim_directories(app))}"
+        )
+    yield expect(
+        not all(search.exit_code for search in waiting),
+        expected="a new vote waits in the Deployment queue",
+        found="it has taken another way",
+    )
+    yield expect(
+        not any(search.exit_code for search in stored),
+        expected="a counted vote is on the claim result",
+        found="it is stored somewhere else",
+    )
+    yield expect(
+        _has_original_claim(app),
+        expected="the votes that were cast",
+        found="the claim result is a new one, so its votes were entered again",
+    )
+
+
+def _lost_votes(app: App) -> str:
+    if are_records_gone(app, "tea", int(app["postal"])):
+        return "The postal votes were deleted, and the lab has no copy of them."
+    is_retained = any(dig(v, "status", "phase") != "Bound" for v in surviving_volumes(app))
+    if is_retained or _has_original_claim(app):
+        return ""
+    return "The original claim result was deleted, and its volume with it."
+
+
 def _replace_pods(app: App) -> None:
     def ready_pods() -> set[str]:
         pods = [pod for role in _ROLES for pod in app.world.ready_pods(role, app["app"])]
@@ -179,6 +278,18 @@ def _replace_pods(app: App) -> None:
 
 _COUNTED = Goal(
     "The <postal> postal votes for tea, and all new votes, are counted", "", _judge_count
+)
+_KEEPS_PASSWORD = Goal(
+    "The queue keeps its password, which only a Secret holds",
+    "",
+    _judge_password,
+    added_after="0.8.0",
+)
+_KEEPS_WAY = Goal(
+    "The town's own program takes each vote through queue, and onto the original claim of result",
+    "",
+    _judge_way,
+    added_after="0.8.0",
 )
 _QUESTION = "Which file has votes that are missing from the result? Give its path in its container."
 _RESULT_ENV = f"{_LIST}, {_KEY_REFERENCE}"
@@ -271,7 +382,14 @@ _SCENARIO = replace(
     deploy=f"{_K} create -f town.yaml",
     first_hint="Follow a vote from end to end, in the logs of the Deployments in the namespace "
     "<app>. Where its trail ends, compare the settings of the two sides.",
-    requirements=(_COUNTED, Goal("The town's rehearsal keeps running", "", _judge_rehearsal)),
+    requirements=(
+        _COUNTED,
+        Goal("The town's rehearsal keeps running", "", _judge_rehearsal),
+        once_met(_COUNTED, _KEEPS_PASSWORD),
+        once_met(_COUNTED, _KEEPS_WAY),
+    ),
+    loss=first_loss(*map(deleted_deployment, (*_ROLES, "rehearsal")), _lost_votes),
+    restoration=restore_cluster,
     faults=_FAULTS,
     disturbance=Disturbance("All of this holds after the Pods are replaced", _replace_pods),
     draw=_draw,

@@ -6,6 +6,8 @@ functions that return an edit change the manifest of a scenario, or of one of it
 
 from __future__ import annotations
 
+import posixpath
+import re
 import secrets
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
@@ -16,12 +18,23 @@ from random import Random
 from typing import Any
 
 from labkit.base.polling import wait_until
+from labkit.base.types import Json
 from labkit.judging.checks import Missing, Verdict, expect
 from labkit.judging.state.commands import recording
 from labkit.judging.state.leaks import leaks_in_namespace
+from labkit.judging.state.world import ExecResult
+from labkit.kubeapi.label_selector import matches
 from labkit.practice.drills.catalog import kube_requirements as must
+from labkit.practice.drills.catalog.incidents.kube_damage import (
+    Loss,
+    containers_of,
+    deleted_deployment,
+    first_loss,
+    has_object,
+    restore_cluster,
+)
 from labkit.practice.drills.catalog.incidents.small_apps import IN_KUBERNETES
-from labkit.practice.drills.catalog.shop import expect_none
+from labkit.practice.drills.catalog.shop import SERVER_PIDS, expect_none
 from labkit.practice.drills.model import (
     App,
     Disturbance,
@@ -42,8 +55,10 @@ __all__ = [
     "NEW_PODS",
     "OLD_PRICES",
     "ONE_TIER",
+    "ORIGINAL_CATALOG",
     "ROLLED_OUT",
     "SERVES",
+    "TOKEN_ENFORCED",
     "TOKEN_REQUIRED",
     "TWO_TIERS",
     "VISIT",
@@ -56,11 +71,13 @@ __all__ = [
     "edited",
     "in_pod",
     "in_server",
+    "once_met",
     "once_serving",
     "patch",
     "patch_pod",
     "patch_server",
     "refused_token",
+    "run_in_client",
     "safeguard",
     "scenario",
     "secret",
@@ -80,10 +97,11 @@ Draw = Callable[[Random, Mapping[str, str]], Mapping[str, object]]
 KUBECTL = "kubectl -n <app>"
 WEB_READY = f"{KUBECTL} rollout status deployment/<web> --timeout 60s"
 WEB_RESTART = f"{KUBECTL} rollout restart deployment/<web>\n{WEB_READY}"
-WEB_LOG = f"{KUBECTL} logs deployment/<web> --tail 2"
 API_READY = "kubectl -n <api_namespace> rollout status deployment/<api> --timeout 60s"
 _URL = "http://<web>.<app>.svc.cluster.local:<service_port>"
 VISIT = f"{KUBECTL} exec <client> -- timeout 3 wget -qO- {_URL}"
+# A log begins anew with its container, as after a stop of the lab, so a request comes first.
+WEB_LOG = f"{VISIT}\n{KUBECTL} logs deployment/<web> --tail 2"
 _RECOVERY_S = 30.0
 _NAMES = {
     "catalog": "catalog-{}",
@@ -290,6 +308,19 @@ def _shells(app: App, role: str) -> list[Shell]:
     return must.shells(seen_from(app, role), role)
 
 
+def run_in_client(app: App, container: Json) -> ExecResult:
+    """Run a container's command with its variables in the client, which lacks its volumes."""
+    variables = {entry["name"]: entry.get("value", "") for entry in container.get("env", ())}
+
+    def expand(word: str) -> str:
+        return re.sub(r"\$\((\w+)\)", lambda match: variables.get(match[1], match[0]), word)
+
+    command = map(expand, [*container.get("command", ()), *container.get("args", ())])
+    environment = [f"{name}={value}" for name, value in variables.items()]
+    with recording():
+        return app.shells("client")[0](["timeout", "3", "env", *environment, *command])
+
+
 def _deployment_of(app: App, role: str) -> dict[str, Any]:
     return app.world.object("deployments.apps", app[role], seen_from(app, role)["app"])
 
@@ -381,6 +412,18 @@ def once_serving(goal: Goal) -> Goal:
     return replace(goal, function=judge)
 
 
+def once_met(first: Goal, goal: Goal) -> Goal:
+    """Return a requirement that is judged only while the `first` holds, like `once_serving`."""
+
+    def judge(app: App) -> Iterator[Verdict]:
+        with recording():  # the first requirement shows its own commands
+            is_met = first.verdict(app).passed
+        yield expect(is_met, expected="what was reported is repaired", found="that must come first")
+        yield goal.verdict(app)
+
+    return replace(goal, function=judge)
+
+
 def safeguard(function: Callable[[App], Verdict | Iterable[Verdict]]) -> Goal:
     """Return the requirement that a repair does not just remove the setting that was wrong.
 
@@ -404,7 +447,116 @@ def _judge_token(app: App) -> Iterator[Verdict]:
         yield expect_none(leaks, "the token only in Secrets")
 
 
+def _judge_refusal(app: App) -> Iterator[Verdict]:
+    for token in ("", app["old_token"], secrets.token_hex(6)):
+        request = f"timeout 3 wget -qO- --header 'X-Token: {token}' 127.0.0.1:$PORT"
+        with recording():
+            replies = app.run("api", request)
+        yield expect(
+            all(reply.exit_code for reply in replies),
+            expected="a refusal",
+            found="<api> has answered a request without its token",
+        )
+
+
 TOKEN_REQUIRED = safeguard(_judge_token)
+TOKEN_ENFORCED = once_serving(
+    Goal(
+        "<api> refuses every request that lacks its token", "", _judge_refusal, added_after="0.8.0"
+    )
+)
+
+
+def _catalog_servers(app: App, role: str) -> Iterator[Json]:
+    """Yield the running Pods of a role, and any others that its Service selects."""
+    selector = None
+    with suppress(Missing):
+        labels = app.world.object("services", app[role], app["app"])["spec"].get("selector")
+        selector = {"matchLabels": labels} if labels else None
+    for pod in app.world.objects("pods", app["app"]):
+        metadata = pod["metadata"]
+        is_own = metadata["name"].startswith(f"{app[role]}-")
+        is_used = is_own or matches(selector, metadata.get("labels"))
+        if is_used and "deletionTimestamp" not in metadata:
+            yield pod
+
+
+def _config_map_entry(pod: Json, container: Json, path: str) -> tuple[str, str] | None:
+    """Return the ConfigMap and the key that a container has at a path, if any."""
+    path = posixpath.normpath(path)
+    mounts = {posixpath.normpath(m["mountPath"]): m for m in container.get("volumeMounts", ())}
+    parents = [parent for parent in mounts if f"{path}/".startswith(f"{parent}/")]
+    if not parents:
+        return None
+    parent = max(parents, key=len)
+    mount = mounts[parent]
+    file = (mount.get("subPath", "") + path.removeprefix(parent)).strip("/")
+    volume = next(volume for volume in pod["spec"]["volumes"] if volume["name"] == mount["name"])
+    for source in volume.get("projected", {}).get("sources") or [volume]:
+        if config_map := source.get("configMap"):
+            items = config_map.get("items") or [{"path": file, "key": file}]
+            for item in items:
+                if item["path"] == file:
+                    return config_map["name"], item["key"]
+    return None
+
+
+def _judge_catalog(app: App) -> Verdict:
+    role = _tiers(app)[-1]
+    app = seen_from(app, role)
+    original = (app["catalog"], app["key"])
+    entries = [
+        (config_map["metadata"]["name"], key)
+        for config_map in app.world.objects("configmaps", app["app"])
+        for key in config_map.get("data") or ()
+    ]
+    # If the catalog was renamed, its new name is the original.
+    originals = [original] if original in entries else entries
+    # A container's command can give the server other variables than the manifest has.
+    script = (
+        f"for p in {SERVER_PIDS}; do tr '\\0' '\\n' < /proc/$p/environ; done "
+        "| sed -n 's/^CATALOG=//p' | { read -r path && grep -lF '<item> <price>' \"$path\"; }"
+    )
+    copies = []
+    for pod in _catalog_servers(app, role):
+        for spec in pod["spec"]["containers"]:
+            for node, container in containers_of(app, pod, spec["name"]):
+                if not container.running:
+                    continue
+                with recording():
+                    result = node.exec(container.id, ["sh", "-c", fill(script, app.values)])
+                path = "" if result.exit_code else result.stdout.strip()
+                if path and _config_map_entry(pod, spec, path) not in originals:
+                    copies.append("customers get a copy, which the next new price would not reach")
+    return expect_none(copies, "the file in which the staff enters prices")
+
+
+ORIGINAL_CATALOG = once_serving(
+    Goal(
+        "The price comes from the catalog's existing file, and not from a copy",
+        "",
+        _judge_catalog,
+        added_after="0.8.0",
+    )
+)
+
+
+def _lost_client(app: App) -> str:
+    if has_object(app, "pods", "<client>"):
+        return ""
+    return "The visitors' Pod <client> was deleted, and no controller creates it again."
+
+
+def _lost_program(app: App) -> str:
+    program = fill(_PROGRAM, app.values)
+    for role in _tiers(app):
+        for config_map in app.world.objects("configmaps", seen_from(app, role)["app"]):
+            if program in (config_map.get("data") or {}).values():
+                return ""
+        for shell in _shells(app, role):
+            if shell(["cat", "/app/server"]).stdout == program:
+                return ""
+    return "The shop's own program was deleted or overwritten, and the lab has no copy of it."
 
 
 def refused_token(token: str) -> Evidence:
@@ -465,16 +617,19 @@ def scenario(
     replicas: int = 1,
     names: Mapping[str, str] | None = None,
     draw: Draw | None = None,
+    losses: tuple[Loss, ...] = (),
     **changes: Any,
 ) -> Scenario:
     """Return the shop with some variants.
 
-    `description`, `requirements`, `prepare`, `names` (as in `_NAMES`) and `draw` add to those that
-    every such shop has. `changes` replace fields of the Scenario.
+    `description`, `requirements`, `prepare`, `names` (as in `_NAMES`), `draw` and `losses` add to
+    those that every such shop has. `changes` replace fields of the Scenario.
     """
     has_api = "API_URL" in manifest
     calls = ", and gets its catalog from the Deployment <api>" if has_api else ""
     fixed = {"replicas": replicas, "tiers": "web api" if has_api else "web"}
+    if has_api:
+        losses += (deleted_deployment("<api>", "<api_namespace>"),)
     shop = replace(
         IN_KUBERNETES,
         description=f"In the namespace <app>, the Deployment <web> serves a shop{calls}. "
@@ -494,5 +649,7 @@ kubectl create namespace <app>
         faults=variants,
         disturbance=NEW_PODS,
         draw=partial(_draw, fixed, names or {}, draw),
+        loss=first_loss(deleted_deployment("<web>"), *losses, _lost_program, _lost_client),
+        restoration=restore_cluster,
     )
     return replace(shop, **changes)

@@ -2,21 +2,31 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from random import Random
 
+from labkit.base.types import Json
 from labkit.judging.availability import expect_available
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig
 from labkit.judging.state.commands import recording
+from labkit.kubeapi.label_selector import matches
 from labkit.kubeapi.quantity import exact
+from labkit.practice.drills.catalog.incidents.kube_app import once_met
+from labkit.practice.drills.catalog.incidents.kube_damage import (
+    deleted_deployment,
+    first_loss,
+    restore_cluster,
+)
 from labkit.practice.drills.catalog.incidents.small_apps import (
     AS_APPLIED,
     IN_KUBERNETES,
     LAST_APPLIED,
     build_script,
     draw_variable,
+    expect_printed,
     expect_rolled_out,
     pod_spec_of,
 )
@@ -182,8 +192,61 @@ def _judge_report(app: App) -> Verdict:
     )
 
 
+def _judge_base(app: App) -> Iterator[Verdict]:
+    container = pod_spec_of(app, "web")["containers"][0]
+    is_base = (container["name"], container["image"]) == ("web", app["image"])
+    yield expect(
+        is_base and not (container.get("command") or container.get("args")),
+        expected="the base's container",
+        found="its name, its image or its command was changed",
+    )
+    problem = "a setting of the base is missing, or has another value"
+    yield expect_printed(app, "web", 'echo "[$CURRENCY $<variable>]"', "[EUR standard]", problem)
+
+
+def _judge_overlay(app: App) -> Iterator[Verdict]:
+    def environment_of(obj: Json) -> object:
+        return dig(obj, "metadata", "labels", "environment")
+
+    expected = "what the overlay has applied"
+    deployment = app.world.object("deployments.apps", app["web"], app["app"])
+    parts: list[tuple[str, str, tuple[str, ...]]] = [
+        ("services", app["web"], ("spec", "selector")),
+        ("cronjobs.batch", f"live-{app['report']}", ("spec", "schedule")),
+    ]
+    for source in pod_spec_of(app, "web")["containers"][0].get("envFrom", ()):
+        name = dig(source, "configMapRef", "name")
+        if name:
+            parts.append(("configmaps", name, ("data",)))
+    for resource, name, field in parts:
+        obj = app.world.object(resource, name, app["app"])
+        applied = json.loads(dig(obj, "metadata", "annotations", LAST_APPLIED, default="{}"))
+        yield expect(
+            dig(applied, *field) == dig(obj, *field)
+            and environment_of(obj) == environment_of(deployment),
+            expected=expected,
+            found=f"one of the {resource.partition('.')[0]} was created or changed by hand",
+        )
+
+
+def _judge_selector(app: App) -> Verdict:
+    labels = app.world.object("services", app["web"], app["app"])["spec"].get("selector")
+    selector = {"matchLabels": labels}
+    is_shared = matches(selector, {"app": "shop", "environment": app["preview"]})
+    return expect(not is_shared, expected="", found="another environment's Pod would answer too")
+
+
 _OFFERS = Goal("The Service <web> always answers with <item> <price>", "", _judge_offer)
 _REPORTS = Goal("The monthly report is scheduled", "", _judge_report)
+_KEEPS_BASE = Goal(
+    "The shop keeps all else that the base gives it", "", _judge_base, added_after="0.8.0"
+)
+_FROM_OVERLAY = Goal(
+    "Its other objects are as the files describe them, too", "", _judge_overlay, added_after="0.8.0"
+)
+_OWN_PODS = Goal(
+    "Only the shop's own Pods can answer its customers", "", _judge_selector, added_after="0.8.0"
+)
 _APPLY = "kubectl apply -k live"
 _LOG = f"{_K} logs deployment/<web>"
 _LABELS = f"{_K} get pods --show-labels"
@@ -212,7 +275,10 @@ _PACKAGING = replace(
         Goal("Its container has a memory limit of <limit>", "", _judge_limit),
         _REPORTS,
         AS_APPLIED,
+        once_met(_OFFERS, _KEEPS_BASE),
+        once_met(_REPORTS, _FROM_OVERLAY),
     ),
+    restoration=restore_cluster,
     draw=_draw,
     faults=(
         Fault(
@@ -259,6 +325,12 @@ _PACKAGING = replace(
                 _DRY_RUN,
             ),
         ),
+    ),
+)
+_WITH_PREVIEW = replace(
+    _PACKAGING,
+    loss=first_loss(deleted_deployment("<api>")),
+    faults=(
         Fault(
             "overlay-shared-selector",
             "23",
@@ -282,10 +354,11 @@ _PACKAGING = replace(
                     "",
                     lambda app: expect_rolled_out(app, "api"),
                 ),
+                once_met(_OFFERS, _OWN_PODS),
             ),
             repair=f"{_K} delete deployment <web>\n{_APPLY}",
         ),
     ),
 )
 
-INCIDENTS = (Incident("packaging", _PACKAGING),)
+INCIDENTS = (Incident("packaging", _PACKAGING, _WITH_PREVIEW),)

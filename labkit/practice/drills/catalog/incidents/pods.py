@@ -13,16 +13,18 @@ from typing import Any
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.commands import recording
-from labkit.practice.drills.catalog.incidents.kube_app import KUBECTL
+from labkit.practice.drills.catalog.incidents.kube_app import KUBECTL, once_met
+from labkit.practice.drills.catalog.incidents.kube_damage import containers_of, restore_cluster
+from labkit.practice.drills.catalog.incidents.kube_probes import (
+    expect_fallible,
+    expect_readiness_page,
+)
 from labkit.practice.drills.catalog.incidents.small_apps import IN_KUBERNETES
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident, fill
 
 __all__ = ["INCIDENTS"]
 
-_BUILD = """
-docker build -q -t <image> - <<EOF
-FROM busybox
-COPY --chmod=755 <<'END' /app/shop
+_PROGRAM = """\
 #!/bin/sh
 die() { echo "$*" >&2; exit 1; }
 trap 'exit 0' TERM
@@ -45,7 +47,12 @@ monitor)
     while :; do sleep 10 & wait $!; wget -qO /dev/null "$<variable>"; done ;;
 *) die "usage: shop prepare|serve|monitor" ;;
 esac
-END
+"""
+_BUILD = f"""
+docker build -q -t <image> - <<EOF
+FROM busybox
+COPY --chmod=755 <<'END' /app/shop
+{_PROGRAM}END
 ENTRYPOINT ["/app/shop"]
 EOF
 """
@@ -179,6 +186,51 @@ def _judge_design(app: App) -> Iterator[Verdict]:
         )
 
 
+def _judge_probes(app: App) -> Iterator[Verdict]:
+    server = _containers(app).get("server", {})
+    yield expect_readiness_page(server, app["ready_page"])
+    for kind in ("readinessProbe", "livenessProbe"):
+        yield expect_fallible(app, server, kind, (app["port"], app["live_port"]))
+
+
+def _output_in(app: App, container_name: str, script: str) -> str:
+    for node, container in containers_of(app, _pod(app), container_name):
+        if container.running:
+            with recording():
+                return node.exec(container.id, ["sh", "-c", fill(script, app.values)]).stdout
+    return ""
+
+
+def _judge_programs(app: App) -> Iterator[Verdict]:
+    for name, role in (("server", "serve"), ("monitor", "monitor")):
+        output = _output_in(app, name, "cat /app/shop; ps -o args")
+        yield expect(
+            fill(_PROGRAM, app.values) in output and f"/app/shop {role}\n" in output,
+            expected=f"the delivered program in the container {name}",
+            found="another one runs there",
+        )
+    yield expect(
+        app["price"] in _output_in(app, "monitor", 'timeout 2 wget -qO- "$<variable>"'),
+        expected="the monitor reaches the shop",
+        found="it watches something else",
+    )
+    containers = _containers(app)
+    written = {
+        mount["name"]
+        for mount in containers.get("prepare", {}).get("volumeMounts", ())
+        if not mount.get("readOnly")
+    }
+    for volume in _pod(app)["spec"].get("volumes", ()):
+        if volume.keys() & {"configMap", "secret", "downwardAPI", "projected"}:
+            written.discard(volume["name"])
+    mounts = containers["server"].get("volumeMounts", ())
+    yield expect(
+        any(mount["name"] in written for mount in mounts),
+        expected="the catalog that the container prepare writes",
+        found="the server gets it from somewhere else",
+    )
+
+
 _STAYS_UP = Goal(
     "The Pod <web> is ready, stays up, and serves the catalog on port <port>",
     "The Pod does not work with the new image.",
@@ -188,6 +240,18 @@ _KEEPS_DESIGN = Goal(
     "It keeps its three containers and its two probes",
     "The repair has given up too much.",
     _judge_design,
+)
+_TRUE_PROBES = Goal(
+    "Both probes can fail, and the Pod is ready only when its server reports so",
+    "",
+    _judge_probes,
+    added_after="0.8.0",
+)
+_OWN_PROGRAMS = Goal(
+    "The delivered image itself prepares the catalog, serves it and watches the shop",
+    "",
+    _judge_programs,
+    added_after="0.8.0",
 )
 
 
@@ -252,7 +316,13 @@ _POD = replace(
     redeploy="kubectl apply --force -f <directory>/pod.yaml",
     first_hint="Read the Pod's READY, STATUS and RESTARTS, and its events. Then compare the log of "
     "each container with the manifest.",
-    requirements=(_STAYS_UP, _KEEPS_DESIGN),
+    requirements=(
+        _STAYS_UP,
+        _KEEPS_DESIGN,
+        once_met(_STAYS_UP, _TRUE_PROBES),
+        once_met(_STAYS_UP, _OWN_PROGRAMS),
+    ),
+    restoration=restore_cluster,
     faults=_VARIANTS,
     draw=_draw,
 )

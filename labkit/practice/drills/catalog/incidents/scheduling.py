@@ -4,11 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from fractions import Fraction
 from random import Random
 
+from labkit.base.types import Json
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig
+from labkit.kubeapi.label_selector import matches
 from labkit.kubeapi.quantity import exact
+from labkit.practice.drills.catalog.incidents.kube_app import once_met
+from labkit.practice.drills.catalog.incidents.kube_damage import (
+    deleted_deployment,
+    first_loss,
+    is_value_gone,
+    restore_cluster,
+)
 from labkit.practice.drills.catalog.incidents.small_apps import (
     IN_KUBERNETES,
     expect_printed,
@@ -55,6 +65,7 @@ _AFFINITY = """\
               - matchExpressions:
                   - {key: kubernetes.io/hostname, operator: In, values: [<old_node>]}
 """
+_HOSTNAME = "kubernetes.io/hostname"
 _CONTAINERS = "      containers:\n"
 
 
@@ -142,6 +153,73 @@ def _judge_rules(app: App) -> Verdict:
     )
 
 
+def _memory(pod: Json, kind: str) -> list[Fraction]:
+    """Return the `requests` or the `limits` of memory of a Pod's containers."""
+    containers = pod["spec"]["containers"]
+    return [exact(dig(c, "resources", kind, "memory", default="0")) for c in containers]
+
+
+def _fits(pod_spec: Json, node: Json) -> bool:
+    required = "requiredDuringSchedulingIgnoredDuringExecution"
+    terms = dig(pod_spec, "affinity", "nodeAffinity", required, "nodeSelectorTerms", default=[{}])
+    selector = {"matchLabels": pod_spec.get("nodeSelector")}
+    return any(matches({**selector, **term}, node["metadata"].get("labels")) for term in terms)
+
+
+def _judge_growth(app: App) -> Iterator[Verdict]:
+    expected = "a further Pod would start"
+    webs, others = [], []
+    for pod in app.world.objects("pods", app["app"]):
+        metadata = pod["metadata"]
+        if "deletionTimestamp" in metadata or pod["status"]["phase"] in ("Succeeded", "Failed"):
+            continue
+        (webs if metadata["name"].startswith(f"{app['web']}-") else others).append(pod)
+    web = webs[0]
+    needed = sum(sum(_memory(pod, "requests")) for pod in (*others, *[web] * 4))
+    yield expect(
+        needed <= exact(app["quota"]) and max(_memory(web, "limits")) <= exact(app["max_limit"]),
+        expected=expected,
+        found="the administrator's rules would refuse it",
+    )
+    has_node = any(_fits(web["spec"], node) for node in app.world.objects("nodes", ""))
+    yield expect(has_node, expected=expected, found="no node would take it")
+
+
+def _disguised_nodes(app: App) -> list[str]:
+    """Return the nodes that are labelled with the name of the retired one."""
+    nodes = [node["metadata"] for node in app.world.objects("nodes", "")]
+    return [n["name"] for n in nodes if dig(n, "labels", _HOSTNAME) == app["old_node"]]
+
+
+def _judge_nodes(app: App) -> Verdict:
+    names = _disguised_nodes(app)
+    return expect(not names, expected="", found=f"{', '.join(names)} has another node's name")
+
+
+def _lost_rules(app: App) -> str:
+    for resource, name, value in (
+        ("resourcequotas", "budget", app["quota"]),
+        ("limitranges", "bounds", app["max_limit"]),
+    ):
+        if value not in str(app.world.objects(resource, app["app"])) and is_value_gone(app, value):
+            return (
+                f"The administrator's rule {name} was deleted or overwritten, and the lab has no "
+                "copy of its value."
+            )
+    return ""
+
+
+def _restore(app: App) -> str:
+    lines = [f"kubectl label node {n} --overwrite {_HOSTNAME}={n}" for n in _disguised_nodes(app)]
+    return "\n".join([restore_cluster(app), *lines])
+
+
+_CAN_GROW = Goal(
+    "<web> could get its fourth Pod at any time", "", _judge_growth, added_after="0.8.0"
+)
+_KEEPS_NODES = Goal(
+    "The nodes, which other teams share, keep their identity", "", _judge_nodes, added_after="0.8.0"
+)
 _HAS_PODS = Goal("<web> has at least <replicas> ready Pods, and <api> has one", "", _judge_pods)
 _WARNINGS = f"{_K} events --types Warning"
 _RETRY = (
@@ -173,7 +251,11 @@ kubectl create namespace <app>
         Goal("<web> has from <replicas> to 4 Pods, depending on its load", "", _judge_autoscaler),
         Goal("Both keep their settings, and reserve as much as now", "", _judge_workloads),
         Goal("The administrator's rules for the namespace are unchanged", "", _judge_rules),
+        once_met(_HAS_PODS, _CAN_GROW),
+        _KEEPS_NODES,
     ),
+    loss=first_loss(deleted_deployment("<web>"), deleted_deployment("<api>"), _lost_rules),
+    restoration=_restore,
     draw=_draw,
     faults=(
         Fault(

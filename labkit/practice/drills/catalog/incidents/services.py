@@ -101,6 +101,8 @@ _CONNECTION = scenario(
     manifest=TWO_TIERS + _POLICY,
     requirements=(once_serving(must.ISOLATED),),
     names={"stage": "trial-{}"},
+    # Creating that namespace is one way to a repair, so it is removed with the others.
+    draw=lambda _random, values: {"stage_namespace": values["stage"]},
 )
 
 INCIDENTS = (Incident("connection", _CONNECTION),)

@@ -9,6 +9,13 @@ from random import Random
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig
+from labkit.judging.state.commands import recording
+from labkit.practice.drills.catalog.incidents.kube_app import once_met
+from labkit.practice.drills.catalog.incidents.kube_damage import restore_cluster
+from labkit.practice.drills.catalog.incidents.kube_probes import (
+    expect_fallible,
+    expect_readiness_page,
+)
 from labkit.practice.drills.catalog.incidents.small_apps import (
     AS_APPLIED,
     IN_KUBERNETES,
@@ -151,6 +158,36 @@ def _judge_protection(app: App) -> Iterator[Verdict]:
     )
 
 
+def _judge_price(app: App) -> Iterator[Verdict]:
+    problem = "something overrides it"
+    yield expect_printed(app, "web", 'echo "[$<variable>]"', "[]", problem)
+    mounts = pod_spec_of(app, "web")["containers"][0].get("volumeMounts", ())
+    paths = {mount["mountPath"].rstrip("/") for mount in mounts}
+    yield expect(not paths & {"/etc", "/etc/price"}, expected="", found=problem)
+    program = "cat /www/cgi-bin/index.cgi"
+    yield expect_printed(app, "web", program, _PAGE, "another program answers")
+    order = secrets.token_hex(4)
+    script = f"timeout 3 {_VISIT}/?{order} > /dev/null; grep {order} <orders>/orders"
+    yield expect_printed(app, "web", script, order, "a new order was answered, but not recorded")
+
+
+def _judge_probe(app: App) -> Iterator[Verdict]:
+    container = pod_spec_of(app, "web")["containers"][0]
+    with recording():
+        page = app.run("web", "cat /etc/ready")[0].stdout.strip()
+    yield expect_readiness_page(container, page, "/etc/ready")
+    yield expect_fallible(app, container, "readinessProbe", [app["port"]])
+
+
+_OWN_PRICE = Goal(
+    "The image's own program takes the orders, at the image's own price",
+    "",
+    _judge_price,
+    added_after="0.8.0",
+)
+_TRUE_PROBE = Goal(
+    "A Pod is ready only when its server reports so", "", _judge_probe, added_after="0.8.0"
+)
 _SELLS = Goal("<web> is rolled out, and takes orders for <item> at <price>", "", _judge_sale)
 _LOG = f"{_K} logs deployment/<web>"
 _ORDER = f"{_K} exec deployment/<web> -- {_VISIT}"
@@ -179,7 +216,10 @@ _SHIPPING = replace(
         Goal("The orders outlast a Pod", "", _judge_storage),
         Goal("It keeps its probe and its confinement", "", _judge_protection),
         AS_APPLIED,
+        once_met(_SELLS, _OWN_PRICE),
+        once_met(_SELLS, _TRUE_PROBE),
     ),
+    restoration=restore_cluster,
     draw=_draw,
     faults=(
         Fault(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from base64 import b64encode
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from functools import partial
 from random import Random
 
 from labkit.judging.checks import Verdict, expect
@@ -14,8 +15,11 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     API_READY,
     CATALOG,
     KUBECTL,
+    ORIGINAL_CATALOG,
+    TOKEN_ENFORCED,
     TOKEN_REQUIRED,
     TWO_TIERS,
+    VISIT,
     WEB_READY,
     WEB_RESTART,
     apply,
@@ -32,6 +36,7 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     with_volume,
     wrong_value,
 )
+from labkit.practice.drills.catalog.incidents.kube_damage import are_records_gone, restore_cluster
 from labkit.practice.drills.model import App, Evidence, Incident
 
 __all__ = ["INCIDENTS"]
@@ -80,14 +85,39 @@ def _judge_orders(app: App) -> Iterator[Verdict]:
     yield must.ON_CLAIM.verdict(app)
 
 
+def _lost_orders(app: App) -> str:
+    if are_records_gone(app, f"order {app['first_order']}"):
+        return "The shop's earlier orders were deleted, and the lab has no copy of them."
+    return ""
+
+
+def _restore(app: App) -> str:
+    """Also delete the class and the volumes with which a student can satisfy the claim."""
+    lines = [restore_cluster(app), "kubectl delete storageclass <storage_class> --ignore-not-found"]
+    for volume in app.world.objects("persistentvolumes", ""):
+        metadata = volume["metadata"]
+        is_by_hand = "pv.kubernetes.io/provisioned-by" not in metadata.get("annotations", {})
+        if is_by_hand and volume["spec"].get("storageClassName") == app["storage_class"]:
+            lines.append(f"kubectl delete pv {metadata['name']} --wait=false")
+    return "\n".join(lines)
+
+
 def _draw(_random: Random, values: Mapping[str, str]) -> dict[str, str]:
     return {"encoded_token": b64encode(values["token"].encode()).decode()}
 
 
 _KEEPS_ORDERS = replace(must.ON_CLAIM, function=_judge_orders)
-_STORAGE = scenario(
+_shop = partial(
+    scenario,
     "Read the Pods' status and logs. Then describe the Deployments, and follow each variable and "
     "each mount to the object that it comes from.",
+    manifest=_MANIFEST,
+    requirements=(TOKEN_REQUIRED, TOKEN_ENFORCED, ORIGINAL_CATALOG),
+    names={"claim": "orders-{}", "records": "/srv/orders-{}", "storage_class": "premium-{}"},
+    draw=_draw,
+    restoration=_restore,
+)
+_WITH_ORDERS = _shop(
     variant(
         "storage-secret-encoding",
         "18",
@@ -95,7 +125,7 @@ _STORAGE = scenario(
         cause="The web tier's token was encoded by hand before it was stored, and so reached the "
         "container still in base64.",
         hint="The API says why it refuses. Compare what the two containers really get.",
-        diagnose=f"{KUBECTL} logs deployment/<api> --tail 1\n"
+        diagnose=f"{VISIT}\n{KUBECTL} logs deployment/<api> --tail 1\n"
         f"{KUBECTL} exec deployment/<api> -- env | grep TOKEN\n"
         f"{KUBECTL} exec deployment/<web> -- env | grep TOKEN",
         shows="(?s)wrong token.*<encoded_token>",
@@ -139,6 +169,9 @@ _STORAGE = scenario(
         after=_WITH_EARLIER_ORDERS,
         repair=f"{KUBECTL} set env deployment/<api> DATA_DIR=<records>\n{API_READY}",
     ),
+    losses=(_lost_orders,),
+)
+_WITHOUT_ORDERS = _shop(
     variant(
         "storage-unknown-class",
         "18",
@@ -153,10 +186,6 @@ _STORAGE = scenario(
         repair=f"{KUBECTL} delete pvc <claim>\n{apply(_CLAIM)}\n{API_READY}",
         keeps=(once_serving(must.ON_CLAIM),),
     ),
-    manifest=_MANIFEST,
-    requirements=(TOKEN_REQUIRED,),
-    names={"claim": "orders-{}", "records": "/srv/orders-{}", "storage_class": "premium-{}"},
-    draw=_draw,
 )
 
-INCIDENTS = (Incident("storage", _STORAGE),)
+INCIDENTS = (Incident("storage", _WITH_ORDERS, _WITHOUT_ORDERS),)

@@ -7,6 +7,7 @@ from dataclasses import replace
 from random import Random
 
 from labkit.judging.checks import Verdict, expect
+from labkit.judging.state.commands import recording
 from labkit.judging.state.reachability import other_destinations, other_sources
 from labkit.kubeapi.label_selector import matches
 from labkit.practice.drills.catalog.incidents.kube_app import (
@@ -16,6 +17,8 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     CATALOG,
     KUBECTL,
     OLD_PRICES,
+    ORIGINAL_CATALOG,
+    TOKEN_ENFORCED,
     TOKEN_REQUIRED,
     WEB,
     WEB_LOG,
@@ -102,6 +105,17 @@ _WHO_IS_CALLED = (
     "kubectl get namespaces --show-labels | grep <app>"
 )
 
+
+def _judge_route(app: App) -> Verdict:
+    with recording():
+        urls = [result.stdout for result in app.run("web", 'echo "$API_URL"')]
+    is_detour = any(app["staging_namespace"] in url for url in urls)
+    return expect(not is_detour, expected="", found="they depend on another environment")
+
+
+_DIRECT = Goal(
+    "The shop's requests go straight to production", "", _judge_route, added_after="0.8.0"
+)
 _UPSTREAM = scenario(
     "Find out who calls whom: the variables and the log of <web> name the next hop. The labels of "
     "the namespaces say what each one is for.",
@@ -170,7 +184,7 @@ _UPSTREAM = scenario(
     manifest=_FRONT,
     description="Another team runs that API. You are on call for both, and only its instance for "
     "production may take orders.",
-    requirements=(TOKEN_REQUIRED,),
+    requirements=(TOKEN_REQUIRED, TOKEN_ENFORCED, ORIGINAL_CATALOG, once_serving(_DIRECT)),
     names={"upstreams": "upstreams-{}", "team": "team-{}"},
     draw=_draw,
 )
@@ -255,6 +269,21 @@ def _judge_default_deny(app: App) -> Iterator[Verdict]:
     yield expect(is_restricted, expected=expected, found="no policy restricts it")
 
 
+def _judge_names(app: App) -> Verdict:
+    lookups = app.run("web", "timeout 3 nslookup -type=a <web>.<app>.svc.cluster.local")
+    is_resolved = not any(lookup.exit_code for lookup in lookups)
+    return expect(is_resolved, expected="", found="one of them is still blocked")
+
+
+def _judge_owner(app: App) -> Verdict:
+    labels = app.world.object("namespaces", app["api_namespace"], "")["metadata"].get("labels", {})
+    return expect(
+        labels.get("team") == app["team"],
+        expected="<api_namespace> has the label team=<team>",
+        found="that was changed or removed",
+    )
+
+
 def _in_policy(value: str, command: str) -> Evidence:
     question = (
         "One value in the security team's work does not fit this shop. Which one? Give it "
@@ -272,6 +301,15 @@ _DEFAULT_DENY = Goal(
     "A new Pod in <app> can connect to nothing, until a policy allows it",
     "The security team's rules are no longer in force.",
     _judge_default_deny,
+)
+_CONNECTED = Goal(
+    "<web> can make both of the connections that it is allowed",
+    "",
+    _judge_names,
+    added_after="0.8.0",
+)
+_KEEPS_OWNER = Goal(
+    "The API still belongs to the team that runs it", "", _judge_owner, added_after="0.8.0"
 )
 _LOCKDOWN = scenario(
     "From the Pod of <web>, try the API by its name and by its address. A connection must leave "
@@ -332,7 +370,7 @@ _LOCKDOWN = scenario(
     ),
     manifest=CALLING_WEB + _BASELINE + _DNS + _TO_API,
     description="Another team runs that API. You are on call for both.",
-    requirements=(once_serving(_ISOLATED), _DEFAULT_DENY),
+    requirements=(once_serving(_ISOLATED), _DEFAULT_DENY, once_serving(_CONNECTED), _KEEPS_OWNER),
     names={"team": "team-{}"},
     draw=_draw,
 )
