@@ -293,7 +293,13 @@ _KEEPS_WAY = Goal(
 )
 _QUESTION = "Which file has votes that are missing from the result? Give its path in its container."
 _RESULT_ENV = f"{_LIST}, {_KEY_REFERENCE}"
-_QUEUE_LOG = f"{_K} logs deployment/queue --tail 5"
+# A log begins anew with its container, as after a stop of the lab, so some votes come first.
+_VOTES = (
+    f"{_K} exec deployment/vote -- "
+    "sh -c 'for _ in $(seq 20); do wget -qO /dev/null vote/?coffee; done; wget -qO- result'"
+)
+_QUEUE_LOG = f"{_VOTES}\n{_K} logs deployment/queue --tail 5"
+_REHEARSAL_LOG = f"{_VOTES}\n{_K} logs deployment/rehearsal --tail 5"
 
 
 def _postal_votes(directory: str) -> str:
@@ -312,16 +318,13 @@ _FAULTS = (
         "The selector of the Service queue also matched the Pod of the rehearsal, which took half "
         "of the votes.",
         "Only some votes are lost. Which Pods can answer a request to the queue?",
-        f"{_K} get services,endpointslices -o wide\n{_K} get pods --show-labels\n"
-        f"{_K} logs deployment/rehearsal --tail 5",
+        f"{_K} get services,endpointslices -o wide\n{_K} get pods --show-labels\n{_REHEARSAL_LOG}",
         "waits in /rehearsal",
         edit=("{selector: {app: queue}", "{selector: {role: queue}"),
         after=_postal_votes("/count"),
         repair=f"""{_K} patch service queue -p '{{"spec": {{"selector": {{"app": "queue"}}}}}}'""",
         report="Every voter is thanked, but the totals are far lower than the turnout.",
-        evidence=Evidence(
-            _QUESTION, "/rehearsal/<list>", f"{_K} logs deployment/rehearsal --tail 5"
-        ),
+        evidence=Evidence(_QUESTION, "/rehearsal/<list>", _REHEARSAL_LOG),
     ),
     Fault(
         "election-other-list",
@@ -359,7 +362,7 @@ _FAULTS = (
         "The claim of result was mounted at another path than the one where result keeps its "
         "votes, so each new Pod began at zero.",
         "New votes arrive. Where does result write them, and which directory outlives its Pod?",
-        f"{_K} logs deployment/result --tail 2\n{_K} describe deployment result",
+        f"{_VOTES}\n{_K} logs deployment/result --tail 2\n{_K} describe deployment result",
         "(?s)votes are in /count.*<disk>",
         edit=("mountPath: /count", "mountPath: <disk>"),
         after=_postal_votes("<disk>"),

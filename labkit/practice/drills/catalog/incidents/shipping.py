@@ -234,7 +234,9 @@ _SHIPPING = replace(
             after=_ROLLOUT,
             diagnose=f"{_ORDER}\n{_LOG}",
             shows="<orders>",
-            evidence=Evidence("Which directory does the program need?", "<orders>", _LOG),
+            evidence=Evidence(
+                "Which directory does the program need?", "<orders>", f"{_ORDER}\n{_LOG}"
+            ),
         ),
         Fault(
             "release-drift",

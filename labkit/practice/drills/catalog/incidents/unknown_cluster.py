@@ -20,6 +20,7 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     ORIGINAL_CATALOG,
     TOKEN_ENFORCED,
     TOKEN_REQUIRED,
+    VISIT,
     WEB,
     WEB_LOG,
     WEB_READY,
@@ -140,7 +141,7 @@ _UPSTREAM = scenario(
         cause="The other team had replaced its token, and the shop's namespace still had a copy of "
         "the old one.",
         hint="The API says why it refuses. A Secret is visible only in its own namespace.",
-        diagnose=f"{_WHO_IS_CALLED}\n{_THEIRS} logs deployment/<api> --tail 1\n"
+        diagnose=f"{_WHO_IS_CALLED}\n{VISIT}\n{_THEIRS} logs deployment/<api> --tail 1\n"
         f"{_THEIRS} exec deployment/<api> -- env | grep TOKEN",
         shows="wrong token",
         evidence=refused_token("<old_token>"),
