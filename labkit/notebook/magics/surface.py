@@ -23,8 +23,8 @@ from labkit.base.cell_phase import Phase, phase
 from labkit.base.errors import CommandError
 from labkit.cells.statuses import hold_advice
 from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
-from labkit.commands.advice.exam_mode import is_advice_paused
 from labkit.commands.surface import FOREGROUND_NOTICE, Surface, Table
+from labkit.diagnosis.practice import is_diagnosis_withheld
 from labkit.exam_journal import STEP_VARIABLE, note
 from labkit.grader_mode import is_grading
 from labkit.notebook.magics.layers import LayerBars, StepBar
@@ -148,6 +148,13 @@ class NotebookSurface(Surface):
         self._flush()
         self._display(text.rstrip("\n"), html)
 
+    def save_with_output(self, record: Mapping[str, object]) -> None:
+        from IPython.core.getipython import get_ipython
+
+        shell = get_ipython()
+        if shell is not None and hasattr(shell, "kernel"):
+            shell.display_pub.publish({"text/plain": ""}, metadata={"labkit": dict(record)})
+
     def hint(self, text: str) -> None:
         """Show a hint about what to try after an error."""
         self.hinted = True
@@ -175,7 +182,7 @@ class NotebookSurface(Surface):
 
     @property
     def shows_advice(self) -> bool:
-        return self.is_read and not is_advice_paused()
+        return self.is_read and not is_diagnosis_withheld()
 
     @property
     def is_cell(self) -> bool:
@@ -414,8 +421,7 @@ class NotebookSurface(Surface):
         shell = get_ipython()
         is_confirmation = reply.strip().lower() in ("y", "yes", "n", "no", "")
         if shell is not None and hasattr(shell, "kernel") and is_confirmation:
-            metadata = {"labkit": {"question": question, "reply": reply}}
-            shell.display_pub.publish({"text/plain": ""}, metadata=metadata)
+            self.save_with_output({"question": question, "reply": reply})
             note("reply", os.environ.get(STEP_VARIABLE), question=question, reply=reply)
         return reply
 
