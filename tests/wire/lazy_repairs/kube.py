@@ -10,7 +10,7 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     patch_server,
 )
 
-from . import REFERENCE, Case, Lazy, Right
+from . import REFERENCE, Case, Damage, Lazy, Right
 
 K = "kubectl -n <app>"
 THEIRS = "kubectl -n <api_namespace>"
@@ -157,6 +157,8 @@ CONNECTION = [
             passed_before=False,
         ),
         REFERENCE,
+        Damage(script=f"{K} delete configmap program"),
+        Damage(script=f"{K} delete pods --all", lost="own program"),
     )
 ]
 
@@ -193,6 +195,8 @@ STORAGE = [
             passed_before=False,
         ),
         REFERENCE,
+        Damage(script=f"{K} scale deployment <api> --replicas 0"),
+        Damage(script=f"{K} delete pvc <claim>", lost="earlier orders"),
     ),
     Case(
         "storage-unknown-class",
@@ -233,6 +237,8 @@ DIAGNOSIS = [
         "start-memory",
         Lazy(script=patch_server("resources: null"), reason="a request for 0", passed_before=False),
         REFERENCE,
+        Damage(script=f"{K} delete secret <secret>"),
+        Damage(script=f"{K} delete pods -l app=<web>", lost="A value"),
     ),
     Case(
         "run-init-container",
@@ -241,11 +247,15 @@ DIAGNOSIS = [
             script=patch("deployment <web>", f"spec: {{template: {{spec: {{{EXPANDED_CHECK}}}}}}}"),
             then_reference=True,
         ),
+        Damage(script=f"{K} delete configmap <settings>"),
+        Damage(script=f"{K} delete pods -l app=<web>", lost="A value"),
     ),
     Case(
         "ready-server-error",
         Lazy(script=script(with_price("<wrong_key>"), WEB_RESTART), reason=COPY),
         REFERENCE,
+        Damage(script=f"{K} delete pod <client>", lost="<client>"),
+        Damage(script=f"{K} delete deployment <web>", lost="The Deployment <web>"),
     ),
     Case(
         "ready-budget-too-strict",
@@ -328,6 +338,8 @@ ELECTION = [
             ),
             reason="the claim result is a new one",
         ),
+        Damage(lost="The original claim"),
+        Damage(script=f"{K} exec deployment/result -- rm /count/<ballots>", lost="postal votes"),
     ),
 ]
 
@@ -394,6 +406,8 @@ SCHEDULING = [
         Lazy(script=script(host_name("<old_node>"), ALL_PODS), reason="another node's name"),
         Lazy(script=host_name("kube-1"), reason="no node would take it"),
         REFERENCE,
+        Damage(script=f"{K} delete limitrange bounds"),
+        Damage(script=f"{K} delete resourcequota budget", lost="budget"),
     ),
 ]
 
@@ -437,6 +451,7 @@ PACKAGING = [
             reason="another environment's Pod would answer too",
         ),
         REFERENCE,
+        Damage(script=f"{K} delete deployment <api>", lost="<api>"),
     ),
 ]
 
@@ -465,6 +480,7 @@ CONTROL_PLANE = [
         ),
         Lazy(script=in_webhook(selecting("<app>")), reason="it would be refused"),
         REFERENCE,
+        Damage(script=f"kubectl delete {RULE}", lost="A rule"),
     ),
     Case(
         "control-plane-lease",

@@ -61,7 +61,9 @@ _WEBHOOKS = "validatingwebhookconfigurations.admissionregistration.k8s.io"
 _ON_NODE = "labkit host --node kube-1 sh -c"
 _SAVED = "/var/lib/docker/<app>-manifests"
 # etcd's manifest is left alone, because a restore of its data may have changed it.
-_SAVE_MANIFESTS = f"{_ON_NODE} 'mkdir -p {_SAVED} && cp /etc/kubernetes/manifests/kube-* {_SAVED}'"
+_SAVE_MANIFESTS = (
+    f"{_ON_NODE} 'mkdir -p {_SAVED} && cp -n /etc/kubernetes/manifests/kube-* {_SAVED}'"
+)
 # If none were saved, as by release 0.8.0, the next start of the cluster writes new ones.
 _RESTORE_MANIFESTS = (
     f"{_ON_NODE} 'cd /etc/kubernetes || exit; rm -f <kubeconfig_file>; mkdir -p manifests.old; "

@@ -30,7 +30,6 @@ from labkit.practice.drills.catalog.incidents.kube_damage import (
     containers_of,
     deleted_deployment,
     first_loss,
-    has_object,
     restore_cluster,
 )
 from labkit.practice.drills.catalog.incidents.small_apps import IN_KUBERNETES
@@ -542,7 +541,8 @@ ORIGINAL_CATALOG = once_serving(
 
 
 def _lost_client(app: App) -> str:
-    if has_object(app, "pods", "<client>"):
+    pods = app.world.objects("pods", app["app"])
+    if any(pod["metadata"]["name"].startswith(app["client"]) for pod in pods):
         return ""
     return "The visitors' Pod <client> was deleted, and no controller creates it again."
 
