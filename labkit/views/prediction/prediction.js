@@ -46,7 +46,7 @@ function render({ model, el }) {
   const update = () => {
     const chosen = model.get("chosen");
     for (const input of inputs) input.checked = input.value === chosen;
-    note.textContent = chosen ? "Saved. Now run the next cell and compare." : "Choose before you run the next cell.";
+    note.textContent = chosen ? "Saved. Now try it, and compare." : "Choose before you run the next cell.";
   };
   model.on("change:chosen", update);
   update();

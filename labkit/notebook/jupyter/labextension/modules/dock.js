@@ -46,6 +46,26 @@ async function findDocked(notebook) {
   return cell ? [cell, cell.model.outputs.get(outputsOf(cell).findIndex(isDocked))] : [];
 }
 
+// Hides the view in its cell for as long as `panel` is open, and closes that with the view's part or output.
+function tieToCell(panel, cell, output) {
+  const { outputs } = cell.model;
+  const inline = cell.outputArea.widgets[outputs.toJSON().findIndex(isOutputOf(output.data[WIDGET].model_id))];
+  inline?.addClass("lk-docked");
+  const close = () => panel.dispose();
+  // A resumed part's view is the output of whichever cell ran first, and that cell may run again.
+  const closeIfCleared = () => {
+    if (!outputs.length) setTimeout(() => cell.model?.executionState === "running" || close());
+  };
+  panel.node.addEventListener("labkit:undock", close);
+  outputs.changed.connect(closeIfCleared);
+  cell.disposed.connect(close);
+  panel.disposed.connect(() => {
+    outputs.changed.disconnect(closeIfCleared);
+    cell.disposed.disconnect(close);
+    if (!inline?.isDisposed) inline?.removeClass("lk-docked");
+  });
+}
+
 export async function makePlugin(loadShared) {
   await loadStyles("dock");
   const { INotebookTracker, NotebookActions } = await loadShared("@jupyterlab/notebook");
@@ -69,17 +89,7 @@ export async function makePlugin(loadShared) {
     panel.addWidget(renderer);
     renderer.renderModel(output);
 
-    const inline =
-      cell.outputArea.widgets[cell.model.outputs.toJSON().findIndex(isOutputOf(output.data[WIDGET].model_id))];
-    inline?.addClass("lk-docked");
-    const close = () => panel.dispose();
-    panel.node.addEventListener("labkit:undock", close); // its part has ended
-    cell.disposed.connect(close);
-    panel.disposed.connect(() => {
-      cell.disposed.disconnect(close);
-      if (!inline?.isDisposed) inline?.removeClass("lk-docked");
-    });
-
+    tieToCell(panel, cell, output);
     place(shell, notebook, panel, previous?.isDisposed ? undefined : previous);
     previous?.dispose();
     docks.set(notebook, panel);
