@@ -122,7 +122,8 @@ def test_raft_is_broken_in_the_view_and_each_step_is_judged_once(browser, lab):
         learner.wait_for_notebook(path)
         dock.evaluate("node => node.classList.add('before-restart')")
         learner.page.evaluate("jupyterapp.shell.currentWidget.sessionContext.restartKernel()")
-        learner.run(r'learn\("11.4')
+        learner.select(r'learn\("11.4')
+        learner.page.keyboard.press("Shift+Enter")  # its execution count will be the same again
         learner.page.locator(".lk-dock:not(.before-restart) .lkr-off").first.wait_for()
         learner.picture("raft-resumed")
         learner.click("Start again")
