@@ -69,8 +69,13 @@ def write_exercise(name, seed, parent):
         cell("repair", "# YOUR CODE HERE", is_answer=True),
         cell("check", "%check"),
     ]
-    for file in (f"{folder.name}.ipynb", "solution.ipynb"):
-        nbformat.write(nbformat.v4.new_notebook(cells=cells), folder / file)
+    nbformat.write(nbformat.v4.new_notebook(cells=cells), folder / f"{folder.name}.ipynb")
+    cells[3].source = (
+        "from labkit.practice.drills.incident_solution import find_evidence, repair\n"
+        f"answer({evidence_key(name)!r}, find_evidence({name!r}, seed))"
+    )
+    cells[4].source = f"repair({name!r}, seed)"
+    nbformat.write(nbformat.v4.new_notebook(cells=cells), folder / "solution.ipynb")
     return folder
 
 
@@ -116,10 +121,9 @@ def test_a_false_start_costs_nothing(name, own_lab, tmp_path, monkeypatch):  # n
             last = "repair"
         else:
             last = run_below(student, "repair", script_cells(drill, script))
-        if FALSE_STARTS[name]["is_lost"]:
-            assert wait_until(lambda: again in student.run("check").text, 45, every_s=2)
-        else:
-            assert again not in student.run("check").text
+        # A deleted namespace or service takes a while to release what it held.
+        wait_s = 30 * FALSE_STARTS[name]["is_lost"]
+        is_offered = wait_until(lambda: again in student.run("check").text, wait_s, every_s=2)
 
         if origin == "terminal":
             shown = student.type(f"labkit {again}")
@@ -135,3 +139,4 @@ def test_a_false_start_costs_nothing(name, own_lab, tmp_path, monkeypatch):  # n
         assert student.include()["gaps"] == []
     receipt = student.hand_in()
     assert receipt["score"] == 4, receipt
+    assert is_offered == FALSE_STARTS[name]["is_lost"]
