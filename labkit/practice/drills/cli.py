@@ -344,7 +344,7 @@ def check(call: Call) -> int:
         checklist = runner.check()
         loss = describe_loss(runner.world, drill) if checklist.outcome == "unmet" else ""
     if loss:
-        way_back = f"No repair can help now. To start again: `{program(call)} drill again`"
+        way_back = f"To start again: `{program(call)} drill again`"
         session.show_checklist(call, checklist, f"{loss} {way_back}")
         return 1
     if checklist.outcome != "met":
