@@ -72,7 +72,7 @@ def with_answer_doubts(results: Sequence[Result]) -> list[Result]:
         if result.quoted_share >= _MOSTLY:
             reasons.append(
                 "the written answer is mostly the incident's debrief or hints; "
-                f"{result.quoted_share:.0%} of its words are"
+                f"{result.quoted_share:.0%} of its words come from them"
             )
         others = [
             f"{other.student} ({', '.join(other.variants)})"

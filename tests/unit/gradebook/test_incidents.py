@@ -23,7 +23,7 @@ from labkit.judging.exercise import Exercise
 from labkit.lesson_labs.incident_records import Variant
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import debrief, drill_of, evidence_of, hint_texts
-from labkit.practice.drills.model import Goal
+from labkit.practice.drills.model import Goal, Scenario
 from tests.unit.gradebook.pages.pages import parse, text
 from tests.unit.gradebook.test_grade_sheets import MOODLE
 from tests.unit.gradebook.test_gradebook import rows
@@ -84,6 +84,7 @@ def course(classroom, monkeypatch):
     monkeypatch.setattr(Drill, "requirements", goals)
     monkeypatch.setattr(Drill, "verdicts", shop_verdicts)
     monkeypatch.setattr(Drill, "disturbances", [])
+    monkeypatch.setattr(Scenario, "loss", property(lambda _: None))
     return classroom
 
 
