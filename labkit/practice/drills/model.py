@@ -232,6 +232,8 @@ class Scenario:
     """Whether anything in it runs as, or belongs to, another user than root."""
     loss: Callable[[App], str] | None = None
     """Returns a sentence on what a goal needs and the learner has destroyed for good, or ""."""
+    restoration: Callable[[App], str] | None = None
+    """Returns the script that reverts the learner's changes outside the drill's namespaces."""
     after_stop: str = ""
     """The script that brings back what a stop of the lab removes, before any fault is put back."""
 
