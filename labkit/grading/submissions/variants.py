@@ -55,7 +55,7 @@ def parse_variants(entries: Any) -> dict[str, Variant]:
 
 def saved_variants(notebook: Notebook) -> dict[str, Variant]:
     """Return the variants that a notebook's outputs record. Raises InvalidParameter."""
-    variants = {}
+    variants: dict[str, Variant] = {}
     for record in output_records(notebook):
         variants |= parse_variants(record.get("variants", {}))
     return variants
