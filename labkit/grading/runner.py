@@ -638,8 +638,8 @@ def _failed_cells(journal: Journal, notebook: Notebook) -> list[FailedCell]:
         number = _number(notebook, index)
         source = first_code_line(_scrub(notebook.cells[number - 1].source)) if number else ""
         errors.append(FailedCell(cell=number, error=text, source=source))
-        code = notebook.cells[number - 1].source
-        if number and code in unrun and not code.startswith(HEADING):
+        cell_source = notebook.cells[number - 1].source
+        if number and cell_source in unrun and not cell_source.startswith(HEADING):
             errors[-1]["is_unrun"] = True
     return errors[:20]
 
