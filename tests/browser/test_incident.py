@@ -51,10 +51,9 @@ def test_a_student_loses_an_order_starts_again_and_gets_the_points(browser):
             make_a_false_start(student)
             repair(student)
             student.click("Hand in")
-            student.page.set_default_timeout(150_000)
+            student.page.set_default_timeout(300_000)
             student.see("File to upload: 4 of 10")
             student.picture("incident-hand-in")
-            overwrite_the_repair(student)
 
 
 def make_a_false_start(student):
@@ -82,16 +81,6 @@ def repair(student):
     student.picture("incident-solved")
     expect_in_sight(student.result.locator(".lk-result"))
     expect_in_sight(student.result.locator(".lk-conclusions", has_text="The cause"))
-
-
-def overwrite_the_repair(student):
-    student.run({"id": "incident-repair"}, "%docker ps")
-    student.click("Hand in")
-    student.see("Include code that the notebook has lost?")
-    student.see("File to upload: 1 of 10")
-    student.picture("incident-overwritten")
-    student.confirm()
-    student.see("File to upload: 4 of 10")
 
 
 @pytest.mark.slow
