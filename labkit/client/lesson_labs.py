@@ -64,14 +64,14 @@ def use(lab: LessonLab) -> None:
         with phase("Starting the lab"):
             reply = _resume(lab, "cell" if is_cell else "terminal")
         boot, sentences = str(reply.get("boot", "")), []
+        lost = reply.get("lost", ())
+        if any(is_interrupted(record, boot) for record in read_records(lab.paths)):
+            sentences += _restore_faults(lab)
+            lost = boot_report(lab).get("lost", lost)  # a drill may have brought back its links
         if reply.get("restarted"):
             from labkit.client.resume_notice import describe_resume
 
-            sentences.append(
-                describe_resume(lab.paths.home.name, reply["restarted"], reply.get("lost", ()))
-            )
-        if any(is_interrupted(record, boot) for record in read_records(lab.paths)):
-            sentences += _restore_faults(lab)
+            sentences.insert(0, describe_resume(lab.paths.home.name, reply["restarted"], lost))
     if sentences:
         print(*sentences, file=output, flush=True)
     if is_nearly_full(lab.paths.home):
