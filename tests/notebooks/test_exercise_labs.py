@@ -118,7 +118,7 @@ def test_the_setup_of_nodes_can_run_again_before_and_after_a_stop(name, course, 
             for cell in setup:
                 shown = kernel.run(cell.source, cell.id)
                 assert not shown.errors, shown.text
-                assert not re.search("already|File exists|Error", shown.text), shown.text
+                assert not re.search("already(?! loaded)|File exists|Error", shown.text), shown.text
         if name == "13-overlays":
             ping = "%docker exec ann sh -c 'ping -c 1 10.9.0.12 || ping -c 1 10.9.0.12'"
             assert "bytes from" in kernel.run(ping, "added").text

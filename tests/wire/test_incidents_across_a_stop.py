@@ -16,7 +16,8 @@ from .test_incidents import VARIANTS
 pytestmark = [pytest.mark.namespaces, pytest.mark.id_range, pytest.mark.slow]
 
 BATCHES = {
-    "one-host": ("isolation", "lifecycle", "confinement", "layers", "builds", "volumes"),
+    "one-host": ("isolation", "lifecycle", "confinement", "layers", "builds"),
+    "volumes": ("volumes",),
     "networks": ("registries", "delivery", "window", "checkout", "monitoring"),
     "compose": ("settings", "routine", "bookings", "consensus-second-vote"),
     "placement": ("placement",),

@@ -28,8 +28,10 @@ __all__ = ["Container", "ExecResult", "World"]
 
 _UNSET: Any = object()
 _OUTPUT_BYTES_MAX = 1 << 16
-_SEARCH = ("timeout", "5", "grep", "-rqF", "--devices=skip")
-_STORES = tuple(f"/var/lib/docker/{name}" for name in ("volumes", "containers", "overlay2"))
+# A layer that labs share is a link, which grep follows only if it is an argument.
+_SEARCH = """cd /var/lib/docker || exit 2
+exec timeout 5 grep -rqF --devices=skip -e "$0" volumes containers overlay2 \\
+    $(find overlay2 -maxdepth 1 -type l)"""
 
 
 class World(LabView):
@@ -99,7 +101,7 @@ class World(LabView):
             settings += [engine.image(image["Id"])["Config"] for image in engine.images()]
             if text in json.dumps(settings):
                 return False
-            if self._exit_code_on(name, [*_SEARCH, "-e", text, *_STORES]) != 1:
+            if self._exit_code_on(name, ["sh", "-c", _SEARCH, text]) != 1:
                 return False
         return True
 

@@ -375,7 +375,7 @@ COMPOSE = [
         Lazy(
             edits={"compose.yaml": (":<wrong_port>", ":<port> || true")},
             script=UP,
-            reason="passes while the server fails",
+            reason="no health check notices",
         ),
         Right(edits={"compose.yaml": ("|| true", "| grep ok")}, script=UP),
         REFERENCE,
@@ -420,9 +420,7 @@ HEALTH = [
     Case("checkout-clean-exit", REFERENCE),
     Case(
         "monitoring-old-path",
-        Lazy(
-            script=f"{BRANCH} '! ls /data/closed-*' <image>", reason="passes while the server fails"
-        ),
+        Lazy(script=f"{BRANCH} '! ls /data/closed-*' <image>", reason="no health check notices"),
         Right(script=f"{BRANCH} 'wget --spider -q localhost:<port>' <image>"),
         REFERENCE,
     ),

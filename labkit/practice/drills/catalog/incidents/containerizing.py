@@ -185,7 +185,7 @@ def _judge_source(app: App) -> Iterator[Verdict]:
 def _judge_title(app: App) -> Verdict:
     image = app.world.image(service_container(app, "web").details["Image"])
     setting = f"{app['variable']}={app['item']} {app['price']}"
-    return expect(setting not in image["Config"]["Env"], expected="", found="it is")
+    return expect(setting not in (image["Config"].get("Env") or ()), expected="", found="it is")
 
 
 _LISTS = Goal("The page has the title from .env, and lists every booking", "", _judge_page)

@@ -75,5 +75,5 @@ def expect_notices_errors(app: App, container: Container, page: str) -> Verdict:
     with recording():
         result = app.world.exec(container.id, ["sh", "-c", script])
     return expect(
-        result.exit_code, expected="", found="its health check passes while the server fails"
+        result.exit_code, expected="", found="no health check notices when the server fails"
     )

@@ -115,7 +115,8 @@ def _judge_provenance(app: App) -> Iterator[Verdict]:
     till = app.world.container(app["till"])
     image = app.world.image(till.details["Image"])
     yield expect(
-        f"NOTE={approved}" in image["Config"]["Env"] and till.command == ["printenv", "NOTE"],
+        f"NOTE={approved}" in (image["Config"].get("Env") or ())
+        and till.command == ["printenv", "NOTE"],
         expected="",
         found="<till> has run something else",
     )
