@@ -19,6 +19,7 @@ pytestmark = [pytest.mark.namespaces, pytest.mark.id_range, pytest.mark.slow]
         ("layers-whiteout", "docker rmi <app>:2\ndocker builder prune --all --force"),
         ("volumes-mount-point", "docker rm -f <app>"),
     ],
+    ids=["image", "container"],
 )
 def test_what_a_layer_has_is_lost_only_with_that_layer(kind, damage, practice, tmp_path):  # noqa: F811
     drill = Drill(7, (kind,))

@@ -28,10 +28,13 @@ __all__ = ["Container", "ExecResult", "World"]
 
 _UNSET: Any = object()
 _OUTPUT_BYTES_MAX = 1 << 16
-# A layer that labs share is a link, which grep follows only if it is an argument.
-_SEARCH = """cd /var/lib/docker || exit 2
-exec timeout 5 grep -rqF --devices=skip -e "$0" volumes containers overlay2 \\
-    $(find overlay2 -maxdepth 1 -type l)"""
+# It succeeds if it has neither a match nor an error to report. A layer that labs share is a link.
+# A file with many names is busybox, which would be read hundreds of times.
+_IS_ABSENT = """cd /var/lib/docker || exit
+shared=$(find overlay2 -maxdepth 1 -type l | sed 's|$|/.|')
+report=$(timeout 5 find volumes containers overlay2 $shared -type f -links -100 \\
+    -exec grep -lF -e "$0" {} + 2>&1)
+[ $? -le 1 ] && [ -z "$report" ]"""
 
 
 class World(LabView):
@@ -101,7 +104,7 @@ class World(LabView):
             settings += [engine.image(image["Id"])["Config"] for image in engine.images()]
             if text in json.dumps(settings):
                 return False
-            if self._exit_code_on(name, ["sh", "-c", _SEARCH, text]) != 1:
+            if self._exit_code_on(name, ["sh", "-c", _IS_ABSENT, text]) != 0:
                 return False
         return True
 
