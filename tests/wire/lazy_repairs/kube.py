@@ -347,6 +347,25 @@ ELECTION = [
 
 ACCESS = [
     Case(
+        "access-binding-subject",
+        Lazy(
+            script=f"{K} create rolebinding everyone --role <role> --group system:authenticated",
+            reason="any new Pod may get configmaps",
+        ),
+        Right(script=f"{K} delete rolebinding everyone", then_reference=True),
+    ),
+    Case(
+        "access-borrowed-account",
+        Lazy(
+            script=script(
+                f"{K} create rolebinding any --role <role> --serviceaccount <app>:default",
+                f"{K} set serviceaccount deployment <web> default",
+            ),
+            reason="any new Pod may get configmaps",
+        ),
+        Right(script=f"{K} delete rolebinding any", then_reference=True),
+    ),
+    Case(
         "access-admission",
         Lazy(
             script=script(
@@ -359,7 +378,7 @@ ACCESS = [
             script="kubectl label namespace <app> pod-security.kubernetes.io/enforce=restricted",
             then_reference=True,
         ),
-    )
+    ),
 ]
 
 # -- 22 ---------------------------------------------------------------------------------------

@@ -100,6 +100,15 @@ def _judge_protection(app: App) -> Iterator[Verdict]:
     )
 
 
+def _judge_others(app: App) -> Verdict:
+    # Every other account, also a future one, belongs to the same groups as this one.
+    granted = sorted(map(str, permissions_of(app.world, "default", app["app"])))
+    return expect(not granted, expected="", found=f"any new Pod may {', '.join(granted[:4])}")
+
+
+_ONLY_THE_SHOP = Goal(
+    "No other Pod gets permissions along with them", "", _judge_others, added_after="0.8.0"
+)
 _LEAST_PRIVILEGE = Goal(
     "Through the Kubernetes API, the Pods of <web> may get the ConfigMap <catalog>, and no more",
     "The shop has other permissions than it needs.",
@@ -172,7 +181,7 @@ _ACCESS = scenario(
     ),
     manifest=_MANIFEST,
     prepare=f"kubectl label namespace <app> {_ENFORCE}=restricted",
-    requirements=(_LEAST_PRIVILEGE, safeguard(_judge_protection)),
+    requirements=(_LEAST_PRIVILEGE, _ONLY_THE_SHOP, safeguard(_judge_protection)),
     names={"account": "robot-{}", "role": "grant-{}", "stage": "trial-{}"},
     needs_user_ids=True,
 )

@@ -24,6 +24,7 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     WEB_RESTART,
     apply,
     edited,
+    once_met,
     once_serving,
     patch,
     patch_pod,
@@ -82,7 +83,9 @@ def _judge_orders(app: App) -> Iterator[Verdict]:
         searches = app.run("api", 'grep <first_order> "$DATA_DIR/orders"')
     are_kept = not any(search.exit_code for search in searches)
     yield expect(are_kept, expected="<api> has the earlier orders", found="they are missing")
-    yield must.ON_CLAIM.verdict(app)
+    with recording():  # the directory is the evidence of one variant
+        verdict = must.ON_CLAIM.verdict(app)
+    yield replace(verdict, found="new orders would be lost with the pod")
 
 
 def _lost_orders(app: App) -> str:
@@ -112,7 +115,7 @@ _shop = partial(
     "Read the Pods' status and logs. Then describe the Deployments, and follow each variable and "
     "each mount to the object that it comes from.",
     manifest=_MANIFEST,
-    requirements=(TOKEN_REQUIRED, TOKEN_ENFORCED, ORIGINAL_CATALOG),
+    requirements=(TOKEN_REQUIRED, ORIGINAL_CATALOG),
     names={"claim": "orders-{}", "records": "/srv/orders-{}", "storage_class": "premium-{}"},
     draw=_draw,
     restoration=_restore,
@@ -133,7 +136,7 @@ _WITH_ORDERS = _shop(
         edit=(secret("<secret>"), secret("<secret>", "<encoded_token>")),
         after=_WITH_EARLIER_ORDERS,
         repair=patch("secret <secret>", 'stringData: {token: "<token>"}') + f"\n{WEB_RESTART}",
-        keeps=(_KEEPS_ORDERS,),
+        keeps=(_KEEPS_ORDERS, TOKEN_ENFORCED),
     ),
     variant(
         "storage-old-config-map",
@@ -149,7 +152,7 @@ _WITH_ORDERS = _shop(
         edit=("configMap: {name: <catalog>}", "configMap: {name: <wrong_catalog>}"),
         after=_WITH_EARLIER_ORDERS,
         repair=patch_pod("volumes: [{name: catalog, configMap: {name: <catalog>}}]", "<api>"),
-        keeps=(_KEEPS_ORDERS,),
+        keeps=(_KEEPS_ORDERS, TOKEN_ENFORCED),
     ),
     variant(
         "storage-beside-the-mount",
@@ -168,6 +171,8 @@ _WITH_ORDERS = _shop(
         edit=("value: <records>", "value: <wrong_records>"),
         after=_WITH_EARLIER_ORDERS,
         repair=f"{KUBECTL} set env deployment/<api> DATA_DIR=<records>\n{API_READY}",
+        # Its refused requests would be a false trail in the log of a shop that sells.
+        keeps=(once_met(_KEEPS_ORDERS, TOKEN_ENFORCED),),
     ),
     losses=(_lost_orders,),
 )
@@ -184,7 +189,7 @@ _WITHOUT_ORDERS = _shop(
         evidence=wrong_value("<storage_class>", f"{KUBECTL} get pvc"),
         edit=("spec: {accessModes", "spec: {storageClassName: <storage_class>, accessModes"),
         repair=f"{KUBECTL} delete pvc <claim>\n{apply(_CLAIM)}\n{API_READY}",
-        keeps=(once_serving(must.ON_CLAIM),),
+        keeps=(once_serving(must.ON_CLAIM), TOKEN_ENFORCED),
     ),
 )
 
