@@ -95,6 +95,10 @@ class Verdict:
     """Returns a debrief, and may record success. The student's Check calls it if all has passed."""
     remedy: tuple[str, str] | None = None
     """A button's label and its magic line, if the check cannot be met without that step."""
+    doubt: str = field(default="", compare=False, repr=False)
+    """A reason to list the submission for review, whether the verdict passes or not."""
+    added_goals: tuple[str, ...] = field(default=(), compare=False, repr=False)
+    """If work of 0.8.0 fails only on goals that were added since, their titles."""
 
     def __bool__(self) -> bool:
         return bool(self.passed)

@@ -1,7 +1,7 @@
 """The record of a student's variants, on its way from their lab into the grader's sandbox.
 
 The output of an incident's cell holds it, and so does the receipt. A student can edit both, so
-`gradebook/variant_doubts.py` compares them with the seed.
+the incident's checks compare the record with the seed.
 """
 
 from __future__ import annotations
@@ -14,8 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.notebook_file import Attachment, Notebook
-from labkit.grading.replay.saved_outputs import saved_records
+from labkit.coursefiles.notebook_file import Attachment, Notebook, output_records
 from labkit.lesson_labs.incident_records import Variant
 from labkit.sandbox.plan import STUDENT_HOME
 
@@ -57,7 +56,7 @@ def parse_variants(entries: Any) -> dict[str, Variant]:
 def saved_variants(notebook: Notebook) -> dict[str, Variant]:
     """Return the variants that a notebook's outputs record. Raises InvalidParameter."""
     variants = {}
-    for record in saved_records(notebook):
+    for record in output_records(notebook):
         variants |= parse_variants(record.get("variants", {}))
     return variants
 
