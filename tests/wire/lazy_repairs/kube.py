@@ -148,11 +148,20 @@ RELEASE = [
 
 # -- 17 ---------------------------------------------------------------------------------------
 
+SECOND_POLICY = """\
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: second}
+spec:
+  podSelector: {matchLabels: {app: <api>}}
+  ingress: [{from: [{podSelector: {matchLabels: {app: <web>}}}]}]
+"""
 CONNECTION = [
     Case(
         "service-policy",
+        Lazy(script=apply(SECOND_POLICY), reason="any future pod", passed_before=False),
         Lazy(
-            script=f"{K} delete networkpolicy protect-api",
+            script=f"{K} delete networkpolicies --all",
             reason="no policy limits the ingress",
             passed_before=False,
         ),

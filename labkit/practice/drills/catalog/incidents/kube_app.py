@@ -406,7 +406,9 @@ def once_serving(goal: Goal) -> Goal:
     def judge(app: App) -> Iterator[Verdict]:
         works = ROLLED_OUT.verdict(app).passed and _visit(app).passed
         yield expect(works, expected="a working shop", found="the shop must work first")
-        yield goal.verdict(app)
+        verdict = goal.verdict(app)
+        # A verdict may quote a selector that still has the wrong label, which is the evidence.
+        yield replace(verdict, found=re.sub(r'"(build|team)-\d+"', '"…"', verdict.found))
 
     return replace(goal, function=judge)
 
