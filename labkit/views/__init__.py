@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import InvalidParameter, NotFound
 from labkit.base.sanitize import for_terminal
 from labkit.views.common.display import has_frontend, show_static
+from labkit.views.common.dock import docked
 from labkit.views.common.still import picture_data
 
 if TYPE_CHECKING:
@@ -182,7 +183,9 @@ def make_view(name: str, client: LabClient, words: Sequence[str] = ()) -> Any:
     Raises NotFound for an unknown view and InvalidParameter for invalid arguments.
     """
     _entry(name, words)
-    return import_module(f"{__name__}.{name}.view").make(client, list(words))
+    view = import_module(f"{__name__}.{name}.view").make(client, list(words))
+    view.lab = client
+    return view
 
 
 def render_static(name: str, client: LabClient, words: Sequence[str] = ()) -> tuple[str, str]:
@@ -211,6 +214,8 @@ def show_view(name: str, client: LabClient, words: Sequence[str] = ()) -> None:
         view = make_view(name, client, words)
         if still and hasattr(view, "end"):
             view.end(f"as it was at {time.strftime('%H:%M:%S')}")
+        if dock:
+            docked[:] = [view]
         _display(view, {"labkit": {"dock": " ".join([name, *words])}} if dock else None)
     else:
         show_static(*render_static(name, client, words))
