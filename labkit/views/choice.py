@@ -291,8 +291,8 @@ class _Chooser:
         if self._networks(container, "overlay"):
             return True
         bridges = self._networks(container, "bridge")
-        tunnels: list[Json] = self._lab.json("GET", "/v1/tunnels") if bridges else []
-        return any(row["node"] == container.node and row["network"] in bridges for row in tunnels)
+        ends: list[Json] = self._lab.json("GET", "/v1/tunnels/ends") if bridges else []
+        return any(row["context"] == container.node and row["network"] in bridges for row in ends)
 
     def _show_path(self, view: str, words: Sequence[str], reason: str) -> ViewChoice:
         return self._show(view, words, reason if view != self._view else "")

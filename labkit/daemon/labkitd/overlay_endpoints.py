@@ -19,8 +19,23 @@ __all__ = [
     "endpoints_named",
     "list_endpoints",
     "overlay_tables",
+    "tunnel_ends",
     "underlay_addresses",
 ]
+
+_PREDEFINED_BRIDGES = ("bridge", "docker_gwbridge")
+_NO_DEVICE: JsonDict = {
+    "is_custom": True,
+    "device": "",
+    "vni": 0,
+    "port": 0,
+    "is_up": False,
+    "entries": [],
+    "address": "",
+    "services": {},
+    "names": {},
+    "ports": [],
+}
 
 
 class Endpoint(NamedTuple):
@@ -54,7 +69,9 @@ async def overlay_tables(lab: Lab) -> list[JsonDict]:
     tables = []
     for overlays in list(lab.commons.overlays.values()):
         tables += await overlays.tables()
-    return tables + await custom_tables(lab)
+    devices = await custom_tables(lab)
+    loose_ends = [end for end in tunnel_ends(lab, devices) if not end["is_attached"]]
+    return tables + devices + loose_ends
 
 
 def underlay_addresses(lab: Lab) -> dict[str, str]:
@@ -75,6 +92,36 @@ async def custom_tables(lab: Lab) -> list[JsonDict]:
             address = own[0].partition("/")[0] if own else ""
             tables.append(table | {"address": address, "services": {}, "names": {}, "ports": []})
     return tables
+
+
+def tunnel_ends(lab: Lab, devices: Sequence[JsonDict]) -> list[JsonDict]:
+    """Return a table for each bridge network that a user's tunnel joins, or is meant to join.
+
+    `devices` come from `custom_tables`. Networks belong together if they have the same subnet, so
+    an end is also listed while its VXLAN device is detached, or missing (`device` is empty).
+    """
+    hosts = underlay_addresses(lab)
+    by_subnet: dict[str, list[JsonDict]] = {}
+    for node, engine in {lab.node: lab.engine, **lab.engines}.items() if devices else ():
+        for network in engine.captures.bridge_networks():
+            end = _tunnel_end({"node": node, "host": hosts[node], **network}, devices)
+            if end["is_attached"] or network["network"] not in _PREDEFINED_BRIDGES:
+                by_subnet.setdefault(network["subnets"][0], []).append(end)
+    ends = []
+    for group in by_subnet.values():
+        has_attached = any(end["is_attached"] for end in group)
+        if has_attached or (len(group) > 1 and any(end["device"] for end in group)):
+            ends += group
+    return ends
+
+
+def _tunnel_end(network: JsonDict, devices: Sequence[JsonDict]) -> JsonDict:
+    """Return a bridge network with the VXLAN device on its bridge, or an unused one of its node."""
+    local = [device for device in devices if device["node"] == network["node"]]
+    attached = [device for device in local if device["bridge"] == network["bridge"]]
+    unused = [device for device in local if not device["bridge"] and not device["addresses"]]
+    device = next(iter(attached + unused), _NO_DEVICE)
+    return device | network | {"is_attached": bool(attached), "addresses": network["subnets"]}
 
 
 def list_endpoints(lab: Lab, tables: Sequence[JsonDict]) -> list[Endpoint]:

@@ -96,7 +96,7 @@ def _custom_route(target: Endpoint, endpoints: Sequence[Endpoint]) -> Route:
     if sender.node == target.node:
         note = (
             f"No other node has a tunnel and a sender in the subnet of {target.name}, so no "
-            f"packet enters {target.table['device']}."
+            f"packet enters {target.table['device'] or 'a tunnel'}."
         )
     port = next(iter(listening_ports(target.pid)), 0) if target.container else 0
     return Route(sender, "tcp" if port else "icmp", target.address, port, note=note)

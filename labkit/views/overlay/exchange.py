@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from ipaddress import ip_address
 from typing import Any
 
 from labkit.base.types import JsonDict
@@ -19,6 +20,8 @@ def prepare_flows(data: Mapping[str, Any]) -> list[JsonDict]:
         hops = flow["hops"]
         if "ip" not in hops[0]["headers"] or flow["protocol"] == "DNS":
             continue
+        if data.get("tunnel_ends") and _is_background(hops[0]):
+            continue
         if flow["protocol"] == "ICMP":
             is_reply = flow["answer_to"] is not None
         else:
@@ -27,6 +30,16 @@ def prepare_flows(data: Mapping[str, Any]) -> list[JsonDict]:
         requests.update(map(reply_ends if is_reply else ends, hops))
         flows.append({**flow, "hops": _with_local_client(hops, origins), "is_reply": is_reply})
     return flows
+
+
+def _is_background(first_hop: JsonDict) -> bool:
+    """Return whether the kernel itself may have sent the packet, as it does on a changed tunnel.
+
+    An interface that comes up announces itself by multicast, and a failed ARP lookup is reported to
+    the sender through its own loopback interface.
+    """
+    is_error = first_hop["interface"] == "lo" and "l4" not in first_hop["headers"]
+    return is_error or ip_address(first_hop["headers"]["ip"]["dst"]).is_multicast
 
 
 def _with_local_client(hops: list[JsonDict], origins: Mapping[Any, list[Any]]) -> list[JsonDict]:

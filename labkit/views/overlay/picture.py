@@ -96,9 +96,8 @@ def draw(state: Mapping[str, Any]) -> str:
         fill=_LOST if journey["lost"] else "",
     )  # fmt: skip
     scene = overlay_scene(journey)
-    is_wrapped = [any(layer["outer"] for layer in step["layers"]) for step in journey["steps"]]
     arrival = sum(step["way"] == "there" for step in journey["steps"]) - 1
-    for _, part, x, y in scene["steps"][is_wrapped.index(True) if any(is_wrapped) else arrival]:
+    for _, part, x, y in scene["steps"][journey["start"] or arrival]:
         drawing.raw(f'<g transform="translate({x:g} {y + 96:g})">{scene["parts"][part]}</g>')
     bottom = 96 + SCENE_HEIGHT + 14
     for line in wrap(state["note"], 130):

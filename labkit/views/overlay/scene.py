@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby, pairwise
+from textwrap import wrap
 from typing import Any, NamedTuple
 
 from labkit.base.types import JsonDict
@@ -11,14 +12,14 @@ from labkit.views.common.diagram import BAD, CONTROL, DATA, NET, PLAIN, WORK, re
 from labkit.views.common.frames import Placed, ShapePool
 from labkit.views.common.svg import Shapes, fit, fit_name
 
-__all__ = ["SCENE_HEIGHT", "overlay_scene"]
+__all__ = ["PORT_KINDS", "SCENE_HEIGHT", "inner_title", "is_unplugged", "marker", "outer_title", "overlay_scene", "station_colour"]
 
 _WIDTH, SCENE_HEIGHT = 920, 442
 _TINT = "29"
 _MARGIN, _NODE_GAP, _BYSTANDER_WIDTH = 4, 12, 104
 _ROW_Y, _PORT_Y, _UNDERLAY_Y, _PACKET_Y = 86, 152, 208, 262
 _NODE_HEIGHT = _PORT_Y - _MARGIN
-_PORT_KINDS = ("underlay", "seal")
+PORT_KINDS = ("underlay", "seal")
 _STATION_STYLES = {
     "host": (DATA, "translation"),
     "vtep": (NET, "tunnel end"),
@@ -49,7 +50,23 @@ def overlay_scene(journey: Mapping[str, Any]) -> JsonDict:
         [background, *_step_parts(journey, step, boxes[step["at"]], pool)]
         for step in journey["steps"]
     ]
-    return {"box": f"0 0 {_WIDTH} {SCENE_HEIGHT}", "parts": pool.parts, "steps": steps}
+    height = SCENE_HEIGHT if steps else _PACKET_Y - 30
+    return {"box": f"0 0 {_WIDTH} {height}", "parts": pool.parts, "steps": steps or [[background]]}
+
+
+def station_colour(station: JsonDict) -> str:
+    """Return the colour of a station's box."""
+    if station.get("fault"):
+        return BAD
+    if station["kind"] in PORT_KINDS:
+        return CONTROL
+    return WORK if station["kind"] == "own" else _STATION_STYLES.get(station["kind"], (PLAIN,))[0]
+
+
+def is_unplugged(*neighbours: JsonDict) -> bool:
+    """Return whether two stations are a bridge and a VTEP that is not attached to it."""
+    has_bridge = any(station["kind"] == "bridge" for station in neighbours)
+    return has_bridge and any(station.get("is_detached") for station in neighbours)
 
 
 def _tinted(shapes: Shapes, box: _Box, colour: str) -> None:
@@ -81,7 +98,7 @@ def _topology(journey: Mapping[str, Any]) -> tuple[Shapes, list[_Box]]:
     on_path = {station["node"] for station in stations}
     bystanders = [name for name in nodes if name not in on_path and stations[0]["kind"] != "client"]
     columns = [
-        max(2, sum(each["kind"] not in _PORT_KINDS for each in run)) if run[0]["node"] else 1
+        max(2, sum(each["kind"] not in PORT_KINDS for each in run)) if run[0]["node"] else 1
         for run in runs
     ]
     gaps = _NODE_GAP * (len(runs) - 1) + (_BYSTANDER_WIDTH + _NODE_GAP) * bool(bystanders)
@@ -101,7 +118,7 @@ def _topology(journey: Mapping[str, Any]) -> tuple[Shapes, list[_Box]]:
         if bystanders and not number:
             _bystander(shapes, bystanders, nodes[bystanders[0]], x)
             x += _BYSTANDER_WIDTH + _NODE_GAP
-    if not bystanders and not any(station["kind"] in _PORT_KINDS for station in stations):
+    if not bystanders and not any(station["kind"] in PORT_KINDS for station in stations):
         note = "The packet was seen in no tunnel."
         shapes.text(_WIDTH / 2, _UNDERLAY_Y + 5, note, size=13, classes="s", anchor="middle")
         return shapes, boxes
@@ -137,18 +154,20 @@ def _node(
 ) -> list[_Box]:
     """Draw a node: its stations in a row, and its ports on the lower edge."""
     _node_frame(shapes, f"Node {stations[0]['node']}", x, width)
-    ports = [station for station in stations if station["kind"] in _PORT_KINDS]
+    ports = [station for station in stations if station["kind"] in PORT_KINDS]
     slot = (width - 8) / max(len(stations) - len(ports), 1)
     boxes, column, port_number = [], 0, 0
     for station in stations:
-        if station["kind"] in _PORT_KINDS:
+        if station["kind"] in PORT_KINDS:
             offset = 64 + 126 * (len(ports) - 1 - port_number if is_first else port_number)
             boxes.append(_Box(x + (width - offset if is_first else offset), _PORT_Y, 116, 40))
             port_number += 1
         else:
             boxes.append(_Box(x + 4 + slot * (column + 0.5), _ROW_Y, min(slot - 14, 130), 50))
             column += 1
-    for a, b in pairwise(boxes):
+    for (a, b), pair in zip(pairwise(boxes), pairwise(stations), strict=True):
+        if is_unplugged(*pair):
+            continue
         upper, lower = sorted((a, b), key=lambda box: box.y)
         _line(shapes, f"M{upper.x:g} {upper.y:g}V{lower.y:g}H{lower.x:g}")
     for station, box in zip(stations, boxes, strict=True):
@@ -158,14 +177,17 @@ def _node(
             shapes.text(box.x, box.y + 41, "container", size=11.5, classes="s", anchor="middle")
         elif station["kind"] == "client":
             _client(shapes, station, box)
-        elif station["kind"] in _PORT_KINDS:
+        elif station["kind"] in PORT_KINDS:
             _line(shapes, f"M{box.x:g} {box.y:g}V{_UNDERLAY_Y - 18}")
             _tinted(shapes, box, CONTROL)
             _label(shapes, box, station["name"], node.get("address", ""))
         else:
-            colour, note = _STATION_STYLES.get(station["kind"], (PLAIN, ""))
-            _tinted(shapes, box, colour)
+            _, note = _STATION_STYLES.get(station["kind"], (PLAIN, ""))
+            _tinted(shapes, box, station_colour(station))
             _label(shapes, box, station["name"], station.get("label", note))
+            if fault := station.get("fault"):
+                text_y = box.y + box.height / 2 + 15
+                shapes.text(box.x, text_y, f"✗ {fault}", classes="b", anchor="middle")
     passed = {station["owner"] for station in stations}
     if others := [name for name in node.get("containers", ()) if name not in passed]:
         text = fit(f"also runs {', '.join(others)}", width - 150, 12)
@@ -204,8 +226,8 @@ def _step_parts(
         stroke=BAD if step["lost"] else "var(--fg)", stroke_width=2.5,
     )  # fmt: skip
     yield Placed("halo", pool.add(halo), box.x, box.y)
-    marker_y = _UNDERLAY_Y if station["kind"] in _PORT_KINDS else _ROW_Y - 42
-    yield Placed("marker", pool.add(_marker(step, is_wrapped=bool(outer))), box.x, marker_y)
+    marker_y = _UNDERLAY_Y if station["kind"] in PORT_KINDS else _ROW_Y - 42
+    yield Placed("marker", pool.add(marker(step, is_wrapped=bool(outer))), box.x, marker_y)
     heading = Shapes()
     what = "reply" if step["way"] == "back" else "request"
     where = f"The {what} at {station['owner']}, {station['name']}"
@@ -216,18 +238,22 @@ def _step_parts(
         heading.rect(_WIDTH - 104, -12, 16, 14, fill=DATA, radius=3)
         heading.text(_WIDTH - 82, 0, "rewritten", size=13)
     yield Placed("heading", pool.add(heading), _MARGIN, _PACKET_Y - 9)
-    is_outside = station["kind"] in ("client", "port")
-    title = "Packet: client and node" if is_outside else "Inner frame: overlay addresses"
-    if not any(other["kind"] == "vtep" for other in journey["stations"]):
-        title = "Packet"
-    frame, width = _inner_frame(inner, journey["names"], title)
+    frame, width = _inner_frame(inner, journey["names"], inner_title(journey, station))
     if outer:
         envelope = _envelope(outer, journey["names"], width)
         yield Placed("outer", pool.add(envelope), _MARGIN, _PACKET_Y)
     yield Placed("inner", pool.add(frame), _INNER_X if outer else (_WIDTH - width) / 2, _PACKET_Y)
 
 
-def _marker(step: Mapping[str, Any], *, is_wrapped: bool) -> Shapes:
+def inner_title(journey: Mapping[str, Any], station: JsonDict) -> str:
+    """Return the title of the packet's own headers at a station."""
+    if not any(other["kind"] == "vtep" for other in journey["stations"]):
+        return "Packet"
+    is_outside = station["kind"] in ("client", "port")
+    return "Packet: client and node" if is_outside else "Inner frame: overlay addresses"
+
+
+def marker(step: Mapping[str, Any], *, is_wrapped: bool, has_arrow: bool = True) -> Shapes:
     """Draw the packet in miniature, in the colours of the large one."""
     shapes, half = Shapes(), 32 if is_wrapped else 18
     if is_wrapped:
@@ -236,7 +262,7 @@ def _marker(step: Mapping[str, Any], *, is_wrapped: bool) -> Shapes:
     shapes.rect(-5 if is_wrapped else -half, -9, 34, 18, fill=WORK, radius=4)
     if step["lost"]:
         shapes.text(half + 5, 6, "✗ lost", size=15, classes="b", fill=BAD)
-    else:
+    elif has_arrow:
         sign = -1 if step["way"] == "back" else 1
         shapes.raw(
             f'<path d="M{sign * (half + 4)} -8l{sign * 10} 8l{sign * -10} 8z" fill="var(--fg)"/>'
@@ -267,14 +293,18 @@ def _header_bytes(layer: JsonDict) -> int:
     return _OUTER_BYTES["IPv6" if is_ipv6 else layer["name"]]
 
 
+def outer_title(layers: Sequence[JsonDict]) -> str:
+    """Return the title of the outer headers, with their size."""
+    return f"Outer headers: node to node, {sum(map(_header_bytes, layers))} extra bytes"
+
+
 def _envelope(layers: Sequence[JsonDict], names: Mapping[str, str], inner_width: float) -> Shapes:
     shapes, x = Shapes(), 1.5 * _HEADER_GAP
     shapes.rect(
         0, 0, _INNER_X + inner_width + 2, _HEADER_HEIGHT + 44, fill=f"{CONTROL}14", stroke=CONTROL,
         stroke_width=2.5, radius=12,
     )  # fmt: skip
-    title = f"Outer headers: node to node, {sum(map(_header_bytes, layers))} extra bytes"
-    shapes.text(10, 25, title, size=13, classes="b")
+    shapes.text(10, 25, outer_title(layers), size=13, classes="b")
     for layer in layers:
         width = _OUTER_WIDTHS.get(layer["name"], _PORTS_WIDTH)
         _header(shapes, layer, names, (x, width), NET if layer["name"] == "VXLAN" else CONTROL)
@@ -294,8 +324,12 @@ def _header(
     shapes.rect(x, top, width, _HEADER_HEIGHT, fill=colour + _TINT, stroke=colour)
     shapes.text(x + 7, top + 18, layer["name"], size=13, classes="b")
     size = 11.5 if layer["name"] == "Ethernet" else 13
+    if layer["name"] == "payload":
+        for number, line in enumerate(wrap(lines[0], 15, max_lines=5, placeholder=" …")):
+            shapes.text(x + 7, top + 53 + 17 * number, line, classes="m")
+        return
     if len(lines) == 1:
-        label, value = lines[0].split() if layer["name"] == "VXLAN" else ("", lines[0])
+        label, value = lines[0].split()
         shapes.text(x + 7, top + 36, label, size=11.5, classes="s")
         shapes.text(x + 7, top + 53, fit(value, width - 8, size, mono=True), size=size, classes="m")
         return

@@ -6,12 +6,14 @@ headers there, outermost first, and which of them are new.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from labkit.base.types import JsonDict
 from labkit.views.overlay.code import station_code
 from labkit.views.overlay.exchange import best_flow, ends, exchange_of, prepare_flows
+from labkit.views.overlay.tunnel import DEFAULT_MAC, TunnelPath, path_between
 
 __all__ = ["overlay_state"]
 
@@ -20,7 +22,18 @@ _LISTED_MAX = 200
 _SEAL = "seal0"
 _NODES = {"cable": "bridge", "bridge": "bridge", "vtep": "VTEP", "seal": _SEAL}
 """The display names of a node's interfaces, by kind. Any other has its own name."""
-_DEFAULT_MAC = "00:00:00:00:00:00"
+_ARP_SENTENCES = {
+    ("own", "out"): "{sender} does not know the MAC address of {target}, so it first sends an ARP "
+    "request to everyone. Without a reply, it sends no IP packet.",
+    ("bridge", "in"): "The bridge of {node} passes the request to all its other interfaces.",
+    ("vtep", "out"): "The VTEP looks for the default entry in its forwarding database.",
+    ("underlay", "out"): "Encapsulation: the VTEP has put the request into a UDP packet.",
+    ("underlay", "in"): "The underlay delivers the packet to {node}.",
+    ("vtep", "in"): "Decapsulation: the VTEP has removed the outer headers.",
+    ("bridge", "out"): "The bridge of {node} passes the request to all its other interfaces.",
+    ("own", "in"): "{target} receives the request, but no reply was captured.",
+}
+"""By the kind and direction of a hop, in the order of the path."""
 
 
 def overlay_state(data: Mapping[str, Any], chosen: int | None = None) -> JsonDict:
@@ -34,6 +47,7 @@ def overlay_state(data: Mapping[str, Any], chosen: int | None = None) -> JsonDic
         chosen = best_flow(flows, request)["id"] if flows else None
     first = flows[0]["started_ns"] if flows else 0
     journey, tables = None, []
+    tunnel_ends = data.get("tunnel_ends", ())
     if chosen is not None:
         flow, answer = exchange_of(flows, by_id[chosen])
         tables = _tables_of_kind(data["tables"], flow)
@@ -41,8 +55,12 @@ def overlay_state(data: Mapping[str, Any], chosen: int | None = None) -> JsonDic
         if not journey["is_on_overlay"] or any(table.get("is_custom") for table in tables):
             for step in journey["steps"]:
                 step["code"] = []  # the swarm's code has not set this path up
-        ways = [step["way"] for step in journey["steps"]]
-        journey["start"] = ways.index("back") if by_id[chosen]["is_reply"] else 0
+        source, _, destination, _ = ends(flow["hops"][0])
+        if not flow["is_reply"] and (path := path_between(tunnel_ends, source, destination)):
+            _extend_to_tunnel(journey, path)
+        journey["start"] = _opening_step(journey, is_reply=by_id[chosen]["is_reply"])
+    elif journey := _arp_journey(data["flows"], tunnel_ends):
+        journey |= _topology([table for table in data["tables"] if table.get("is_custom")], names)
     listed = flows[-_LISTED_MAX:]
     skipped = data["flows"][0]["id"] if data["flows"] else 0
     status = "recording" if data["running"] else f"ended: {data['why_ended']}"
@@ -50,10 +68,10 @@ def overlay_state(data: Mapping[str, Any], chosen: int | None = None) -> JsonDic
         "id": data["id"],
         "target": data["target"],
         "title": _title(journey, target),
-        "note": request.get("note", "") if flows else _unanswered_arp(data["flows"], names),
+        "note": request.get("note", "") if journey else _unanswered_arp(data["flows"], names),
         "is_sent": bool(request),
         "facts": [
-            f"{len(flows)} packet{'' if len(flows) == 1 else 's'}",
+            f"{len(flows)} packet{'' if len(flows) == 1 else 's'}" if flows else "no IP packet",
             *(["request sent by this view"] if request else ()),
             *([status] if data["running"] or not request else ()),
             *([f"{skipped} earlier packets are not shown"] if skipped else ()),
@@ -75,6 +93,16 @@ def overlay_state(data: Mapping[str, Any], chosen: int | None = None) -> JsonDic
         "tables": _tables(tables, journey, names),
         "error": "",
     }
+
+
+def _opening_step(journey: JsonDict, *, is_reply: bool) -> int:
+    """Return the step that tells the most: where the packet is lost, or first encapsulated."""
+    steps = list(enumerate(journey["steps"]))
+    if is_reply:
+        steps = [(number, step) for number, step in steps if step["way"] == "back"]
+    lost = [number for number, step in steps if step["lost"]]
+    wrapped = [number for number, step in steps if step["layers"][0]["outer"]]
+    return (lost or wrapped or [steps[0][0]])[0]
 
 
 def _tables_of_kind(tables: Sequence[JsonDict], flow: JsonDict) -> list[JsonDict]:
@@ -206,6 +234,89 @@ def _name_custom_devices(
         for station in stations:
             if station["node"] == table["node"] and labels.get(station["kind"]):
                 station["label"] = labels[station["kind"]]
+
+
+def _extend_to_tunnel(journey: JsonDict, path: TunnelPath) -> None:
+    """Add the tunnel's stations that the packet has not reached, and the fault where it ended."""
+    stations = path.stations()
+    places = [(station["owner"], station["kind"]) for station in stations]
+    passed = [(station["owner"], station["kind"]) for station in journey["stations"]]
+    if passed != places[: len(passed)]:
+        return  # it took another way, such as a route
+    for number, station in enumerate(journey["stations"]):
+        stations[number] |= station
+    journey |= {"stations": stations, "tunnel": [path.source, path.target]}
+    last = journey["steps"][-1]
+    if not last["lost"]:
+        is_answered = last["way"] == "back" and not journey["has_caveat"]
+        if is_answered:
+            journey["outcome"] = f"The request reached {path.receiver}, and the reply came back."
+        return
+    here = stations[last["at"]]
+    ahead = last["at"] + (1 if last["way"] == "there" else -1)
+    suspects = [here, *stations[max(ahead, 0) : ahead + 1]]
+    causes = [station["cause"] for station in suspects if station.get("cause")]
+    what = "reply" if last["way"] == "back" else "request"
+    if journey["protocol"] == "arp":
+        what = "ARP request"
+    ending = f"The {what} was last seen at {here.get('label') or here['name']} on {here['owner']}."
+    if causes or not journey["has_caveat"]:
+        journey["outcome"] = " ".join([ending, *causes[:1]])
+
+
+def _arp_journey(flows: Sequence[JsonDict], tunnel_ends: Sequence[JsonDict]) -> JsonDict | None:
+    """Return the path of an unanswered ARP request in a user's tunnel, if there is one."""
+    for flow in flows:
+        if not flow.get("arp") or flow["arrived"]:
+            continue
+        path = path_between(tunnel_ends, flow["arp"]["sender_ip"], flow["arp"]["target_ip"])
+        if path is None or not (steps := _arp_steps(flow, path)):
+            continue
+        journey = {
+            "summary": flow["summary"],
+            "answer": "",
+            "protocol": "arp",
+            "lost": True,
+            "has_caveat": False,
+            "is_on_overlay": True,
+            "tunnelled": [],
+            "stations": path.stations()[: len(steps)],
+            "steps": steps,
+            "start": len(steps) - 1,
+        }
+        _extend_to_tunnel(journey, path)
+        return journey
+    return None
+
+
+def _arp_steps(flow: JsonDict, path: TunnelPath) -> list[JsonDict]:
+    """Return a step for each station of `path` at which the request was captured.
+
+    A broadcast also reaches other containers and nodes, which says nothing about this path.
+    """
+    hops = {}
+    for hop in flow["hops"]:
+        kind = "bridge" if hop["kind"] == "cable" else hop["kind"]
+        hops[hop["place"]["name"].rpartition("/")[2], kind, hop["direction"]] = hop
+    question = {"name": "payload", "lines": [f"ARP: who has {path.target}?"], "outer": False}
+    steps: list[JsonDict] = []
+    for station, (role, sentence) in zip(path.stations(), _ARP_SENTENCES.items(), strict=True):
+        if (hop := hops.get((station["owner"], *role))) is None:
+            break
+        steps.append(
+            {
+                "say": sentence.format(sender=path.sender, target=path.receiver, **station),
+                "code": [],
+                "layers": [*_layers(hop, flow), dict(question)],
+                "lost": False,
+                "at": len(steps),
+                "way": "there",
+            }
+        )
+    if steps:
+        steps[-1]["lost"] = True
+    _mark_new(steps)
+    return steps
 
 
 def _is_same(first: JsonDict, second: JsonDict) -> bool:
@@ -446,20 +557,24 @@ def _step(
         "station": station,
         "say": say,
         "code": station_code(station, is_out=hop["direction"] == "out"),
-        "layers": _layers(hop, flow["payload"], flow["protocol"]),
+        "layers": _layers(hop, flow),
         "lost": lost,
     }
 
 
-def _layers(hop: Mapping[str, Any], payload: Mapping[str, Any], protocol: str) -> list[JsonDict]:
+def _layers(hop: Mapping[str, Any], flow: Mapping[str, Any]) -> list[JsonDict]:
     """Return the headers from the outermost to the payload."""
     layers: list[JsonDict] = []
     if hop["outer"] is not None:
         layers = [{**layer, "outer": True} for layer in _headers(hop["outer"], "UDP")]
         number = f"VNI {hop['outer']['vni']}"
         layers.append({"name": "VXLAN", "lines": [number], "outer": True})
-    layers += [{**layer, "outer": False} for layer in _headers(hop["headers"], protocol)]
-    if payload["bytes"]:
+    layers += [{**layer, "outer": False} for layer in _headers(hop["headers"], flow["protocol"])]
+    payload = flow["payload"]
+    if echo := re.search(r"^ICMP.* (echo request|echo reply)", flow["summary"]):
+        text = f"ping: {echo[1]} with {payload['bytes']} bytes of data"
+        layers.append({"name": "payload", "lines": [text], "outer": False})
+    elif payload["bytes"]:
         text = payload["opening"] or f"{payload['bytes']} bytes"
         layers.append({"name": "payload", "lines": [text], "outer": False})
     return layers
@@ -542,7 +657,7 @@ def _frames_into(table: JsonDict, journey: JsonDict) -> list[str]:
 def _used_macs(table: JsonDict, journey: JsonDict) -> set[str]:
     """Return the MAC addresses of the forwarding entries that match those frames."""
     listed = {entry["mac"] for entry in table["entries"]}
-    return {mac if mac in listed else _DEFAULT_MAC for mac in _frames_into(table, journey)}
+    return {mac if mac in listed else DEFAULT_MAC for mac in _frames_into(table, journey)}
 
 
 def _looked_up(journey: JsonDict) -> set[tuple[str, str]]:
@@ -555,9 +670,7 @@ def _looked_up(journey: JsonDict) -> set[tuple[str, str]]:
             lookups.add((station["owner"], station["name"]))
         if station["name"] == "NAT":
             lookups.add((station["owner"], target))
-        (target,) = (
-            layer["lines"][1]
-            for layer in step["layers"]
-            if layer["name"] == "IP" and not layer["outer"]
-        )
+        for layer in step["layers"]:
+            if layer["name"] == "IP" and not layer["outer"]:
+                target = layer["lines"][1]
     return lookups

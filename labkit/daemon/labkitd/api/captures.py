@@ -23,6 +23,7 @@ from labkit.daemon.labkitd.overlay_endpoints import (
     endpoints_named,
     list_endpoints,
     overlay_tables,
+    tunnel_ends,
     underlay_addresses,
 )
 from labkit.host.engine.networks.captures import PODS, UNDERLAY
@@ -83,14 +84,25 @@ async def start(call: Call[Lab]) -> web.Response:
             container_hosts[0] if body.get("nodes") and container_hosts else hosts[call.state.node]
         )
     capture_hosts = list(hosts.values()) if body.get("nodes") else []
-    starting = target_host.start(body, capture_hosts, call.state.cables, await _vxlan_ports(call))
-    capture = await run_shielded(starting)
+    capture = await run_shielded(_start(call.state, target_host, body, capture_hosts))
     return json_response(capture.describe(), status=201)
 
 
-async def _vxlan_ports(call: Call[Lab]) -> list[int]:
-    """Return the ports of the users' tunnels. Nothing in a packet says that it is VXLAN."""
-    return [table["port"] for table in await custom_tables(call.state)]
+async def _start(
+    lab: Lab, host: Captures, body: JsonDict, everywhere: Sequence[Captures]
+) -> Capture:
+    """Start a capture that knows the users' tunnels. Nothing in a packet says that it is VXLAN."""
+    devices = await custom_tables(lab)
+    ends = _describe_ends(lab, devices)
+    capture = await host.start(body, everywhere, lab.cables, [table["port"] for table in devices])
+    capture.tunnel_ends = ends
+    return capture
+
+
+def _describe_ends(lab: Lab, devices: Sequence[JsonDict]) -> list[JsonDict]:
+    """Return the tunnels' ends. `node` is a host name, and `context` its name in commands."""
+    ends = tunnel_ends(lab, devices)
+    return [end | {"node": host_name(end["node"]), "context": end["node"]} for end in ends]
 
 
 async def _capture_all(
@@ -98,11 +110,8 @@ async def _capture_all(
 ) -> Capture:
     """Start a capture of several containers across all nodes."""
     hosts = _hosts(call)
-    capture = await hosts[targets[0].node].start(
-        {**body, "target": targets[0].container},
-        list(hosts.values()),
-        vxlan_ports=await _vxlan_ports(call),
-    )
+    body = {**body, "target": targets[0].container}
+    capture = await _start(call.state, hosts[targets[0].node], body, list(hosts.values()))
     capture.members = {target.place for target in targets}
     capture.addresses = frozenset(target.address for target in targets)
     if targets[0].service or not targets[0].container:
@@ -140,7 +149,9 @@ async def request(call: Call[Lab]) -> web.Response:
             hint=f"one of: {abbreviate(names, 12)}",
         )
     routes = plan_routes(lab, targets, endpoints, tables, port_in(query))
-    is_live = bool(body.get("live")) and not targets[0].service
+    # The view of a user's tunnel follows new captures instead: each records the tunnel's state.
+    is_on_tunnel = all(target.table.get("is_custom") for target in targets)
+    is_live = bool(body.get("live")) and not targets[0].service and not is_on_tunnel
     capture = await run_shielded(
         _capture_all(call, name, targets, {"seconds": 600 if is_live else 60})
     )
@@ -249,6 +260,7 @@ async def flow(call: Call[Lab]) -> web.Response:
         await _record_translations(call, capture)
         report["translations"] = list(capture.translations.items())
         report["tables"] = await overlay_tables(call.state)
+        report["tunnel_ends"] = capture.tunnel_ends
         report["names"][str(GATEWAY)] = "lab host"
         for table in report["tables"]:
             report["names"] |= table["names"]
@@ -274,6 +286,11 @@ async def list_tunnels(call: Call[Lab]) -> web.Response:
     return json_response(await custom_tables(call.state))
 
 
+async def list_tunnel_ends(call: Call[Lab]) -> web.Response:
+    """GET /v1/tunnels/ends: list the bridge networks that those devices join, or should join."""
+    return json_response(_describe_ends(call.state, await custom_tables(call.state)))
+
+
 async def delete_capture(call: Call[Lab]) -> web.Response:
     """DELETE /v1/captures/ID: delete a capture."""
     _captures(call).remove(call.params["id"])
@@ -292,4 +309,5 @@ ROUTES: tuple[Route, ...] = (
     post("/v1/captures/{id}/stop", stop),
     delete("/v1/captures/{id}", delete_capture),
     get("/v1/tunnels", list_tunnels),
+    get("/v1/tunnels/ends", list_tunnel_ends),
 )

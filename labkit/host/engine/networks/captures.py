@@ -179,10 +179,12 @@ class CaptureListener:
         # A node without a Pod still translates the requests to its node ports.
         is_node = capture.kind == PODS and node != "default"
         tunnels = await self.custom_tunnels()
-        if plumbing is None or not (overlays or pods or is_node or tunnels):
+        # A user's tunnel also leads to a node that has lost its VXLAN device.
+        may_end_tunnel = bool(tunnels) or (bool(capture.vxlan_ports) and node != "default")
+        if plumbing is None or not (overlays or pods or is_node or may_end_tunnel):
             return
         # Routes can lead from any bridge into a user's tunnel.
-        networks = list(self._networks.by_id.values()) if tunnels else overlays
+        networks = list(self._networks.by_id.values()) if may_end_tunnel else overlays
         try:
             uplinks = await plumbing.worker.run(plumbing.namespace, _default_interfaces)
             point = self._host_capture_point(())
@@ -318,9 +320,27 @@ class Captures:
                     "network": networks.get(device.bridge, "") if device.bridge else "",
                     "addresses": [str(address) for address in device.addresses],
                     "entries": [entry._asdict() for entry in entries],
+                    "is_up": device.is_up,
                 }
             )
         return tunnels
+
+    def bridge_networks(self) -> list[JsonDict]:
+        """Return the bridge networks, with their subnets and the containers' names by address."""
+        rows = []
+        for network in self._networks.by_id.values():
+            if network.driver != "bridge" or not network.bridge:
+                continue
+            containers = self.attached(network.name)
+            rows.append(
+                {
+                    "network": network.name,
+                    "bridge": network.bridge,
+                    "subnets": [str(pool.subnet) for pool in network.pools],
+                    "containers": {address: each.name for address, each in containers.items()},
+                }
+            )
+        return rows
 
     async def record_translations(self, capture: Capture) -> None:
         """Add this host's translated connections to a capture that spans nodes."""

@@ -126,7 +126,7 @@ class _FlowBuilder:
             rows.append(self._hop(hop, current_headers, changes))
             previous_headers = current_headers
         self.rewrites.learn(first, ends(hops[-1].packet), nat_rules)
-        tcp = hops[0].packet.layer("TCP")
+        tcp, arp = hops[0].packet.layer("TCP"), hops[0].packet.layer("ARP")
         ingress_indexes = [
             index
             for index, row in enumerate(rows)
@@ -141,6 +141,7 @@ class _FlowBuilder:
                 "opening": hops[0].packet.opening,
             },
             "tcp_flags": tcp.fields["flags"] if tcp is not None else [],
+            "arp": arp.fields if arp is not None else None,
             "started_ns": hops[0].at_ns,
             "duration_ns": hops[-1].at_ns - hops[0].at_ns,
             "hops": rows,

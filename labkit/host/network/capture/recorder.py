@@ -155,6 +155,8 @@ class Capture:
         """What the nodes' connection tracking has reported, which it forgets within minutes."""
         self.vxlan_ports: set[int] = set()
         """The UDP ports of the VXLAN devices that existed when the capture began."""
+        self.tunnel_ends: list[dict[str, Any]] = []
+        """The ends of the users' tunnels, as they were when the capture began."""
         self.packets: list[Captured] = []
         self.started_ns = time.time_ns()
         self.ended_ns = 0

@@ -18,8 +18,9 @@ _TIMEOUT_S = 2.0
 _REPLY_BYTES_MAX = 16_384
 # Without a Host header, which Redis would log as an attack.
 _GET = b"GET / HTTP/1.0\r\n\r\n"
-# Type 8, code 0, the checksum of this very message, identifier 1 and sequence number 1.
-_ECHO_REQUEST = struct.pack("!BBHHH", 8, 0, 0xF7FD, 1, 1)
+# Type 8, code 0, the checksum of this very message, identifier 1 and sequence number 1. It has as
+# much data as `ping` sends; zeros leave the checksum as it is.
+_ECHO_REQUEST = struct.pack("!BBHHH", 8, 0, 0xF7FD, 1, 1) + bytes(56)
 
 
 def listening_ports(pid: int) -> list[int]:

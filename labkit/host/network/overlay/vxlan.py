@@ -79,6 +79,7 @@ class Device(NamedTuple):
     """The bridge to which it is attached, if any."""
     addresses: list[ipaddress.IPv4Interface]
     """The host's own addresses on the device or on its bridge."""
+    is_up: bool = True
 
 
 def list_devices() -> list[Device]:
@@ -94,7 +95,7 @@ def list_devices() -> list[Device]:
         (vni,) = struct.unpack("=I", settings[_ID])
         (port,) = struct.unpack("!H", settings[_PORT])
         own = [address for index, address in addresses if index in (link.index, link.master)]
-        devices.append(Device(link.name, vni, port, names.get(link.master, ""), own))
+        devices.append(Device(link.name, vni, port, names.get(link.master, ""), own, link.is_up))
     return devices
 
 
