@@ -312,6 +312,20 @@ def _(world: Attempt) -> str | None:
     return "0" if uid == "0" else "another number"
 
 
+# A second container joins the network namespace of `sleeper`. Which processes does it see?
+step = chapter.step("shared network")
+
+
+@step.outcome
+def _(world: Attempt) -> str | None:
+    commands = " ".join(list(row.values())[-1] for row in listed_processes(world))
+    if "sleep 2d" not in commands:
+        return None
+    if "labkit" in commands:
+        return "all processes of the host"
+    return "its own and those of sleeper" if "sleep 1d" in commands else "only its own"
+
+
 START_SLEEPER = "docker run -d --name sleeper --memory 64m --pids-limit 64 busybox sleep 1d"
 
 step = chapter.step(

@@ -137,6 +137,19 @@ def _(world: Attempt) -> str | None:
     return {"B": "1 byte", "kB": "one block of 4 kB", "MB": "20 MB"}[unit]
 
 
+# The film is now stored twice. `cut` deletes it. How much disk space does that free?
+step = chapter.step("delete copy")
+
+
+@step.outcome
+def _(world: Attempt) -> str | None:
+    has_copy = world.search(r"[\d.]+([kM]?B) \(virtual")[1] == "MB"
+    has_original = " 20000000 " in world.output
+    if has_copy:
+        return "none"
+    return "20 MB" if has_original else "40 MB"
+
+
 step = chapter.step(
     "Task 04.2",
     hint="The form is `%docker commit OPTIONS CONTAINER IMAGE`. Put the whole instruction in "

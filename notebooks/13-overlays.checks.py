@@ -152,6 +152,38 @@ def _(world: Attempt) -> str | None:
     return "longer" if int(request[1]) > 98 else "shorter"
 
 
+# You switch off `tunnel0` on `worker-2`, and `ann` pings `bob`. Where is the request last seen?
+step = chapter.step("broken tunnel")
+
+
+@step.outcome
+def _(world: Attempt) -> str | None:
+    # Once `ann` has forgotten the MAC address of `bob`, its request is one of ARP.
+    hops = re.findall(r"(?m)^.*(?:echo request|who has 10\.9\.0\.12).*", world.output)
+    if not hops:
+        return None
+    if any("bob" in hop for hop in hops):
+        return "at bob, whose reply is lost"
+    if any("worker-2" in hop and "VXLAN" in hop for hop in hops):
+        return "on worker-2, still encapsulated"
+    return "on worker-1, whose VTEP notices the failure"
+
+
+chapter.step(
+    "mended tunnel",
+    waits=[
+        Wait(
+            "the unanswered ARP lookup to end",
+            "docker exec ann ip neigh",
+            until="INCOMPLETE",
+            count=0,
+            timeout_s=20,
+            container="ann",
+        ).before_line("ann ping")
+    ],
+)
+
+
 # A new container sends `bob` a small ping, and then one of exactly 1500 bytes. Does the large …
 step = chapter.step("large ping")
 

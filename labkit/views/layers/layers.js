@@ -1,12 +1,16 @@
 // The layers view. Python draws the frames (story.py) and provides all text (state.py); the browser steps through the
 // frames, and lays out the details: digests, the file tree and differing files.
 
+import { ActionPanel, ACTIONS_CSS } from "../common/actions.js";
 import { h, styleElement, whileVisible } from "../common/base.js";
+import { CHANGE_CSS, ChangeNote } from "../common/change.js";
 import { showWarning } from "../common/controls.js";
 import { STEPS_CSS } from "../common/steps.js";
 import { LayerDetails } from "./details.js";
 import { Story } from "./story.js";
 import CSS from "./layers.css" with { type: "text" };
+
+const EXPERIMENT = "Try it"; // the topic of experiment.py
 
 function heading(state) {
   const dot = h("span", { class: `lky-live${state.error ? " off" : ""}`, title: state.error ? "not live" : "live" });
@@ -19,16 +23,25 @@ function render({ model, el }) {
   const head = h("div", { class: "lky-head" });
   const warning = h("div", { class: "lky-warn", role: "status" });
   const spoken = h("div", { class: "lky-sr", "aria-live": "polite" });
-  const story = new Story(model);
-  const details = new LayerDetails(model, root, () => story.showTopic("Read"));
-  root.append(h("div", { class: "lky-main" }, head, warning, story.steps.bar, story.scene), details.element);
-  el.replaceChildren(styleElement(CSS + STEPS_CSS), root, spoken);
+  const story = new Story(model, decorate);
+  const change = new ChangeNote();
+  const actions = new ActionPanel(model, { drawing: story.svg, onRun: () => story.showTopic(EXPERIMENT) });
+  const details = new LayerDetails(model, root, () => story.topic() === EXPERIMENT || story.showTopic("Read"));
+  const main = [head, warning, story.steps.bar, story.scene, change.element, actions.element];
+  root.append(h("div", { class: "lky-main" }, main), details.element);
+  el.replaceChildren(styleElement(CSS + STEPS_CSS + CHANGE_CSS + ACTIONS_CSS), root, spoken);
+
+  function decorate() {
+    change.draw(story.svg, model.get("state").change);
+    actions.draw();
+  }
 
   function draw() {
     const state = model.get("state");
     if (!state.layers) return;
     head.replaceChildren(...heading(state));
     showWarning(warning, state.error);
+    root.classList.toggle("lky-narrow", state.width < 940);
     story.draw();
     details.draw();
   }
@@ -44,6 +57,7 @@ function render({ model, el }) {
   const gone = whileVisible(model, el, { state: onState });
   return () => {
     story.steps.play(false);
+    actions.dispose();
     gone();
   };
 }

@@ -63,21 +63,22 @@ def mount_sentence(mount: Json) -> str:
     return sentence
 
 
-def draw_mounts(shapes: Shapes, mounts: Sequence[Json], y: float) -> float:
+def draw_mounts(shapes: Shapes, mounts: Sequence[Json], y: float, width: float = WIDTH) -> float:
     """Draw a row for each mount from `y` down, and return the y position below them."""
     if not mounts:
         return y
     shown = mounts[:_ROWS_MAX]
     height = 28 + _ROW * len(shown)
-    diagram.box(shapes, 1, y + 4, WIDTH - 2, height, diagram.NET, tint=0.1)
+    diagram.box(shapes, 1, y + 4, width - 2, height, diagram.NET, tint=0.1)
     shapes.text(12, y + 23, "Mounts: these paths bypass all layers", size=13.5, classes="b")
     if more := len(mounts) - len(shown):
         note = f"and {more} more: see the mounts view"
-        shapes.text(WIDTH - 12, y + 23, note, classes="s", anchor="end")
+        shapes.text(width - 12, y + 23, note, classes="s", anchor="end")
     for number, mount in enumerate(shown):
         line = y + 43 + _ROW * number
         shapes.text(12, line, fit_name(mount["target"], 235), classes="m b")
-        shapes.text(242, line, fit_name(mount["source"], 290))
-        shapes.text(495, line, fit(_hidden(mount), 275))
-        shapes.text(WIDTH - 12, line, _writes(mount), anchor="end")
+        if width >= WIDTH:
+            shapes.text(242, line, fit_name(mount["source"], 290))
+            shapes.text(495, line, fit(_hidden(mount), 275))
+        shapes.text(width - 12, line, _writes(mount), anchor="end")
     return y + height + 8

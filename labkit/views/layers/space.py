@@ -19,7 +19,7 @@ from labkit.views.layers.stack import size_of
 
 __all__ = ["draw_space", "space_lines", "space_state"]
 
-_RANKED_MAX, _LARGEST_MAX, _LAYERS_MAX = 10, 8, 22
+_RANKED_MAX, _HIDDEN_MAX, _LARGEST_MAX, _LAYERS_MAX = 10, 3, 8, 22
 _ROW, _RIGHT = 20, 410
 
 
@@ -30,12 +30,15 @@ def space_state(data: Mapping[str, Any], rows: Sequence[JsonDict]) -> JsonDict:
     for layer in data["layers"]:
         if layer["kind"] == "image":
             wasted_in.update(layer.get("wasted_in", {}))
-    waste = _rank_waste(data["layers"])
-    titles = ["Wasted space", "Largest directories and files"]
+    waste = _rank_waste([layer for layer in data["layers"] if layer["kind"] == "image"])
+    # What only this container hides is no waste: the image's other containers still read it.
+    hidden = _rank_waste([layer for layer in data["layers"] if layer["kind"] == "writable"])
+    titles = ["Wasted space in the image", "Largest directories and files"]
     largest = [row for row in rows if row["kind"] != "note" and not row["depth"]]
     if matches:
         pattern, count = matches["pattern"], len(matches["entries"]) + matches["left_out"]
         waste = [row for row in waste if path_matches(row["path"], pattern)]
+        hidden = [row for row in hidden if path_matches(row["path"], pattern)]
         titles = [f"Wasted space that matches {pattern}", f"Files that match {pattern}: {count}"]
     else:
         largest = [row for row in largest if row["bytes"] and not row["gone"]]
@@ -44,6 +47,7 @@ def space_state(data: Mapping[str, Any], rows: Sequence[JsonDict]) -> JsonDict:
     return {
         "titles": titles,
         "waste": waste[:_RANKED_MAX],
+        "hidden": hidden[:_HIDDEN_MAX],
         "largest": sorted(largest, key=lambda row: -row["bytes"])[:_LARGEST_MAX],
         "wasted_in": dict(wasted_in),
     }
@@ -55,7 +59,7 @@ def _rank_waste(layers: Sequence[JsonDict]) -> list[JsonDict]:
     holders: dict[str, list[str]] = {}
     causes = {}
     for layer in layers:
-        for change in layer["deeds"] if layer["kind"] != "init" else ():
+        for change in layer["deeds"]:
             if size := change_weight(change):
                 path = change["path"] + "/" * (change["kind"] == "folder")
                 sizes[path] += size
@@ -76,10 +80,20 @@ def _rank_waste(layers: Sequence[JsonDict]) -> list[JsonDict]:
     return ranking
 
 
+def _rankings(space: Mapping[str, Any]) -> list[tuple[str, Sequence[JsonDict], str]]:
+    """Return the title, the rows and the colour of each ranking."""
+    rankings = [(space["titles"][0], space["waste"], diagram.BAD)]
+    if space["hidden"]:
+        rankings.append(
+            ("Hidden by this container, but still stored", space["hidden"], diagram.DATA)
+        )
+    return [*rankings, (space["titles"][1], space["largest"], diagram.CONTROL)]
+
+
 def space_lines(space: Mapping[str, Any]) -> list[str]:
     """Return the rankings as text."""
     lines = []
-    for title, rows in zip(space["titles"], (space["waste"], space["largest"]), strict=True):
+    for title, rows, _ in _rankings(space):
         lines += ["", title]
         lines += [
             f"  {size_of(row['bytes']):>8}  {row['path']}  {_origin(row)}" for row in rows
@@ -95,12 +109,13 @@ def _origin(row: Mapping[str, Any]) -> str:
     )
 
 
-def draw_space(state: Mapping[str, Any]) -> tuple[Shapes, float, str]:
-    """Draw the layers beside the rankings. Returns the shapes, the height and the caption."""
+def draw_space(state: Mapping[str, Any], width: float = WIDTH) -> tuple[Shapes, float, str]:
+    """Draw the layers beside or above the rankings. Returns the shapes, height and caption."""
     shapes, space = Shapes(), state["space"]
     left_height = _layers(shapes, state["layers"], space["wasted_in"])
-    y = _ranking(shapes, space["titles"][0], space["waste"], 0, diagram.BAD)
-    y = _ranking(shapes, space["titles"][1], space["largest"], y + 14, diagram.CONTROL)
+    left, y = (_RIGHT, 0.0) if width >= WIDTH else (0, left_height + 8)
+    for title, rows, colour in _rankings(space):
+        y = _ranking(shapes, title, rows, (left, y, width - left), colour) + 10
     total = sum(layer["bytes"] for layer in state["layers"] if layer["kind"] == "image")
     caption = "No layer of the image hides a file of another, so the image wastes no space."
     if wasted := state["wasted"]:
@@ -112,7 +127,9 @@ def draw_space(state: Mapping[str, Any]) -> tuple[Shapes, float, str]:
         )
         if space["waste"]:
             caption += f" The list begins with {space['waste'][0]['path']}."
-    return shapes, max(left_height, y) + 4, caption
+    if space["hidden"]:
+        caption += " What the container has replaced or deleted stays in the image’s layers."
+    return shapes, max(left_height, y), caption
 
 
 def _layers(shapes: Shapes, layers: Sequence[JsonDict], wasted_in: Mapping[str, int]) -> float:
@@ -128,9 +145,7 @@ def _layers(shapes: Shapes, layers: Sequence[JsonDict], wasted_in: Mapping[str, 
         shapes.raw(f"<g><title>{escape(layer['instruction'])}</title>")
         shapes.rect(0, y, _RIGHT - 22, _ROW - 2, fill="var(--panel)", radius=4)
         shapes.text(22, y + 13, str(layer["number"]), classes="b", anchor="end")
-        shapes.text(
-            30, y + 13, fit(layer["instruction"], 214, 11.5, mono=True), size=11.5, classes="m"
-        )
+        shapes.text(30, y + 13, fit(layer["instruction"], 214, mono=True), classes="m")
         shapes.text(298, y + 13, layer["size"], anchor="end")
         shapes.rect(304, y + 4, layer["bytes"] * scale, 10, fill=diagram.CONTROL, radius=2)
         wasted = wasted_in.get(str(layer["number"]), 0)
@@ -140,21 +155,28 @@ def _layers(shapes: Shapes, layers: Sequence[JsonDict], wasted_in: Mapping[str, 
     return y
 
 
-def _ranking(shapes: Shapes, title: str, rows: Sequence[JsonDict], y: float, colour: str) -> float:
-    width = WIDTH - _RIGHT
-    shapes.text(_RIGHT, y + 16, fit(title, width, 14), size=14, classes="b")
+def _ranking(
+    shapes: Shapes,
+    title: str,
+    rows: Sequence[JsonDict],
+    bounds: tuple[float, float, float],
+    colour: str,
+) -> float:
+    x, y, width = bounds
+    shapes.text(x, y + 16, fit(title, width, 14), size=14, classes="b")
     y += 26
     if not rows:
-        shapes.text(_RIGHT, y + 13, "none", classes="s")
+        shapes.text(x, y + 13, "none", classes="s")
         return y + _ROW
+    half = (width - 60) / 2
     for row in rows:
         length = max(2, width * row["bytes"] / max(1, rows[0]["bytes"]))
         shapes.raw(f"<g><title>{escape(row['path'])}: {escape(_origin(row))}</title>")
-        shapes.rect(_RIGHT, y, length, _ROW - 2, fill=f"{colour}40", radius=4)
-        shapes.text(_RIGHT + 58, y + 13, size_of(row["bytes"]), classes="b", anchor="end")
-        path = fit(row["path"][::-1], 240, mono=True)[::-1]  # keep the file name
-        shapes.text(_RIGHT + 68, y + 13, path, classes="m")
-        shapes.text(WIDTH - 6, y + 13, fit(_origin(row), 236, 11.5), size=11.5, anchor="end")
+        shapes.rect(x, y, length, _ROW - 2, fill=f"{colour}40", radius=4)
+        shapes.text(x + 58, y + 13, size_of(row["bytes"]), classes="b", anchor="end")
+        path = fit(row["path"][::-1], half - 10, mono=True)[::-1]  # keep the file name
+        shapes.text(x + 68, y + 13, path, classes="m")
+        shapes.text(x + width - 6, y + 13, fit(_origin(row), half + 20), anchor="end")
         shapes.raw("</g>")
         y += _ROW
     return y

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from html import escape
 from itertools import groupby
 from typing import Any
 
@@ -11,11 +12,13 @@ from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH
 from labkit.views.common.svg import Shapes, fit
 
-__all__ = ["LABEL_W", "MERGED_Y", "draw_sharing", "draw_stack", "size_of"]
+__all__ = ["MERGED_Y", "draw_sharing", "draw_stack", "extra_height", "label_width", "size_of"]
 
-LABEL_W, MERGED_Y = 330, 68
-"""The width of the bands' labels, and the middle of the band that shows the merged view."""
+MERGED_Y = 68
+"""The middle of the band that shows the merged view."""
 _BAND_H, _THIN_H, _GAP = 48, 24, 5
+_HEIGHT_OF_ALL_BYTES = 80
+"""The height that a stack's layers share in proportion to their sizes, beyond their labels'."""
 _BANDS_MAX, _TOWER_MAX = 6, 3
 
 Layer = Mapping[str, Any]
@@ -26,22 +29,36 @@ def size_of(count: int) -> str:
     return format_size(count, digits=3)
 
 
+def label_width(width: float) -> float:
+    """Return the width of the bands' labels in a drawing of `width`."""
+    return 330 if width >= WIDTH else 176
+
+
+def extra_height(size: int, layers: Sequence[Layer]) -> float:
+    """Return the height that stands for `size` bytes in a drawing of `layers`."""
+    return round(_HEIGHT_OF_ALL_BYTES * size / max(1, size, sum(each["bytes"] for each in layers)))
+
+
 def draw_stack(
-    layers: Sequence[Layer], needed: Collection[int], *, is_read_only: bool = False
+    layers: Sequence[Layer],
+    needed: Collection[int],
+    *,
+    is_read_only: bool = False,
+    width: float = WIDTH,
 ) -> tuple[Shapes, dict[int, float], float]:
     """Draw the merged view above `layers`, which are ordered from the top down.
 
-    A tall stack keeps the `needed` and the largest layers, and folds the others. Returns the
-    shapes, the middle of each layer's band and the height.
+    A band's height grows with its layer's size. A tall stack keeps the `needed` and the largest
+    layers, and folds the others. Returns the shapes, the middle of each band and the height.
     """
     shapes, middles = Shapes(), {}
     is_container = layers[0]["kind"] == "writable"
-    diagram.region(shapes, 1, MERGED_Y - _BAND_H / 2, WIDTH - 2, _BAND_H)
+    diagram.region(shapes, 1, MERGED_Y - _BAND_H / 2, width - 2, _BAND_H)
     title = f"What {'the' if is_container else 'a'} container sees"
-    shapes.text(12, MERGED_Y - 3, title, size=13.5, classes="b")
-    shapes.text(12, MERGED_Y + 14, "all layers, merged into one file system", classes="s")
+    shapes.text(10, MERGED_Y - 3, title, size=13.5 if width >= WIDTH else 12, classes="b")
+    shapes.text(10, MERGED_Y + 14, "all layers, merged", classes="s")
     ranked = sorted(
-        (layer for layer in layers if layer["kind"] != "init" or layer["number"] in needed),
+        (layer for layer in layers if layer["number"] in needed or not _is_thin(layer)),
         key=lambda layer: (
             layer["number"] not in needed,
             layer["kind"] == "image",
@@ -49,53 +66,61 @@ def draw_stack(
         ),
     )
     unfolded = {layer["number"] for layer in ranked[: max(_BANDS_MAX, len(needed) + 1)]}
-    y = MERGED_Y + _BAND_H / 2 + 16
+    y = MERGED_Y + _BAND_H / 2 + 10
     for (number, _), run in groupby(
         layers, lambda layer: (layer["number"] * (layer["number"] in unfolded), layer["kind"])
     ):
         members = list(run)
-        height = _BAND_H if number else _THIN_H
+        height = _BAND_H + extra_height(members[0]["bytes"], layers) if number else _THIN_H
         if number:
-            _band(shapes, members[0], y, is_read_only=is_read_only)
+            _band(shapes, members[0], (y, width, height), is_read_only=is_read_only)
         else:
-            diagram.box(shapes, 1, y, WIDTH - 2, height, _colour(members[0]), tint=0.08)
-            shapes.text(12, y + 16, _folded_label(members), classes="s")
+            diagram.box(shapes, 1, y, width - 2, height, _colour(members[0]), tint=0.08)
+            shapes.text(10, y + 16, _folded_label(members, is_wide=width >= WIDTH), classes="s")
         middles.update({layer["number"]: y + height / 2 for layer in members})
         y += height + _GAP
     return shapes, middles, y
+
+
+def _is_thin(layer: Layer) -> bool:
+    """Return whether a layer holds no file of an image or a container."""
+    return layer["kind"] == "init" or (layer["kind"] == "writable" and layer["is_empty"])
 
 
 def _colour(layer: Layer) -> str:
     return {"writable": diagram.WORK, "image": diagram.DATA}.get(layer["kind"], diagram.PLAIN)
 
 
-def _folded_label(layers: Sequence[Layer]) -> str:
+def _folded_label(layers: Sequence[Layer], *, is_wide: bool = True) -> str:
     numbers = sorted(layer["number"] for layer in layers)
     if layers[0]["kind"] == "init":
-        return f"Layer {numbers[0]} · init: mount points such as /etc/hosts"
+        content = "the engine’s mount points, such as /etc/hosts" if is_wide else "mount points"
+        return f"Layer {numbers[0]} · init: {content}"
     name = f"Layer {numbers[0]}" if len(numbers) == 1 else f"Layers {numbers[0]} to {numbers[-1]}"
+    if layers[0]["kind"] == "writable":
+        name += " · writable"
     return f"{name} · {size_of(sum(layer['bytes'] for layer in layers))}"
 
 
-def _band(shapes: Shapes, layer: Layer, y: float, *, is_read_only: bool) -> None:
-    colour, right = _colour(layer), LABEL_W - 14
-    diagram.box(shapes, 1, y, WIDTH - 2, _BAND_H, colour)
+def _band(
+    shapes: Shapes, layer: Layer, bounds: tuple[float, float, float], *, is_read_only: bool
+) -> None:
+    y, width, height = bounds
+    right = label_width(width) - 8
+    diagram.box(shapes, 1, y, width - 2, height, _colour(layer))
     role = {"image": "read-only"}.get(layer["kind"], layer["kind"])
+    instruction = layer["instruction"]
     if is_read_only and role == "writable":
-        role, layer = (
-            "read-only",
-            {**layer, "instruction": "the container’s own, mounted read-only"},
-        )
-    shapes.text(12, y + 20, f"Layer {layer['number']} · {role}", size=13.5, classes="b")
-    is_code = layer["kind"] == "image"
-    instruction = fit(layer["instruction"], right - 12, 11.5, mono=is_code)
-    shapes.text(12, y + 38, instruction, size=11.5, classes="m s" if is_code else "s")
-    shapes.text(right, y + 20, layer["size"], size=12.5, classes="b", anchor="end")
-    length = max(2, 56 * layer["share"])
-    shapes.rect(right - 60 - length, y + 11, length, 9, fill=colour, radius=2)
+        role, instruction = "read-only", "the container’s own, mounted read-only"
+    shapes.text(10, y + 20, f"Layer {layer['number']} · {role}", size=13.5, classes="b")
+    shapes.text(10, y + 38, layer["size"], size=13.5, classes="b")
+    is_code, left = layer["kind"] == "image", 20 + 9 * len(layer["size"])
+    if is_code or width >= WIDTH:
+        instruction = fit(instruction, right - left, mono=is_code)
+        shapes.text(left, y + 38, instruction, classes="m s" if is_code else "s")
 
 
-def draw_sharing(state: Mapping[str, Any]) -> tuple[Shapes, float, str]:
+def draw_sharing(state: Mapping[str, Any], width: float = WIDTH) -> tuple[Shapes, float, str]:
     """Draw two images or containers whose common layers appear once, with a caption."""
     pairs = state["other"]["pairs"]
     shared = [pair["left"] for pair in pairs if pair["same"]]
@@ -112,12 +137,13 @@ def draw_sharing(state: Mapping[str, Any]) -> tuple[Shapes, float, str]:
     has_container = any(state["other"]["writable"])
     shared_bytes = sum(layer["bytes"] for layer in shared)
     own_bytes = [sum(layer["bytes"] for layer in tower) for tower in towers]
-    shapes, half = Shapes(), (WIDTH - 22) / 2
-    height = _tower_height(max(towers, key=len))
+    shapes, half = Shapes(), (width - 22) / 2
+    everything = [*shared, *towers[0], *towers[1]]
+    height = max(_tower_height(tower, everything) for tower in towers)
     for side, title in enumerate(titles):
         x = 1 + side * (half + 20)
-        note = f"{size_of(own_bytes[side])} of its own" + (" + the shared layers" if shared else "")
-        _tower(shapes, towers[side], (x, 1, half, height), title, note)
+        note = f"{size_of(own_bytes[side])} of its own"
+        _tower(shapes, towers[side], (x, 1, half, height), (title, note), everything)
         if shared:
             diagram.arrow(shapes, (x + half / 2, height + 1), (x + half / 2, height + 31))
             shapes.text(
@@ -129,9 +155,9 @@ def draw_sharing(state: Mapping[str, Any]) -> tuple[Shapes, float, str]:
             height + 4,
             "The images have no base layer in common, so each is stored whole.",
         )
-    bounds = 1, height + 31, WIDTH - 2, _tower_height(shared)
+    bounds = 1, height + 31, width - 2, _tower_height(shared, everything)
     title = "Read-only image layers, shared by both" if has_container else "Shared by both images"
-    _tower(shapes, shared, bounds, title, f"{size_of(shared_bytes)}, stored once")
+    _tower(shapes, shared, bounds, (title, f"{size_of(shared_bytes)}, stored once"), everything)
     total = shared_bytes + sum(own_bytes)
     caption = (
         f"Identical base layers are stored once: together the images take {size_of(total)}, "
@@ -145,37 +171,49 @@ def draw_sharing(state: Mapping[str, Any]) -> tuple[Shapes, float, str]:
     return shapes, bounds[1] + bounds[3] + 3, caption
 
 
-def _tower_height(layers: Sequence[Layer]) -> float:
+def _box_height(layer: Layer, everything: Sequence[Layer]) -> float:
+    """Return the height of a layer in a tower. A small one has room for a single line."""
+    return _THIN_H + 1.5 * extra_height(layer["bytes"], everything)
+
+
+def _tower_height(layers: Sequence[Layer], everything: Sequence[Layer]) -> float:
     folded = _THIN_H + _GAP if len(layers) > _TOWER_MAX else 0
-    return 38 + max(1, min(len(layers), _TOWER_MAX)) * (44 + _GAP) + folded
+    heights = [_box_height(layer, everything) + _GAP for layer in layers[:_TOWER_MAX]]
+    return 38 + (sum(heights) or _THIN_H + _GAP) + folded
 
 
 def _tower(
     shapes: Shapes,
     layers: Sequence[Layer],
     bounds: tuple[float, float, float, float],
-    title: str,
-    note: str,
+    heading: tuple[str, str],
+    everything: Sequence[Layer],
 ) -> None:
     """Draw a region with its topmost layers, standing on the region's floor."""
-    x, y, width, height = bounds
+    (x, y, width, height), (title, note) = bounds, heading
     diagram.region(shapes, *bounds)
     shapes.text(x + 12, y + 22, fit(title, width - 6.6 * len(note) - 36, 14), size=14, classes="b")
     shapes.text(x + width - 12, y + 22, note, classes="s", anchor="end")
-    y += height - _tower_height(layers) + 33
+    y += height - _tower_height(layers, everything) + 33
     if not layers:
-        shapes.text(x + width / 2, y + 24, "no layer of its own", classes="s", anchor="middle")
+        shapes.text(x + width / 2, y + 16, "no layer of its own", classes="s", anchor="middle")
     for layer in layers[:_TOWER_MAX]:
-        diagram.box(shapes, x + 10, y, width - 20, 44, _colour(layer))
+        box_height, is_empty = _box_height(layer, everything), not layer["bytes"]
+        tint = 0.03 if is_empty else 0.16
+        bounds = x + 10, y, width - 20, box_height
+        diagram.box(shapes, *bounds, _colour(layer), dashed=is_empty, tint=tint)
+        shapes.raw(f"<g><title>{escape(layer['summary'])}</title>")
         if layer["kind"] == "writable":
-            shapes.text(x + 20, y + 18, "Writable layer", size=13, classes="b")
+            shapes.text(x + 20, y + 17, "Writable layer", size=13, classes="b")
         else:
-            shapes.text(x + 20, y + 18, f"Layer {layer['number']}", size=13, classes="b")
-            instruction = fit(layer["instruction"], width - 180, 11.5, mono=True)
-            shapes.text(x + 92, y + 18, instruction, size=11.5, classes="m")
-        shapes.text(x + width - 20, y + 18, layer["size"], size=13, classes="b", anchor="end")
-        shapes.text(x + 20, y + 35, fit(layer["summary"], width - 30), classes="s")
-        y += 44 + _GAP
+            shapes.text(x + 20, y + 17, f"Layer {layer['number']}", size=13, classes="b")
+            instruction = fit(layer["instruction"], width - 180, mono=True)
+            shapes.text(x + 92, y + 17, instruction, classes="m")
+        shapes.text(x + width - 20, y + 17, layer["size"], size=13, classes="b", anchor="end")
+        if box_height >= 42:
+            shapes.text(x + 20, y + 35, fit(layer["summary"], width - 30), classes="s")
+        shapes.raw("</g>")
+        y += box_height + _GAP
     if folded := layers[_TOWER_MAX:]:
         diagram.box(shapes, x + 10, y, width - 20, _THIN_H, diagram.DATA, tint=0.08)
         shapes.text(x + 20, y + 16, _folded_label(folded), classes="s")

@@ -11,6 +11,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from labkit.base.quantities import format_size
+from labkit.views.common.frames import WIDTH
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import text_on
 from labkit.views.layers.mounts import mount_at, own_mounts
@@ -29,11 +30,18 @@ _OPENED_MAX = 8
 _CHANGE_SYMBOLS = {"added": "+", "replaced": "~", "deleted": "−"}
 
 
-def layers_state(data: Mapping[str, Any], seen: Collection[str] = (), followed: str = "") -> State:
+def layers_state(
+    data: Mapping[str, Any],
+    seen: Collection[str] = (),
+    followed: str = "",
+    *,
+    picked: Sequence[str] = (),
+    width: int = WIDTH,
+) -> State:
     """Build the view state from the response of GET /v1/views/layers.
 
     `seen` are the writable layer's previous paths; new ones are highlighted. `followed` is the file
-    whose lookup is traced through the layers.
+    whose lookup is traced through the layers, and `picked` are those that the reader can change.
     """
     colours = {layer["number"]: _colour(layer) for layer in data["layers"]}
     largest = max((layer["bytes"] for layer in data["layers"]), default=0)
@@ -65,7 +73,7 @@ def layers_state(data: Mapping[str, Any], seen: Collection[str] = (), followed: 
         "other": _comparison_state(data) if data.get("other") else None,
         "error": "",
     }
-    return state | layers_story(data, state)
+    return state | layers_story(data, state, picked, width)
 
 
 def directories_to_expand(data: Mapping[str, Any]) -> list[str]:
@@ -141,6 +149,7 @@ def _layer(layer: Mapping[str, Any], colours: Mapping[int, str], largest: int) -
         "instruction": _brief(layer["instruction"]) or "(not in the image’s history)",
         "size": format_size(layer["bytes"], digits=3),
         "bytes": layer["bytes"],
+        "is_empty": not total and not layer["bytes"],
         "share": layer["bytes"] / largest if largest else 0.0,
         "hashes": hashes,
         "summary": _summary(layer),

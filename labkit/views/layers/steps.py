@@ -12,7 +12,7 @@ from typing import Any
 from labkit.base.quantities import format_size
 from labkit.views.layers.mounts import mount_at
 
-__all__ = ["changed_file", "is_full_copy", "read_steps", "visible_files"]
+__all__ = ["changed_file", "is_full_copy", "read_rank", "read_steps", "visible_files"]
 
 State = dict[str, Any]
 Entry = Mapping[str, Any]
@@ -85,7 +85,7 @@ def read_steps(data: Mapping[str, Any], path: str = "") -> State | None:
     if not files:
         return None
     if path not in files:
-        path = min(files, key=lambda candidate: _read_rank(candidate, files[candidate]))
+        path = min(files, key=lambda candidate: read_rank(candidate, files[candidate]))
     if is_full_copy(data):
         steps = [_full_copy_step(path, files[path], data["layers"][-1]["number"])]
     else:
@@ -98,7 +98,7 @@ def _step(layer: int, mark: str, say: str) -> State:
     return {"layer": layer, "mark": mark, "say": say}
 
 
-def _read_rank(path: str, entry: Entry) -> tuple[Any, ...]:
+def read_rank(path: str, entry: Entry) -> tuple[Any, ...]:
     """Rank first the unchanged files of the lowest layer, and of those a short path in /etc."""
     is_changed = bool(entry["hidden"]) or not entry["layer"]
     return is_changed, entry["layer"], not entry["bytes"], not path.startswith("/etc/"), len(path)

@@ -7,15 +7,16 @@ import { stepFrame } from "../common/steps.js";
 const TYPING_MS = 250;
 
 export class Story {
-  constructor(model) {
+  constructor(model, onDraw) {
     this.model = model;
+    this.onDraw = onDraw;
     this.current = ""; // the name of the frame that is shown
     this.topics = h("div", { class: "lky-topics", role: "group", "aria-label": "topics" });
     this.steps = stepFrame({
       label: "steps",
       at: () => this.position(),
       last: () => this.frames().length - 1,
-      place: () => "",
+      place: () => this.place(),
       stepMs: 2600,
       go: (to) => {
         this.current = this.frames()[to][0];
@@ -54,14 +55,27 @@ export class Story {
     return Math.max(0, index);
   }
 
+  topic() {
+    return this.frames()[this.position()][1];
+  }
+
+  // Says that a topic has more steps than the one shown.
+  place() {
+    const names = this.frames().flatMap(([name, topic]) => (topic === this.topic() ? [name] : []));
+    const step = names.indexOf(this.frames()[this.position()][0]) + 1;
+    return names.length > 1 ? `Step ${step} of ${names.length} · ` : "";
+  }
+
+  // A topic opens on its result. The steps before that show how it comes about.
   showTopic(name) {
-    this.steps.jump(this.frames().findIndex(([, topic]) => topic === name));
+    this.steps.jump(this.frames().findLastIndex(([, topic]) => topic === name));
   }
 
   draw() {
-    const [, topic, caption, , placements] = this.frames()[this.position()];
-    const height = Math.max(...this.frames().map((frame) => frame[3])); // the buttons stay in place
-    this.svg.setAttribute("viewBox", `0 0 940 ${height}`);
+    const [, topic, caption, height, placements] = this.frames()[this.position()];
+    const { width } = this.model.get("state");
+    this.svg.setAttribute("viewBox", `0 0 ${width} ${height}`);
+    this.svg.style.maxWidth = `${width}px`;
     this.scene.setAttribute("aria-label", caption);
     placeParts(this.svg, this.model.get("state").parts, placements);
     const names = [...new Set(this.frames().map((frame) => frame[1]))];
@@ -71,5 +85,6 @@ export class Story {
     for (const control of this.topics.children)
       control.setAttribute("aria-pressed", String(control.textContent === topic));
     this.steps.tell(caption);
+    this.onDraw();
   }
 }

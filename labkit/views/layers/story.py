@@ -6,20 +6,21 @@ a file, the column shows what would happen, and says so.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH, Frame, Placed, ShapePool
 from labkit.views.common.svg import Shapes, fit
+from labkit.views.layers.experiment import INIT_LAYER, draw_experiment
 from labkit.views.layers.mounts import draw_mounts, mount_sentence
 from labkit.views.layers.space import draw_space
 from labkit.views.layers.stack import (
-    LABEL_W,
     MERGED_Y,
     draw_sharing,
     draw_stack,
+    label_width,
     size_of,
 )
 from labkit.views.layers.steps import changed_file, is_full_copy, visible_files
@@ -27,6 +28,7 @@ from labkit.views.layers.steps import changed_file, is_full_copy, visible_files
 __all__ = ["layers_story"]
 
 _CARD_H, _COLUMNS_MAX = 36, 4
+_WIDE_PX, _COLUMN_PX = 780, 130
 _WASTEFUL_BYTES = 1_000_000
 _NO_FILE = ("no such file", "", diagram.BAD)
 
@@ -58,7 +60,7 @@ class _Column:
         diagram.box(shapes, 0, top, self.width, _CARD_H, colour, dashed=dashed, tint=0.1)
         label = fit(title, self.width - 8, 12, mono=True)
         shapes.text(self.width / 2, -2 if note else 4, label, classes="m b", anchor="middle")
-        shapes.text(self.width / 2, 12, fit(note, self.width, 11), size=11, anchor="middle")
+        shapes.text(self.width / 2, 12, fit(note, self.width + 10), anchor="middle")
         return shapes
 
     def merged(self, layer: int) -> Drawn:
@@ -82,49 +84,66 @@ class _Column:
         inset = _CARD_H / 2 if end > start else -_CARD_H / 2
         diagram.arrow(shapes, (x, start + inset), (x, end - inset), colour=colour, weight=2.4)
         if abs(end - start) > 70:
-            shapes.text(x + 9, min(start, end) + _CARD_H / 2 + 27, label, size=11.5, classes="b")
+            shapes.text(x + 9, min(start, end) + _CARD_H / 2 + 27, label, classes="b")
         return {"link": (shapes, 0)}
 
 
-def layers_story(data: Mapping[str, Any], state: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the `parts` and `frames` of the view. A frame's `time` field holds its topic."""
+def layers_story(
+    data: Mapping[str, Any],
+    state: Mapping[str, Any],
+    picked: Sequence[str] = (),
+    width: int = WIDTH,
+) -> dict[str, Any]:
+    """Return the `parts`, `frames` and `width` of the view. A frame's `time` holds its topic."""
     pool, frames = ShapePool(), []
+    width = WIDTH if width >= _WIDE_PX else width
     if state["other"]:
-        shapes, height, caption = draw_sharing(state)
+        shapes, height, caption = draw_sharing(state, width)
         placed = Placed("sharing", pool.add(shapes), 0, 0)
         frames.append(Frame("sharing", "Sharing", caption, height, [placed]))
     if state["layers"]:
-        frames += _stack_frames(data, state, pool)
-        shapes, height, caption = draw_space(state)
+        frames += _stack_frames(data, state, pool, width)
+        shapes, height, caption = draw_space(state, width)
         space = Frame("space", "Space", caption, height, [Placed("space", pool.add(shapes), 0, 0)])
         is_wasteful = state["kind"] == "image" and state["wasted"] >= _WASTEFUL_BYTES
         opens = state["filter"] or (is_wasteful and not state["other"])
         frames.insert(0 if opens else len(frames), space)
     else:
         frames.append(Frame("overview", "Overview", "This image has no layers.", 1, []))
-    return {"parts": pool.parts, "frames": frames}
+    if picked:
+        # Beside a lesson, the reader's own change comes before the examples that would predict it.
+        opens = width < WIDTH and not state["filter"]
+        frames.insert(
+            0 if opens else len(frames), draw_experiment(data, state, picked, pool, width)
+        )
+    return {"parts": pool.parts, "frames": frames, "width": width}
 
 
 def _stack_frames(
-    data: Mapping[str, Any], state: Mapping[str, Any], pool: ShapePool
+    data: Mapping[str, Any], state: Mapping[str, Any], pool: ShapePool, width: int
 ) -> Iterator[Frame]:
     columns = [*_columns(data, state), *_mount_column(state)]
     if len(columns) > _COLUMNS_MAX:
         columns = [column for column in columns if column.is_real or column.topic != "Delete"]
     needed = {column.upper for column in columns}
     needed |= {column.hidden[0]["layer"] for column in columns if column.hidden}
-    bands, middles, height = draw_stack(state["layers"], needed, is_read_only=state["is_read_only"])
-    height = draw_mounts(bands, state["mounts"], height)
-    pitch = (WIDTH - LABEL_W - 4) / max(1, len(columns))
+    bands, middles, height = draw_stack(
+        state["layers"], needed, is_read_only=state["is_read_only"], width=width
+    )
+    height = draw_mounts(bands, state["mounts"], height, width)
+    left = label_width(width)
+    count = len(columns) if width == WIDTH else min(len(columns), int(width - left) // _COLUMN_PX)
+    pitch = (width - left - 4) / max(1, count)
     scripts = []
     for column in columns:
-        column.width, column.middles = min(200, pitch - 14), middles
+        column.width, column.middles = min(200, pitch - 10), middles
         scripts.append(list(_SCRIPTS[column.topic](column, state)))
 
     def frame(name: str, topic: str, caption: str, active: int, drawn: Drawn) -> Frame:
         placements = [Placed("stack", pool.add(bands), 0, 0)]
-        for number, column in enumerate(columns):
-            x = LABEL_W + number * pitch + (pitch - column.width) / 2
+        first = max(0, active + 1 - count)  # a narrow drawing has no room for all columns
+        for number, column in list(enumerate(columns))[first : first + count]:
+            x = left + (number - first) * pitch + (pitch - column.width) / 2
             parts = drawn if number == active else scripts[number][-1][1]
             for key, (shapes, y) in {"head": (_heading(column), 0), **parts}.items():
                 if active not in (-1, number):
@@ -137,7 +156,7 @@ def _stack_frames(
     if state["is_read_only"]:
         overview += "The root is read-only: no layer changes."
     elif state["kind"] == "container":
-        overview += "Only the writable layer ever changes."
+        overview += f"Only the writable layer ever changes. {INIT_LAYER}"
     else:
         overview += "A layer can hide a file of a lower layer, but never removes it."
     if is_full_copy(data):
@@ -188,8 +207,8 @@ def _heading(column: _Column) -> Shapes:
     shapes, middle = Shapes(), column.width / 2
     title = column.topic if column.is_real else f"{column.topic} (what if)"
     shapes.text(middle, 16, title, size=14, classes="b", anchor="middle")
-    path = fit(column.path[::-1], column.width + 10, 11.5, mono=True)[::-1]  # keep the file name
-    shapes.text(middle, 34, path, size=11.5, classes="m s", anchor="middle")
+    path = fit(column.path[::-1], column.width + 10, mono=True)[::-1]  # keep the file name
+    shapes.text(middle, 34, path, classes="m s", anchor="middle")
     return shapes
 
 
@@ -220,7 +239,7 @@ def _read(column: _Column, state: Mapping[str, Any]) -> Script:
             continue
         visited.add(y)
         if step["mark"]:
-            misses.text(x + 12, y + 4, step["mark"], size=11.5, classes="s")
+            misses.text(x + 12, y + 4, step["mark"], classes="s")
         trail = Shapes()
         trail.raw(misses.markup())
         opening = {"merged": (column.card(column.name, "open()", diagram.CONTROL), MERGED_Y)}
@@ -259,7 +278,7 @@ def _write(column: _Column, state: Mapping[str, Any]) -> Script:
     event = "The container wrote" if column.is_real else "Suppose that the container writes"
     # The copy starts behind the original, so that it is seen to rise out of it.
     yield (
-        f"{event} to {column.path}. The file is in layer {source}, which is read-only.",
+        f"Before the write: {column.path} is only in layer {source}, which is read-only.",
         {**column.merged(source), "upper": (copy, below), **column.originals("original")},
     )
     yield (
@@ -268,8 +287,8 @@ def _write(column: _Column, state: Mapping[str, Any]) -> Script:
     )
     changed = column.card(column.name, f"{size_of(column.size)} · changed", diagram.WORK)
     caption = (
-        f"The write changes only the copy, which now hides the original. Layer {source} is "
-        "unchanged, for every other container."
+        f"{event} to {column.path}. The write goes to a copy of the whole file ({size}), which "
+        f"hides the original. Layer {source} is unchanged, for every other container."
     )
     yield (
         caption,
@@ -307,7 +326,7 @@ def _delete(column: _Column, state: Mapping[str, Any]) -> Script:
         event = "Suppose that the container deletes"
     # The whiteout starts behind the merged view's card, so that it is seen to drop into its layer.
     yield (
-        f"{event} {column.path}. It cannot be removed from layer {source}, which is read-only.",
+        f"Before the deletion: {column.path} is in layer {source}, which is read-only.",
         {
             "upper": (column.whiteout(), MERGED_Y),
             **column.merged(source),
@@ -315,8 +334,8 @@ def _delete(column: _Column, state: Mapping[str, Any]) -> Script:
         },
     )
     caption = (
-        f"Layer {column.upper} gets a whiteout: a marker that ends every lookup of that "
-        f"path. The {size} stay in layer {source}, so no space is freed."
+        f"{event} {column.path}. Layer {column.upper} gets a whiteout: a marker that ends every "
+        f"lookup of that path. The {size} stay in layer {source}, so no space is freed."
     )
     yield (
         caption,

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from labkit.views.common.base import LiveView, view_module
+from labkit.views.common.base import LiveView, Pane, view_module
+from labkit.views.common.frames import WIDTH
+from labkit.views.layers.experiment import Experiment
 from labkit.views.layers.picture import describe, draw, query_of
 from labkit.views.layers.state import directories_to_expand, layers_state
+from labkit.views.layers.story import layers_story
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -20,7 +23,8 @@ class LayersView(LiveView):
     """A widget that steps through the layer stack, with the merged file tree as a detail.
 
     Directories are fetched when opened, and open automatically when the container writes to them.
-    One file's lookup is traced through the layers.
+    One file's lookup is traced through the layers. In a running container, the reader can
+    write to a file or delete it.
     """
 
     _esm = view_module("layers.js")
@@ -32,6 +36,7 @@ class LayersView(LiveView):
         self._traced_path = ""
         self._filter = query_of(words).get("filter", "")
         self._drawn_from: object = None
+        self._experiment, pane = Experiment(), Pane()
 
         def ask() -> dict[str, Any]:
             query = query_of(words, sorted(self._open)) | {"filter": self._filter}
@@ -39,7 +44,7 @@ class LayersView(LiveView):
 
         def fetch() -> dict[str, Any]:
             data = ask()
-            if self._drawn_from == (data, self._traced_path):
+            if self._drawn_from == (data, self._traced_path, pane.width):
                 return {**self.state, "lit": [], "error": ""}
             written = {
                 change["path"]
@@ -51,12 +56,14 @@ class LayersView(LiveView):
             if self._unfold(data, fresh):
                 data = ask()
             previous = self._written_paths if self._written_paths is not None else written
-            state = layers_state(data, seen=previous, followed=self._traced_path)
-            self._written_paths = written
-            self._drawn_from = data, self._traced_path
-            return {**state, "text": describe(state)}
+            experiment = self._experiment.update(data, self._traced_path)
+            picked = self._experiment.paths
+            state = layers_state(data, previous, self._traced_path, picked=picked, width=pane.width)
+            self._written_paths, self._data = written, data
+            self._drawn_from = data, self._traced_path, pane.width
+            return {**state, **experiment, "text": describe(state)}
 
-        super().__init__(fetch, **kwargs)
+        super().__init__(fetch, pane=pane, **kwargs)
         self.on_msg(self._handle_message)
 
     def _unfold(self, data: dict[str, Any], fresh: set[str]) -> bool:
@@ -101,7 +108,10 @@ class LayersView(LiveView):
 
     def static(self) -> tuple[str, str]:
         """Return the SVG and text of the current state."""
-        return draw(self.state), describe(self.state)
+        state = self.state
+        if state["width"] != WIDTH:
+            state = {**state, **layers_story(self._data, state)}
+        return draw(state), describe(state)
 
 
 def make(client: LabClient, words: list[str]) -> LayersView:

@@ -4,13 +4,14 @@ import { h, placeParts, populateElement, s } from "../common/base.js";
 import { button, consume } from "../common/controls.js";
 
 export class NamespaceMap {
-  constructor(model, announce) {
+  constructor(model, announce, onDraw) {
+    this.onDraw = onDraw;
     this.model = model;
     this.announce = announce;
     this.chosen = ""; // the key of the process that the reader chose
     this.shownCase = ""; // the key of the container, pod or task on the map, or "all"
     this.hasChosenCase = false;
-    this.map = s("svg", { role: "group", "aria-label": "Namespaces and their processes" });
+    this.map = s("svg");
     this.sees = s("svg", { role: "img" });
     this.hosts = h("select", {
       class: "lk-needs-kernel",
@@ -46,12 +47,29 @@ export class NamespaceMap {
     const state = this.model.get("state");
     const { scene } = state;
     const isGone = this.shownCase !== "all" && !scene.cases.some(({ key }) => key === this.shownCase);
-    if (isGone || (scene.opening === "all" && !this.hasChosenCase))
+    if (isGone || ((scene.opening === "all" || scene.is_named) && !this.hasChosenCase))
       this.shownCase = scene.cases.length ? scene.opening : "";
+    this.drawControls(state);
+    if (scene.plans) this.drawPlan(scene.plans);
+    else this.drawMap(scene);
+    this.onDraw();
+  }
+
+  // A narrow pane has a floor plan (walls.py) in the place of the map and the comparison.
+  drawPlan({ parts, width, by_key }) {
+    const { map: placements, height, label } = by_key[this.shownCase] ?? by_key.all;
+    populateElement(this.map, { viewBox: `0 0 ${width} ${height}`, role: "img", "aria-label": label }, []);
+    this.map.style.maxWidth = `${width}px`;
+    placeParts(this.map, parts, placements);
+    this.sees.parentNode.hidden = true;
+  }
+
+  drawMap(scene) {
     const { map: placements, height, first } = scene.cases.find(({ key }) => key === this.shownCase) ?? scene;
     const current = placements.some(([key]) => key === this.chosen) ? this.chosen : first;
-    this.drawControls(state);
-    this.map.setAttribute("viewBox", `0 0 940 ${height}`);
+    const label = "Namespaces and their processes";
+    populateElement(this.map, { viewBox: `0 0 940 ${height}`, role: "group", "aria-label": label }, []);
+    this.map.style.maxWidth = "";
     placeParts(this.map, scene.parts, placements);
     for (const group of this.map.children) {
       const { key } = group.dataset;

@@ -23,6 +23,7 @@ from labkit.views.namespaces.confinement import (
     confinement_lines,
     draw_confinement,
 )
+from labkit.views.namespaces.guest import find_guest
 from labkit.views.namespaces.regions import ROOMY_MAX, draw_map, draw_tiles, title_of
 from labkit.views.namespaces.selection import (
     ALL,
@@ -32,11 +33,12 @@ from labkit.views.namespaces.selection import (
     started_last,
 )
 from labkit.views.namespaces.state import distinct_colours, namespaces_state
+from labkit.views.namespaces.walls import draw_walls
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["describe", "draw", "picture", "scene"]
+__all__ = ["describe", "draw", "picture", "plans", "scene"]
 
 
 # -- text ---------------------------------------------------------------------------------------
@@ -156,6 +158,22 @@ def scene(state: Mapping[str, Any], wanted: str = "") -> dict[str, Any]:
         # A learner who builds a container by hand works on its mounts and veth pairs.
         "shows_plumbing": any(group["kind"] in ("box", "testbed") for group in state["groups"]),
     }
+
+
+def plans(state: Mapping[str, Any], drawn: Mapping[str, Any], width: int) -> dict[str, Any]:
+    """Return a floor plan of `width` for each case of the scene `drawn`, and one for all groups."""
+    pool, by_id = ShapePool(), {group["id"]: group for group in state["groups"]}
+    cases = {case["key"]: [by_id[key] for key in case["ids"]] for case in drawn["cases"]}
+    by_key = {}
+    for key, members in (cases | {ALL: state["groups"]}).items():
+        groups = sorted(members, key=lambda group: (group["kind"] != "box", group["own"]))
+        if guest := find_guest(groups):
+            # Between the host and its neighbour, it can share a room with either.
+            others = [group for group in groups if group is not guest]
+            groups = [guest, *sorted(others, key=lambda group: group["kind"] != "container")]
+        placements, height, label = draw_walls(state, groups, pool, width)
+        by_key[key] = {"map": placements, "height": height, "label": label}
+    return {"parts": pool.parts, "width": width, "by_key": by_key}
 
 
 def _self_built(state: Mapping[str, Any]) -> list[Mapping[str, Any]]:

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import threading
+import time
 from typing import TYPE_CHECKING, Any
 
 import traitlets
 
 from labkit.base.errors import LabkitError
 from labkit.client.seccomp import query_seccomp_verdict
-from labkit.views.common.base import LiveView, view_module
-from labkit.views.namespaces.picture import describe, draw, scene
-from labkit.views.namespaces.selection import fetch_host, locate
+from labkit.targets.selection import DEFAULT_NODE, selected_engine
+from labkit.views.common.base import LiveView, Pane, view_module
+from labkit.views.namespaces.changes import Changes
+from labkit.views.namespaces.guest import GUEST, find_guest, guest_actions
+from labkit.views.namespaces.picture import describe, draw, plans, scene
+from labkit.views.namespaces.selection import ALL, fetch_host, locate, named_case
 from labkit.views.namespaces.state import namespaces_state
 
 if TYPE_CHECKING:
@@ -19,6 +23,7 @@ if TYPE_CHECKING:
 
 __all__ = ["NamespacesView", "make"]
 
+_WIDE_PX = 780
 # Shared by all views of a notebook, so that a container has the same colour in each.
 _colours: dict[str, str] = {}
 _colours_lock = threading.Lock()
@@ -38,6 +43,8 @@ class NamespacesView(LiveView):
         self._drawn_from: object = None
         self._node: str | None = None
         """The node that is shown, or "" for the lab host. None until something runs."""
+        self._acts_on_lab_host = selected_engine().node == DEFAULT_NODE
+        pane, changes = Pane(), Changes()
 
         def fetch() -> dict[str, Any]:
             node = self._node
@@ -46,17 +53,39 @@ class NamespacesView(LiveView):
                 state = namespaces_state(response, _colours)
             if self._node is None and (state["groups"] or wanted):
                 self._node = state["host"]["name"] if state["host"]["is_node"] else ""
+            neighbour = self._neighbour(state)
+            has_guest = neighbour and find_guest(state["groups"])
+            names = f"{wanted} {GUEST}" if has_guest else wanted
             # The gauges change all the time, and are not in the scene.
             sources = state | {
                 "groups": [group | {"confinement": None} for group in state["groups"]]
             }
-            if sources != self._drawn_from:
-                self._drawn_from, self._scene = sources, scene(state, wanted)
-            return {**state, "scene": self._scene}
+            if (sources, pane.width) != self._drawn_from:
+                self._drawn_from, self._scene = (sources, pane.width), scene(state, names)
+                self._scene["is_named"] = bool(named_case(state, names))
+                if pane.width < _WIDE_PX:
+                    self._scene["plans"] = plans(state, self._scene, pane.width)
+            groups = named_case(state, names) if names not in ("", ALL) else state["groups"]
+            return {
+                **state,
+                "scene": self._scene,
+                "change": changes.update(state, groups, time.monotonic()),
+                "actions": guest_actions(neighbour, state["groups"]) if neighbour else [],
+            }
 
-        super().__init__(fetch, **kwargs)
+        super().__init__(fetch, pane=pane, **kwargs)
         self.on_msg(self._handle_verdict_request)
         self.on_msg(self._handle_host_request)
+
+    def _neighbour(self, state: dict[str, Any]) -> str:
+        """Return the named container of the lab host that a guest can join, or ""."""
+        if state["host"]["is_node"] or not self._acts_on_lab_host:
+            return ""
+        for group in state["groups"]:
+            is_plain = group["kind"] == "container" and not group["pod"]
+            if is_plain and group["name"] in self._wanted.split() and group["name"] != GUEST:
+                return str(group["name"])
+        return ""
 
     def _handle_host_request(self, _: object, content: object, __: object) -> None:
         if isinstance(content, dict) and content.get("type") == "host":

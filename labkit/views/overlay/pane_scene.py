@@ -18,6 +18,7 @@ from labkit.views.overlay.scene import (
     marker,
     outer_title,
     station_colour,
+    station_key,
 )
 
 __all__ = ["pane_scene"]
@@ -79,8 +80,9 @@ def _topology(journey: Journey, width: float) -> tuple[Shapes, list[_Spot], floa
         box_width = column_width - 8 - (_MARKER_W if len(runs) <= 2 else _MARKER_W / 2)
         rows = [bottom - 6 - _BOX_H / 2 - _PITCH * row for row in range(len(run))]
         is_arriving = run[0]["kind"] in PORT_KINDS
-        for y in rows if is_arriving else rows[::-1]:
-            spots.append(_Spot(x + 8 + box_width / 2, y, box_width))
+        if not is_arriving:
+            rows.reverse()
+        spots += [_Spot(x + 8 + box_width / 2, y, box_width) for y in rows]
     diagram.box(shapes, 1, underlay_y - _UNDERLAY_H / 2, width - 2, _UNDERLAY_H, diagram.CONTROL)
     shapes.text(9, underlay_y + 4.5, "Underlay", size=13, classes="b")
     shapes.raw(
@@ -116,6 +118,7 @@ def _station(shapes: Shapes, station: JsonDict, spot: _Spot, node: JsonDict) -> 
     if fault := station.get("fault"):
         note = f"✗ {fault}"
     left, top = spot.x - spot.width / 2, spot.y - _BOX_H / 2
+    shapes.raw(f'<g data-id="{station_key(station)}">')
     shapes.rect(left, top, spot.width, _BOX_H, fill="var(--back)")
     diagram.box(shapes, left, top, spot.width, _BOX_H, station_colour(station), dashed=bool(fault))
     name = fit_name(name, spot.width / 2 + 10, 12.5)
@@ -123,6 +126,7 @@ def _station(shapes: Shapes, station: JsonDict, spot: _Spot, node: JsonDict) -> 
     note = fit(note, spot.width - 7.4 * len(name) - 10)
     right = left + spot.width - 6
     shapes.text(right, spot.y + 4.5, note, classes="b" if fault else "", anchor="end")
+    shapes.raw("</g>")
 
 
 def _position(step: JsonDict, spot: _Spot, pool: ShapePool) -> Iterator[Placed]:

@@ -97,7 +97,7 @@ def draw(state: Mapping[str, Any]) -> str:
     )  # fmt: skip
     scene = overlay_scene(journey)
     arrival = sum(step["way"] == "there" for step in journey["steps"]) - 1
-    for _, part, x, y in scene["steps"][journey["start"] or arrival]:
+    for _, part, x, y in scene["steps"][(journey["start"] or arrival) if journey["steps"] else 0]:
         drawing.raw(f'<g transform="translate({x:g} {y + 96:g})">{scene["parts"][part]}</g>')
     bottom = 96 + SCENE_HEIGHT + 14
     for line in wrap(state["note"], 130):

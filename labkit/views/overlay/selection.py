@@ -11,7 +11,7 @@ from labkit.base.types import JsonDict
 from labkit.client import Client, LabClient
 from labkit.commands.docker.swarm.routing import list_on_manager
 
-__all__ = ["choose_capture", "newest", "send_request", "wait_for_tasks"]
+__all__ = ["choose_capture", "later_captures", "newest", "send_request", "wait_for_tasks"]
 
 _STARTING_S = 30
 
@@ -32,6 +32,15 @@ def newest(client: LabClient, word: str) -> str | None:
     """Return the ID of the user's newest multi-node capture that matches `word`, or None."""
     capture = _newest_capture(client, word)
     return capture["id"] if capture else None
+
+
+def later_captures(client: LabClient, identifier: str) -> list[JsonDict]:
+    """Return the finished multi-node captures that began after this one, oldest first."""
+    captures: list[JsonDict] = client.json("GET", "/v1/captures")
+    identifiers = [capture["id"] for capture in captures]
+    if identifier in identifiers:
+        captures = captures[identifiers.index(identifier) + 1 :]
+    return [capture for capture in captures if capture["nodes"] and not capture["running"]]
 
 
 def choose_capture(client: LabClient, word: str, *, is_live: bool = False) -> tuple[str, str]:

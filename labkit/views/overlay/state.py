@@ -251,6 +251,12 @@ def _extend_to_tunnel(journey: JsonDict, path: TunnelPath) -> None:
         is_answered = last["way"] == "back" and not journey["has_caveat"]
         if is_answered:
             journey["outcome"] = f"The request reached {path.receiver}, and the reply came back."
+            for station in stations:
+                if station.get("lacks_default"):
+                    journey["outcome"] += (
+                        f" The VTEP on {station['node']} used an entry that it has learned. Only "
+                        "frames to everyone, such as ARP requests, need the default entry."
+                    )
         return
     here = stations[last["at"]]
     ahead = last["at"] + (1 if last["way"] == "there" else -1)

@@ -78,6 +78,7 @@ def _stations(end: JsonDict, address: str, peer: JsonDict, fault: Fault | None) 
         "label": end["device"],
         "note": f"VNI {end['vni']}, to {destinations}",
         "is_detached": not end["is_attached"],
+        "lacks_default": not default_hosts(end),
         "fault": fault.label if fault else "",
         "cause": fault.sentence if fault else "",
     }

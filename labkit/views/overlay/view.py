@@ -5,11 +5,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from labkit.base.types import JsonDict
+from labkit.views.common.base import Pane
 from labkit.views.overlay.code import OVERLAY_STEPS
+from labkit.views.overlay.pane_scene import pane_scene
 from labkit.views.overlay.picture import describe, draw, ladder_svg
 from labkit.views.overlay.scene import overlay_scene
-from labkit.views.overlay.selection import choose_capture, send_request
+from labkit.views.overlay.selection import choose_capture, later_captures, send_request
 from labkit.views.overlay.state import overlay_state
+from labkit.views.overlay.tunnel import TunnelPath, path_between
+from labkit.views.overlay.tunnel_actions import tunnel_actions, tunnel_change
 from labkit.views.packets.view import PacketsView
 from labkit.views.source.panel import panel_listings
 
@@ -18,21 +23,84 @@ if TYPE_CHECKING:
 
 __all__ = ["OverlayView", "make"]
 
+_WIDE_PX = 780
+_NO_VTEP: JsonDict = {"device": "", "is_up": False, "is_attached": False, "entries": []}
+
 
 class OverlayView(PacketsView):
-    """A widget for a multi-node capture, which can start another of the same container."""
+    """A widget for a multi-node capture, which can start another of the same container.
+
+    For a packet in a user's tunnel, it also follows that tunnel's state and its later captures.
+    """
 
     wishes: ClassVar[dict[str, Any]] = {"nodes": True}
 
     def __init__(self, client: LabClient, identifier: str, target: str, **kwargs: Any) -> None:
+        self._room = Pane()
+        self._path: TunnelPath | None = None
+        """The tunnel as it was last seen."""
+        self._change: JsonDict | None = None
+        """Its latest change, if that is newer than the capture."""
+        self._examined = {identifier}
+        self._scene_source: object = None
+        self._scene: JsonDict | None = None
         listings = panel_listings(OVERLAY_STEPS)
-        super().__init__(client, identifier, target, listings=listings, **kwargs)
+        super().__init__(client, identifier, target, listings=listings, pane=self._room, **kwargs)
+
+    def _fetch_state(self) -> Mapping[str, Any]:
+        if self._path is not None:
+            self._follow_captures(self._path)
+        state = dict(super()._fetch_state())
+        journey = state["journey"]
+        if journey and "tunnel" in journey and self._data:
+            recorded = path_between(self._data["tunnel_ends"], *journey["tunnel"])
+            assert recorded is not None
+            state |= self._tunnel_state(recorded, journey)
+        state["is_narrow"] = self._room.width < _WIDE_PX
+        if state["journey"] and self._scene_source != (state["journey"], self._room.width):
+            self._scene_source = state["journey"], self._room.width
+            self._scene = self._draw_scene(state["journey"], is_narrow=state["is_narrow"])
+        return state | {"scene": self._scene if state["journey"] else None}
+
+    def _draw_scene(self, journey: JsonDict, *, is_narrow: bool) -> JsonDict:
+        return pane_scene(journey, self._room.width) if is_narrow else overlay_scene(journey)
+
+    def _follow_captures(self, path: TunnelPath) -> None:
+        """Go on to a capture that has ended since, if it has a packet in the same tunnel."""
+        for capture in later_captures(self._client, self._identifier):
+            if capture["id"] in self._examined:
+                continue
+            self._examined.add(capture["id"])
+            data = self._client.json("GET", f"/v1/captures/{capture['id']}/flows")
+            journey = overlay_state(data)["journey"] or {}
+            if journey.get("tunnel") and path_between([path.near, path.far], *journey["tunnel"]):
+                with self._capture_lock:
+                    self._identifier, self._chosen, self._data = capture["id"], None, data
+                self._path = self._change = None
+
+    def _tunnel_state(self, recorded: TunnelPath, journey: JsonDict) -> JsonDict:
+        """Return the actions and the change. A changed tunnel is drawn without the old packet."""
+        previous = self._path or recorded
+        ends = self._client.json("GET", "/v1/tunnels/ends")
+        path = self._path = previous._replace(
+            near=_current_end(ends, previous.near), far=_current_end(ends, previous.far)
+        )
+        change = tunnel_change([previous.near, previous.far], [path.near, path.far])
+        self._change = change or self._change
+        state: JsonDict = {"actions": tunnel_actions(path), "facts": [], "note": ""}
+        if self._change is None:
+            return state | {"change": {"keys": [], "say": journey["outcome"]}}
+        say = f"{self._change['say']} Send a ping to see how far it gets."
+        return state | {
+            "title": f"The tunnel between {path.sender} and {path.receiver}",
+            "journey": journey | {"stations": path.stations(), "steps": [], "outcome": say},
+            "change": {**self._change, "say": say},
+        }
 
     def _prepared(self, data: Mapping[str, Any], chosen: int | None) -> dict[str, Any]:
         state = overlay_state(data, chosen)
-        journey = state["journey"]
-        if journey is not None:
-            journey |= {"scene": overlay_scene(journey), "ladder": ladder_svg(state)}
+        if state["journey"] is not None:
+            state["journey"]["ladder"] = ladder_svg(state)
         return {**state, "is_overlay": True}
 
     def _begin_again(self) -> str:
@@ -43,6 +111,14 @@ class OverlayView(PacketsView):
     def static(self) -> tuple[str, str]:
         """Return the SVG and text of the current state."""
         return draw(self.state), describe(self.state)
+
+
+def _current_end(ends: list[JsonDict], last: JsonDict) -> JsonDict:
+    """Return an end as it is now, with the containers that it had. Without VTEPs none is listed."""
+    for end in ends:
+        if (end["node"], end["network"]) == (last["node"], last["network"]):
+            return end | {"containers": last["containers"] | end["containers"]}
+    return last | _NO_VTEP
 
 
 def make(client: LabClient, words: list[str]) -> OverlayView:

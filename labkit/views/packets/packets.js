@@ -1,7 +1,9 @@
 // Draws the packets view and the overlay view. Python provides all text (state.py) and draws the path
 // (picture.py); this module handles packet selection and moves the packet with the controls of steps.js.
 
+import { ActionPanel, ACTIONS_CSS } from "../common/actions.js";
 import { h, newId, onTheme, placeParts, s, styleElement, themed, whileVisible } from "../common/base.js";
+import { CHANGE_CSS, ChangeNote } from "../common/change.js";
 import { button, focusedIn } from "../common/controls.js";
 import { stepFrame, STEPS_CSS } from "../common/steps.js";
 import { SOURCE_CSS, SourcePanel } from "../source/panel.js";
@@ -23,7 +25,7 @@ class PacketsView {
     this.steps = stepFrame({
       label: "step along the way",
       at: () => this.step,
-      last: () => (this.journey()?.steps.length ?? 1) - 1,
+      last: () => (this.journey()?.steps.length || 1) - 1,
       go: (to) => {
         this.step = to;
         this.drawStep();
@@ -41,6 +43,8 @@ class PacketsView {
       onkeydown: this.steps.keys,
     });
     this.source = new SourcePanel(model, () => this.steps.play(false));
+    this.change = new ChangeNote();
+    this.actions = new ActionPanel(model);
     this.details = h("details");
     this.summary = h(
       "summary",
@@ -68,10 +72,11 @@ class PacketsView {
       this.steps.play(false);
     }
     this.renderedKey = key;
-    if (route) this.step = Math.min(this.step, route.steps.length - 1);
+    if (route?.steps.length) this.step = Math.min(this.step, route.steps.length - 1);
     const { root } = this;
-    const focused = focusedIn(root)?.dataset.key;
+    const focused = focusedIn(root);
     const scroll = root.querySelector(".lkpk-list")?.scrollTop ?? 0;
+    root.classList.toggle("lkpk-narrow", Boolean(state.is_narrow));
     root.replaceChildren(
       heading(state, this.model),
       ...(state.error ? [h("div", { class: "lkpk-warn", role: "status" }, `Not live: ${state.error}`)] : []),
@@ -83,7 +88,9 @@ class PacketsView {
       listed.scrollTop = scroll;
       listed.querySelector("[aria-selected=true]")?.scrollIntoView?.({ block: "nearest", container: "nearest" });
     }
-    if (focused) root.querySelector(`[data-key="${focused}"]`)?.focus({ preventScroll: true });
+    const successor = focused?.isConnected ? focused : root.querySelector(`[data-key="${focused?.dataset.key}"]`);
+    successor?.focus({ preventScroll: true });
+    this.actions.draw();
   }
 
   body(state, route) {
@@ -95,11 +102,15 @@ class PacketsView {
       return [list, title, outcome, pathPicture(route, root), steps.bar, headerTable(route, steps)];
     }
     const ladder = headerLadder(picture(route.ladder, root), steps);
-    stage.setAttribute("viewBox", route.scene.box);
-    const isProminent = route.lost || route.has_caveat;
+    stage.setAttribute("viewBox", state.scene.box);
+    stage.style.maxWidth = `${state.scene.box.split(" ")[2]}px`;
+    // The outcome in a user's tunnel is its `change`, beside the actions.
+    const isProminent = (route.lost || route.has_caveat) && !state.change;
     details.replaceChildren(this.summary, list, ...(isProminent ? [] : [outcome]), ladder);
     const notes = state.note ? [h("div", { class: "lkpk-end" }, state.note)] : [];
-    return [...notes, ...(isProminent ? [outcome] : []), steps.bar, stage, this.source.element, details];
+    const scene = [stage, this.change.element, this.actions.element];
+    if (!route.steps.length) return scene;
+    return [...notes, ...(isProminent ? [outcome] : []), steps.bar, ...scene, this.source.element, details];
   }
 
   // Updates only the elements that change between steps.
@@ -107,7 +118,13 @@ class PacketsView {
     const { root, step, steps, stage, isOverlay } = this;
     const route = this.journey();
     if (!route) return;
+    if (isOverlay) {
+      const { scene, change } = this.model.get("state");
+      placeParts(stage, scene.parts, scene.steps[route.steps.length ? step : 0]);
+      this.change.draw(stage, change);
+    }
     const now = route.steps[step];
+    if (!now) return;
     const station = route.stations[now.at];
     const packet = root.querySelector(".lkpk-pk");
     if (packet) {
@@ -121,13 +138,12 @@ class PacketsView {
     // Only the table scrolls to the current step; scrollIntoView would move the notebook too.
     const box = root.querySelector(".lkpk-table");
     if (box) box.scrollTop = (box.querySelector("[aria-current]")?.offsetTop ?? 0) - box.clientHeight / 3;
-    if (isOverlay) placeParts(stage, route.scene.parts, route.scene.steps[step]);
     this.source.offer(now.code);
     steps.tell(isOverlay ? now.say : `${station.owner}, ${station.name}: ${now.say}`);
   }
 }
 
-function heading({ running, title, facts, is_sent }, model) {
+function heading({ running, title, facts, is_sent, change }, model) {
   const toggle = () => model.send({ type: running ? "stop" : "record" });
   const again = is_sent ? "Send again" : "● Record again";
   const items = facts.map((fact) => h("span", {}, fact));
@@ -135,7 +151,10 @@ function heading({ running, title, facts, is_sent }, model) {
     "div",
     { class: "lkpk-head" },
     h("div", { class: "lkpk-title" }, h("span", { class: `lkpk-live${running ? " on" : ""}` }), title),
-    button(running ? "■ Stop" : again, toggle, { class: "lk-needs-kernel", "data-key": "record" }),
+    // A user's tunnel has an action that sends a packet.
+    change && !running
+      ? null
+      : button(running ? "■ Stop" : again, toggle, { class: "lk-needs-kernel", "data-key": "record" }),
     h("div", { class: "lkpk-facts", role: "status" }, items),
   );
 }
@@ -163,13 +182,14 @@ function pathPicture(route, root) {
 
 function render({ model, el }) {
   const view = new PacketsView(model);
-  el.replaceChildren(styleElement(CSS + STEPS_CSS + SOURCE_CSS), view.root);
+  el.replaceChildren(styleElement(CSS + STEPS_CSS + SOURCE_CSS + CHANGE_CSS + ACTIONS_CSS), view.root);
   const draw = () => view.draw();
   const unthemed = onTheme(draw);
   draw();
   const gone = whileVisible(model, el, { state: draw });
   return () => {
     view.steps.play(false);
+    view.actions.dispose();
     unthemed();
     gone();
   };

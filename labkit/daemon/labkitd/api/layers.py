@@ -67,6 +67,8 @@ async def layers(call: Call[Lab]) -> web.Response:
         entries_of = cache(partial(views.entries, image_reference))
         view |= await asyncio.to_thread(mount_facts, details, entries_of)
         view["state"] = container.state.status
+        if title == container.name:  # a Pod's or a task's container belongs to its orchestrator
+            view["context"] = engine.paths.node
     other = call.text("other")
     if other is not None:
         view["other"] = await _comparison(engine, image_reference, other)

@@ -1,0 +1,44 @@
+"""The namespaces view's experiment: a second container that shares what the reader chooses."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from labkit.views.common.actions import action
+
+__all__ = ["GUEST", "find_guest", "guest_actions"]
+
+GUEST = "guest"
+_COMMAND = ["sleep", "2d"]
+
+Group = Mapping[str, Any]
+
+
+def find_guest(groups: Sequence[Group]) -> Group | None:
+    """Return the experiment's container. A user's own of that name runs something else."""
+    for group in groups:
+        commands = [process["command"].split() for process in group["processes"]]
+        if (group["kind"], group["name"]) == ("container", GUEST) and _COMMAND in commands:
+            return group
+    return None
+
+
+def guest_actions(neighbour: str, groups: Sequence[Group]) -> list[dict[str, str]]:
+    """Return the actions that start the guest beside the container `neighbour`, or remove it."""
+    if find_guest(groups):
+        return [action(f"Remove {GUEST}, to choose again", ["docker", "rm", "-f", GUEST])]
+    if any(group["name"] == GUEST for group in groups):
+        return []
+    options = {
+        f"the network of {neighbour}": ["--network", f"container:{neighbour}"],
+        f"the processes of {neighbour}": ["--pid", f"container:{neighbour}"],
+        "the host’s network": ["--network", "host"],
+        "the host’s name": ["--uts", "host"],
+        "nothing": [],
+    }
+    actions = []
+    for label, option in options.items():
+        argv = ["docker", "run", "-d", "--name", GUEST, *option, "busybox", *_COMMAND]
+        actions.append(action(label, argv, group=f"Start a container {GUEST} that shares"))
+    return actions
