@@ -50,7 +50,7 @@ IMAGES = {
     "layers": (f"%load_ext labkit\n{LAYERS}", "%lab view layers edited", 0),
     "raft": ("%load_ext labkit", "%lab view raft tour at=7", 0),
     "raft-bug": (RAFT_BUG, "%load_ext labkit\n%lab view raft myraft.py stage=3", 0),
-    "overlay": (f"%load_ext labkit\n{OVERLAY}", "%lab view overlay", 5),
+    "overlay": (f"%load_ext labkit\n{OVERLAY}", "%lab view overlay", 0),
 }
 
 

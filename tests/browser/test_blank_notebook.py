@@ -18,6 +18,8 @@ def test_an_example_runs_at_a_click_and_is_saved_as_last_shown(notebook):
         page.page.get_by_role("button", name="Run this example").click()
         view = page.page.locator(".lkpk")
         page.page.get_by_text("The example ran these commands").wait_for()
+        view.get_by_text("Encapsulation: the VTEP").first.wait_for()
+        view.get_by_role("button", name="Next").press("Home")
         for _ in range(2):
             view.get_by_role("button", name="Next").click()
         page.page.evaluate("jupyterapp.shell.currentWidget.context.save()")

@@ -31,9 +31,9 @@ def test_the_layers_view_follows_a_container_that_writes(notebook: Callable[...,
 
     # A read falls through the layers, with the keyboard alone.
     view.get_by_role("button", name="Read", exact=True).click()
-    assert caption.inner_text().startswith("A process opens /")
-    page.page.keyboard.press("ArrowRight")
-    assert caption.inner_text().startswith("Layer 5 has no /")
+    assert caption.inner_text().startswith("Step 6 of 6 · Layer 1 has the file")
+    page.page.keyboard.press("ArrowLeft")
+    assert caption.inner_text().startswith("Step 5 of 6 · Layer 2 has no /")
     assert view.locator("[data-key='Read:token']").count() == 1
     page.shoot(".lky", "layers-steps-light.png")
 
@@ -56,10 +56,7 @@ def test_the_layers_view_follows_a_container_that_writes(notebook: Callable[...,
     view.get_by_role("button", name="Write", exact=True).click()
     assert "The container wrote to /app/word" in caption.inner_text()
     gone.click()
-    caption.filter(has_text="A process opens /app/key").wait_for()
-    for _ in range(3):
-        view.locator("[data-key=next]").click()
-    assert "No such file or directory" in caption.inner_text()
+    caption.filter(has_text="No such file or directory").wait_for()
     view.locator(".lky-layer.own").click()
 
     # With the keyboard alone: down to a folder, open it, and read what a row says.

@@ -103,6 +103,26 @@ def test_two_bridges_become_one_network(lab: Lab, client: LabClient, world: Worl
     assert [entry["host"] for entry in used] == [address["right"]]
 
 
+def test_a_tunnel_is_drawn_whole_without_one_of_its_ends(client: LabClient) -> None:
+    """It uses the tunnel of the test above."""
+    right = IPRoute("right", client=client)
+    right.link("del", index=right.link_lookup(ifname="t0")[0])
+    journey = overlay_view(client, "on-right")["journey"]
+    assert [station.get("fault") for station in journey["stations"] if "fault" in station] == [
+        "",
+        "missing",
+    ]
+    assert journey["stations"][-1]["owner"] == "on-right"
+    assert journey["outcome"].endswith(
+        "was last seen at eth0 on right. right has no VXLAN device for shop0."
+    )
+
+    left = IPRoute("left", client=client)
+    left.link("set", index=left.link_lookup(ifname="t0")[0], state="down")
+    outcome = overlay_view(client, "on-right")["journey"]["outcome"]
+    assert outcome.endswith("was last seen at shop0 on left. t0 on left is switched off.")
+
+
 def test_a_tunnel_between_the_nodes_themselves_is_drawn_or_its_fault_named(
     client: LabClient, world: World
 ) -> None:

@@ -166,7 +166,8 @@ def _stack_frames(
         )
     yield frame("overview", "Overview", overview, -1, {})
     for number, column in enumerate(columns):
-        for step, (caption, drawn) in enumerate(scripts[number]):
+        # Counted from the end, so that the result keeps its name when another file is read.
+        for step, (caption, drawn) in enumerate(scripts[number], 1 - len(scripts[number])):
             yield frame(f"{column.topic}:{step}", column.topic, caption, number, drawn)
 
 

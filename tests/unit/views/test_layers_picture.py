@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import shlex
 from typing import Any
 from xml.etree import ElementTree
 
+from labkit.views.layers.experiment import Experiment
 from labkit.views.layers.picture import describe, draw, query_of
 from labkit.views.layers.space import draw_space
 from labkit.views.layers.state import directories_to_expand, layers_state
@@ -151,11 +153,16 @@ def test_the_layers_drawing_is_well_formed_and_escapes_names() -> None:
 
 
 def _container(*written: dict[str, Any], layers: int = 1) -> dict[str, Any]:
+    return layers_state(_running(*written, layers=layers))
+
+
+def _running(*written: dict[str, Any], layers: int = 1) -> dict[str, Any]:
     files = [_deed("/etc/a", "added", 7), _deed("/b", "added", 3), _deed("/c", "added", 5)]
     stack = [_layer(number, "image", "RUN", []) for number in range(2, layers + 1)]
     top = [_layer(layers + 1, "init", "", []), _layer(layers + 2, "writable", "", list(written))]
     stack = [_layer(1, "image", "ADD", files), *stack, *top]
-    return layers_state({**DATA, "layers": stack, "folders": {}, "other": None})
+    container = {"state": "running", "context": "default", "name": "web"}
+    return {**DATA, **container, "layers": stack, "folders": {}, "other": None}
 
 
 def _heights(state: dict[str, Any], key: str) -> list[float]:
@@ -182,6 +189,66 @@ def test_a_write_that_has_not_happened_is_marked_as_such() -> None:
     state = _container()
     assert "Suppose that the container writes to /etc/a" in describe(state)
     assert "Write (what if)" in draw(state)
+
+
+def test_the_last_step_of_a_topic_says_what_happened_and_the_first_that_it_has_not_yet() -> None:
+    state = _container(_deed("/b", "replaced", 9, l1=3), _deed("/c", "deleted", 0, l1=5))
+    for topic, event in (("Write", "The container wrote"), ("Delete", "The container deleted")):
+        first, *_, last = (frame.say for frame in state["frames"] if frame.time == topic)
+        assert first.startswith("Before the")
+        assert last.startswith(event)
+
+
+def test_what_only_the_container_hides_is_not_the_images_waste() -> None:
+    text = describe(_container(_deed("/b", "replaced", 9, l1=3)))
+    assert "Wasted space in the image\n  none" in text
+    assert "Hidden by this container, but still stored\n        3B  /b" in text
+
+
+def test_a_larger_layer_is_a_higher_box() -> None:
+    data = _running()
+    empty = data["layers"][-1] | {"bytes": 0}
+    other = {**DATA["other"], "writable": empty}
+    state = layers_state({**data, "other": other})
+    boxes = ElementTree.fromstring(f"<g>{state['parts'][0]}</g>").iter("rect")
+    larger, smaller = (float(box.get("height")) for box in boxes if box.get("stroke") == "#009E73")
+    assert larger > 2 * smaller
+
+
+def test_the_experiment_tells_a_copy_from_a_second_write_and_a_whiteout() -> None:
+    experiment = Experiment()
+    state = experiment.update(_running(), "")
+    assert state["change"] is None
+    commands = [action["command"] for action in state["actions"] if action["group"] == "/b"]
+    assert commands == ["docker exec web sh -c 'printf x >> /b'", "docker exec web rm /b"]
+    for deed, words in (
+        (_deed("/b", "replaced", 4, l1=3), "the whole file, 4B"),
+        (_deed("/b", "replaced", 5, l1=3), "again"),
+        (_deed("/b", "deleted", 0, l1=3), "a whiteout, and its 3B stay"),
+    ):
+        state = experiment.update(_running(deed), "")
+        assert words in state["change"]["say"]
+        assert state["change"]["keys"] == ["upper:/b"]
+    assert "/b" not in [action["group"] for action in state["actions"]]
+
+
+def test_the_experiment_leaves_a_containers_own_files_alone() -> None:
+    experiment = Experiment()
+    state = experiment.update(_running(_deed("/orders.db", "added", 9)), "/orders.db")
+    assert "/orders.db" in experiment.paths
+    assert "/orders.db" not in [action["group"] for action in state["actions"]]
+    assert experiment.update(_running() | {"state": "exited"}, "")["actions"] == []
+
+
+def test_a_file_name_stays_one_word_of_the_command() -> None:
+    data, path = _running(), "/a; reboot '<b>"
+    data["layers"][0]["deeds"].append(_deed(path, "added", 1))
+    experiment = Experiment()
+    append, delete = experiment.update(data, path)["actions"][-2:]
+    assert shlex.split(shlex.split(append["command"])[-1]) == ["printf", "x", ">>", path]
+    assert shlex.split(delete["command"])[-1] == path
+    for part in layers_state(data, picked=experiment.paths, width=600)["parts"]:
+        assert ElementTree.fromstring(f"<g>{part}</g>").find(".//b") is None
 
 
 def test_a_tall_stack_is_folded() -> None:

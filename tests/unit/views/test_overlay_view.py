@@ -10,6 +10,7 @@ from xml.etree import ElementTree
 
 import pytest
 
+from labkit.views.overlay.pane_scene import pane_scene
 from labkit.views.overlay.picture import describe, draw, ladder_svg
 from labkit.views.overlay.scene import overlay_scene
 from labkit.views.overlay.state import overlay_state
@@ -48,6 +49,21 @@ def test_a_reply_within_one_node_is_at_the_bridge_when_the_bridge_forwards_it() 
     journey = overlay_state(data)["journey"]
     names = [journey["stations"][step["at"]]["name"] for step in journey["steps"]]
     assert names == ["eth0", "NAT", "bridge", "eth0"] * 2
+
+
+def test_the_view_opens_on_the_encapsulated_packet() -> None:
+    journey = overlay_state(RECORDED)["journey"]
+    assert journey["start"] == 4
+    assert journey["steps"][4]["layers"][0]["outer"]
+
+
+def test_the_narrow_scene_has_every_station_and_no_small_text() -> None:
+    journey = overlay_state(RECORDED)["journey"]
+    scene = pane_scene(journey, 600)
+    assert len(scene["steps"]) == len(journey["steps"])
+    texts = list(ElementTree.fromstring(f"<g>{''.join(scene['parts'])}</g>").iter("text"))
+    assert {"near", "NAT", "VTEP", "web.2", "VNI 4098"} <= {text.text for text in texts}
+    assert min(float(text.get("font-size")) for text in texts) == 12
 
 
 def test_headers_are_added_for_the_underlay_only() -> None:
@@ -106,6 +122,7 @@ def test_a_packet_that_the_underlay_loses_ends_there() -> None:
     data["flows"] = [flow]
     state = overlay_state(data)
     assert [step["lost"] for step in state["journey"]["steps"]] == [False] * 4 + [True]
+    assert state["journey"]["start"] == 4
     assert "LOST HERE" in describe(state)
     assert scene_texts(data)[-1]["marker"] == ["✗ lost"]
     assert state["packets"][0]["mark"] == "lost"
