@@ -20,7 +20,7 @@ export const THEME = `
   font: 13px/1.45 var(--jp-ui-font-family, system-ui, sans-serif)`;
 export const STRONG_LINE = "--line: var(--vscode-charts-lines, var(--jp-border-color1, #c4cad1))"; // after THEME
 export const WARNING = `
-  border: 1px solid #D55E00;
+  border: 1px solid var(--soft);
   border-radius: 7px;
   padding: 5px 10px;
   margin-bottom: 8px`;

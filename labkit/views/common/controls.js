@@ -18,6 +18,6 @@ export function focusedIn(container) {
 
 // Shows in `element` why a view is not live, and hides it while the view is.
 export function showWarning(element, error) {
-  element.textContent = error ? `Not live: ${error}` : "";
+  element.textContent = error ? `Still picture: ${error}` : "";
   element.hidden = !error;
 }

@@ -104,7 +104,7 @@ class DrawingView {
     const { scrollTop } = scroll;
     const rest = this.change.element; // it and what follows stay in place, to keep the focus and scroll positions
     while (root.firstChild !== rest) root.firstChild.remove();
-    if (state.error) rest.before(h("div", { class: "lkd-warn", role: "status" }, `Not live: ${state.error}`));
+    if (state.error) rest.before(h("div", { class: "lkd-warn", role: "status" }, `Still picture: ${state.error}`));
     const drawn = themed(svg || "", root);
     if (drawn) {
       scroll.replaceChildren(drawn);

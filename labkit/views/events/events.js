@@ -130,7 +130,7 @@ function render({ model, el }) {
           h("span", { class: "lke-key" }, h("i", { style: `background:${entry.colour}` }), entry.name),
         ),
       ),
-      state.error ? h("div", { class: "lke-warn", role: "alert" }, `Not live: ${state.error}`) : "",
+      state.error ? h("div", { class: "lke-warn", role: "alert" }, `Still picture: ${state.error}`) : "",
       state.rows.length
         ? lanes(state, { selected, select })
         : h("p", {}, "Nothing has happened yet: run a container and watch."),

@@ -130,7 +130,7 @@ def draw(state: Mapping[str, Any]) -> str:
     drawing = Drawing(_WIDTH, state["title"], describe(state))
     drawing.heading(_PAD, 32, state["title"], " · ".join(state["facts"]))
     y = 48.0
-    for name, _, say, height, placements in state["frames"]:
+    for name, _, say, height, placements, _ in state["frames"]:
         if name not in ("sharing", "overview", "space"):
             continue
         for _, part, left, top in placements:

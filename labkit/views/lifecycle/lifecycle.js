@@ -146,7 +146,7 @@ function render({ model, el }) {
         h("span", { class: `lkl-live${state.error ? " off" : ""}`, title: state.error ? "not live" : "live" }),
         "Life of a container",
       ),
-      ...(state.error ? [h("div", { class: "lkl-warn", role: "status" }, `Not live: ${state.error}`)] : []),
+      ...(state.error ? [h("div", { class: "lkl-warn", role: "status" }, `Still picture: ${state.error}`)] : []),
       stateDiagram(state, { selected, moved, marker }),
       containerList(state, selected, toggle),
       spoken,

@@ -79,7 +79,7 @@ class PacketsView {
     root.classList.toggle("lkpk-narrow", Boolean(state.is_narrow));
     root.replaceChildren(
       heading(state, this.model),
-      ...(state.error ? [h("div", { class: "lkpk-warn", role: "status" }, `Not live: ${state.error}`)] : []),
+      ...(state.error ? [h("div", { class: "lkpk-warn", role: "status" }, `Still picture: ${state.error}`)] : []),
       ...(route ? this.body(state, route) : [emptyNote(state)]),
     );
     this.drawStep(); // before layout is forced, or the packet would slide in from the left
