@@ -71,7 +71,7 @@ class Surface:
 
     @property
     def shows_advice(self) -> bool:
-        """Return whether a person reads the output, outside an exam."""
+        """Return whether a person reads the output, outside an exam or an incident."""
         return False
 
     @property
@@ -129,6 +129,9 @@ class Surface:
         """Write `text` to stdout, or show `html` in its place if the surface can."""
         del html
         self.out(text)
+
+    def save_with_output(self, record: Mapping[str, object]) -> None:
+        """Store JSON that is not shown with the command's output, if that is saved in a file."""
 
     def remark(self, text: str) -> None:
         """Write an informational line to stderr."""

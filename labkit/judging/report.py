@@ -18,7 +18,9 @@ __all__ = ["MIME_TYPE", "Report", "Unsaved", "format_points", "run_all"]
 
 MIME_TYPE = "application/vnd.labkit.check+json"
 
-_UNSAVED = "The grader runs only the saved notebook, so it will not see this, and may give less:"
+TERMINAL = "this ran in a terminal; the Hand in button offers to add it"
+"""The reason of an `Unsaved` command that was typed."""
+_TYPED = "Hand in offers to add your commands from the terminal, and so does `%check --add`."
 _LIVE = "This judges your lab as it is now. Hand in (`%handin`) grades your file, which counts."
 _FINISHED = "If you study alone, you have finished. In a class, only Hand in (`%handin`) counts."
 _MORE_HELP = "For more help, click Hint or run `{command}`."
@@ -75,6 +77,7 @@ class Report:
     hidden_points: float = 0.0
     """The points of the checks that only the grader runs."""
     unsaved: tuple[Unsaved, ...] = ()
+    """The work that the notebook lacks. It is saved for the instructor's review, and not shown."""
     pasted: tuple[dict[str, Any], ...] | None = None
     """The objects that the IDs in the notebook name, if its kernel has recorded them."""
     edition: str = ""
@@ -85,6 +88,15 @@ class Report:
     """The only stage that was checked. Such a report is no mark."""
     debriefs: tuple[str, ...] = ()
     """What passed checks have to say: a paragraph each, and then any commands, indented."""
+    level: int | None = None
+    """The level that the card is about. The others follow it, and the score is that of all."""
+    stop_losses: tuple[Remark, ...] = ()
+    """What a stop of the lab has removed, if a leading check is not met."""
+
+    @property
+    def leading(self) -> tuple[CheckResult, ...]:
+        """Return the results of the report's `level`, or without one, all."""
+        return tuple(r for r in self.results if self.level in (None, r.check.level))
 
     @property
     def score(self) -> float:
@@ -131,28 +143,53 @@ class Report:
         score = f"{subject}: {format_points(self.score)} of {format_points(self.max_score)}"
         if self.target:
             score += f" on {self.target}"
-        rows = [row_of(result, _points(result)) for result in self.results]
-        # Below a list of terminal commands, it would be off the screen.
+        if self.level is not None:
+            part = replace(self, results=self.leading)
+            points = describe_points({"score": part.score, "max": part.max_score})
+            score = f"Level {self.level}: {points} · {score}"
+        others = [result for result in self.results if result not in self.leading]
+        return Card(
+            Checklist(self.leading).outcome,
+            score,
+            [row_of(result, _points(result)) for result in self.leading],
+            remarks=[Remark(sentence) for sentence in self._remarks()],
+            is_score=True,
+            conclusions=self._conclusions(),
+            other_levels=[row_of(result, _points(result)) for result in others],
+            folds_rows=all(result.check.level is None for result in self.results),
+        )
+
+    def _conclusions(self) -> list[Remark]:
         remarks = [Remark(_FINISHED)] if self.passed and self.stage is None else []
-        remarks += unsaved_remarks(f"⚠ {_UNSAVED}", self.unsaved)
         for debrief in self.debriefs:
             paragraph, _, commands = debrief.partition("\n")
             remarks.append(Remark(paragraph, dedent(commands)))
-        remarks += map(Remark, self._remarks())
-        return Card(Checklist(self.results).outcome, score, rows, remarks=remarks, is_score=True)
+        remarks += self.stop_losses
+        for result in self.leading:
+            for loss in result.losses if result.outcome == "unmet" else ():
+                if loss.remedy and all(remark.button != loss.remedy for remark in remarks):
+                    remarks.append(Remark("", button=loss.remedy))
+        return remarks
 
     def __repr__(self) -> str:
         return self.card.text
 
     def _remarks(self) -> list[str]:
-        has_hints = any(r.check.has_hints for r in self.results if r.outcome == "unmet")
-        command = "%hint" if self.stage is None else f"%hint --stage {self.stage}"
+        has_hints = any(r.check.has_hints for r in self.leading if r.outcome == "unmet")
+        command = "%hint"
+        if self.stage is not None:
+            command += f" --stage {self.stage}"
+        elif self.level is not None:
+            command += f" --level {self.level}"
         remarks = [_MORE_HELP.format(command=command)] if has_hints else []
         if self.after_stop:
             remarks.append(self.after_stop)
         states = {result.state for result in self.results if not result.is_unavailable_stage}
         if self.stage is None and not self.passed and states == {"passed"}:
             remarks.append("You have finished every stage that this machine can run.")
+        # Only a replay can tell whether any other code that the notebook lacks has mattered.
+        if any(work.reason == TERMINAL for work in self.unsaved):
+            remarks.append(_TYPED)
         if self.undecided:
             points = format_points(sum(result.check.points for result in self.undecided))
             remarks.append(

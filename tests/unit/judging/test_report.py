@@ -1,9 +1,12 @@
 """What `%check` shows (docs/writing-exercises.md, docs/students.md), as text and as HTML."""
 
+import re
+from dataclasses import replace
+
 import pytest
 
 from labkit.judging.checks import Check, CheckResult, Verdict
-from labkit.judging.report import Report, Unsaved
+from labkit.judging.report import TERMINAL, Report, Unsaved
 from tests.unit.gradebook.pages.pages import parse, text
 
 CHECK = Check("web", bool, "the server runs", 2)
@@ -39,16 +42,14 @@ def test_the_text_leaves_out_a_command_to_look_with_if_there_is_none():
     assert "see with" not in repr(Report("01-x", (FAILED,)))
 
 
-def test_work_that_the_grader_will_not_see_is_shown_with_its_code():
-    shown = repr(Report("01-x", (FAILED,), unsaved=(Unsaved("in a terminal", "%docker run x"),)))
-    for part in ("in a terminal", "%docker run x", "%check --add"):
-        assert part in shown
+def test_check_does_not_guess_that_overwritten_code_mattered(show):
+    work = Unsaved("this code is no longer in the notebook", "%docker run x")
+    assert show(Report("01-x", (FAILED,), unsaved=(work,))) == show(Report("01-x", (FAILED,)))
 
 
-def test_the_end_of_the_exercise_comes_before_the_warning_about_the_grader(show):
-    work = Unsaved("in a terminal", "%docker run x")
-    shown = show(Report("01-x", (CheckResult(CHECK, "passed", 2),), unsaved=(work,)))
-    assert shown.index("you have finished") < shown.index("The grader runs only")
+def test_check_says_that_hand_in_offers_typed_commands(show):
+    shown = show(Report("01-x", (FAILED,), unsaved=(Unsaved(TERMINAL, "%docker run x"),)))
+    assert "Hand in offers to add your commands from the terminal" in shown
 
 
 def test_only_broken_checks_are_undecided():
@@ -61,3 +62,33 @@ def test_unsaved_work_is_a_pair_whose_objects_are_saved_too():
     work = Unsaved("in a terminal", "%docker rm web", ("web",))
     assert tuple(work) == ("in a terminal", "%docker rm web")
     assert Report("01-x", (), unsaved=(work,)).to_json()["unsaved"][0]["objects"] == ["web"]
+
+
+def levels(level):
+    """Return a report whose third level is solved below two that are not."""
+    titles = ["Level 1: data", "Level 2: image", "Level 3: repair", "Level 3: evidence"]
+    results = [replace(FAILED, check=replace(CHECK, title=title)) for title in titles[:2]]
+    results += [CheckResult(replace(CHECK, title=title), "passed", 2) for title in titles[2:]]
+    return Report("07-x", tuple(results), debriefs=("The cause.",), level=level)
+
+
+def test_a_levels_result_and_its_debrief_come_before_the_other_levels(show):
+    shown = show(levels(3))
+    parts = ["Level 3: 4 of 4", "07-x: 4 of 8", "Level 3: repair", "The cause.", "Level 1: data"]
+    positions = [shown.index(part) for part in parts]
+    assert positions == sorted(positions)
+    assert (levels(3).card.outcome, levels(3).score) == ("met", 4)
+
+
+def test_a_solved_level_is_not_folded_away_below_unsolved_ones():
+    html = re.sub(r"(?s)<details>.*?</details>", "", levels(None)._repr_html_())
+    assert "Level 3: repair" in html
+
+
+def test_a_remedy_is_a_button_with_its_command_as_the_fallback():
+    loss = Verdict(False, "all orders", "one is lost", remedy=("Start <again>", '%lab x "y"'))
+    report = Report("07-x", (CheckResult(CHECK, "failed", 0, (loss,)),))
+    assert 'Start <again>: run `%lab x "y"`' in repr(report)
+    html = report._repr_html_()
+    assert 'data-command="%lab x &quot;y&quot;"' in html
+    assert "Start &lt;again&gt;: run <code>" in html
