@@ -6,16 +6,12 @@ from playwright.sync_api import expect
 
 from labkit.coursefiles.files import chapter_document
 from labkit.outline.lesson import read_lesson
-from tests.browser.audit import audit
+from tests.browser.audit import audit, smallest_text
 from tests.browser.conftest import running_lab
 from tests.browser.panel import Learner
 from tests.browser.test_tutor_display import RUN
 
 pytestmark = pytest.mark.slow
-
-SMALLEST_TEXT = """root => Math.min(...[...root.querySelectorAll('svg text')].map(
-    text => parseFloat(getComputedStyle(text).fontSize) * text.getScreenCTM().a))"""
-expect.set_options(timeout=30_000)
 
 
 @pytest.fixture(scope="module")
@@ -44,6 +40,7 @@ class Experimenter(Learner):
 
     def run_through(self, text):
         """Run the next cells, up to the first that contains `text`."""
+        self.page.locator(".jp-Notebook").focus()  # it may be in the view
         steps = {step.id: step for step in self.lesson.steps}
         for index, cell in list(enumerate(self.cells))[self.position :]:
             if cell.cell_type != "code":
@@ -74,10 +71,10 @@ class Experimenter(Learner):
 
     def look(self, name, change):
         """Wait for the sentence about a change, and check that the picture is legible."""
-        expect(self.change).to_contain_text(change)
+        expect(self.change).to_contain_text(change, timeout=30_000)
         self.page.wait_for_timeout(1200)  # its parts move and fade in
         self.picture(name)
-        assert self.view.evaluate(SMALLEST_TEXT) >= 11.99
+        assert smallest_text(self.view) >= (12,)
         assert audit(self.view) == []
 
 
@@ -88,7 +85,7 @@ def test_walls_appear_and_a_guest_shares_what_the_learner_chooses(browser, cours
         learner.view.get_by_text("A wall separates").wait_for()
         learner.run_through('unshare("uts")')
         learner.look("walls-uts", "its own host name")
-        learner.run_through('unshare("pid")')
+        learner.run_through("echo $PPID")
         learner.look("walls-pid", 'called unshare("pid")')
         expect(learner.view.locator(".lk-changed")).to_contain_text("PID 1:")
         learner.run_through("ip link")
@@ -127,7 +124,9 @@ def test_a_write_makes_a_copy_and_a_deletion_a_whiteout(browser, course):
         expect(learner.view.locator(".lk-changed")).to_contain_text("whiteout")
         learner.skip_through("rm /data/film")
         learner.run_through("rm -f cut twin")
-        expect(learner.view.get_by_role("button", name="Delete the file")).to_have_count(0)
+        expect(learner.view.get_by_role("button", name="Delete the file")).to_have_count(
+            0, timeout=30_000
+        )
         learner.picture("layers-removed")
 
 

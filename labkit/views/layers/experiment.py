@@ -20,9 +20,8 @@ from labkit.views.common.svg import Shapes, fit
 from labkit.views.layers.stack import MERGED_Y, draw_stack, extra_height, label_width, size_of
 from labkit.views.layers.steps import is_full_copy, read_rank, visible_files
 
-__all__ = ["INIT_LAYER", "Experiment", "draw_experiment"]
+__all__ = ["Experiment", "draw_experiment"]
 
-INIT_LAYER = "The init layer holds only the engine’s mount points, such as /etc/hosts."
 _COLUMNS, _CARD_H = 3, 36
 _HEADROOM = 20
 """The part of the stack's heading that a one-line heading leaves unused."""
@@ -123,12 +122,12 @@ def _sentence(data: Data, path: str, entry: Entry, *, is_first: bool) -> str:
             f"{actor} deleted {path}. Layer {source} is read-only, so OverlayFS hid the file with "
             f"a whiteout, and its {size} stay there."
         )
-    if is_first:
-        return (
-            f"{actor} wrote to {path}. Layer {source} is read-only, so OverlayFS put a version of "
-            f"the whole file, {size_of(entry['bytes'])}, into the writable layer."
-        )
-    return f"{actor} wrote to {path} again. The copy exists, so nothing more was copied."
+    if not is_first:
+        return f"{actor} wrote to {path} again. The copy exists, so nothing more was copied."
+    result = f"copied the whole file, {size}, into the writable layer"
+    if entry["bytes"] < entry["hidden"][0]["bytes"]:  # the process has replaced its content
+        result = "put the new version into the writable layer"
+    return f"{actor} wrote to {path}. Layer {source} is read-only, so OverlayFS {result}."
 
 
 def draw_experiment(
@@ -146,7 +145,7 @@ def draw_experiment(
         column = _Column(path, files[path], min(200, pitch - 10), layers)
         x = left + number * pitch + (pitch - column.width) / 2
         placements.append(Placed(f"file:{path}", pool.add(column.draw(middles)), x, -_HEADROOM))
-    caption = f"Pick a file, here or under Details, and change it. {INIT_LAYER}"
+    caption = "Pick a file in the picture or under Details, and change it with the buttons below."
     if is_full_copy(data):
         caption = "The lab cannot use overlayfs here, so the container has a copy of every file."
     return Frame("experiment", "Try it", caption, height - _HEADROOM, placements)

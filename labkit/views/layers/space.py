@@ -125,10 +125,10 @@ def draw_space(state: Mapping[str, Any], width: float = WIDTH) -> tuple[Shapes, 
             "are stored and downloaded, but hidden. "
             "Only the step that creates a file can free its space."
         )
-        if space["waste"]:
-            caption += f" The list begins with {space['waste'][0]['path']}."
     if space["hidden"]:
         caption += " What the container has replaced or deleted stays in the image’s layers."
+    if wasted and space["waste"]:
+        caption += f" The list begins with {space['waste'][0]['path']}."
     return shapes, max(left_height, y), caption
 
 

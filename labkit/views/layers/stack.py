@@ -17,8 +17,8 @@ __all__ = ["MERGED_Y", "draw_sharing", "draw_stack", "extra_height", "label_widt
 MERGED_Y = 68
 """The middle of the band that shows the merged view."""
 _BAND_H, _THIN_H, _GAP = 48, 24, 5
-_HEIGHT_OF_ALL_BYTES = 80
-"""The height that a stack's layers share in proportion to their sizes, beyond their labels'."""
+_IMAGE_H = 36
+"""The height that stands for the size of the whole image, beyond what the labels need."""
 _BANDS_MAX, _TOWER_MAX = 6, 3
 
 Layer = Mapping[str, Any]
@@ -35,8 +35,12 @@ def label_width(width: float) -> float:
 
 
 def extra_height(size: int, layers: Sequence[Layer]) -> float:
-    """Return the height that stands for `size` bytes in a drawing of `layers`."""
-    return round(_HEIGHT_OF_ALL_BYTES * size / max(1, size, sum(each["bytes"] for each in layers)))
+    """Return the height that stands for `size` bytes in a drawing of `layers`.
+
+    The scale is the image's, so that its layers stay as they are when a container writes.
+    """
+    image_bytes = sum(layer["bytes"] for layer in layers if layer["kind"] == "image")
+    return round(_IMAGE_H * size / max(1, size, image_bytes))
 
 
 def draw_stack(
@@ -55,7 +59,9 @@ def draw_stack(
     is_container = layers[0]["kind"] == "writable"
     diagram.region(shapes, 1, MERGED_Y - _BAND_H / 2, width - 2, _BAND_H)
     title = f"What {'the' if is_container else 'a'} container sees"
-    shapes.text(10, MERGED_Y - 3, title, size=13.5 if width >= WIDTH else 12, classes="b")
+    if width < WIDTH:
+        title = title.removeprefix("What ").capitalize()
+    shapes.text(10, MERGED_Y - 3, title, size=13.5, classes="b")
     shapes.text(10, MERGED_Y + 14, "all layers, merged", classes="s")
     ranked = sorted(
         (layer for layer in layers if layer["number"] in needed or not _is_thin(layer)),
@@ -173,7 +179,7 @@ def draw_sharing(state: Mapping[str, Any], width: float = WIDTH) -> tuple[Shapes
 
 def _box_height(layer: Layer, everything: Sequence[Layer]) -> float:
     """Return the height of a layer in a tower. A small one has room for a single line."""
-    return _THIN_H + 1.5 * extra_height(layer["bytes"], everything)
+    return _THIN_H + 2 * extra_height(layer["bytes"], everything)
 
 
 def _tower_height(layers: Sequence[Layer], everything: Sequence[Layer]) -> float:

@@ -13,7 +13,7 @@ from typing import Any
 from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH, Frame, Placed, ShapePool
 from labkit.views.common.svg import Shapes, fit
-from labkit.views.layers.experiment import INIT_LAYER, draw_experiment
+from labkit.views.layers.experiment import draw_experiment
 from labkit.views.layers.mounts import draw_mounts, mount_sentence
 from labkit.views.layers.space import draw_space
 from labkit.views.layers.stack import (
@@ -156,7 +156,10 @@ def _stack_frames(
     if state["is_read_only"]:
         overview += "The root is read-only: no layer changes."
     elif state["kind"] == "container":
-        overview += f"Only the writable layer ever changes. {INIT_LAYER}"
+        overview += (
+            "Only the writable layer ever changes. The init layer holds only the mount points that "
+            "the engine adds, such as /etc/hosts."
+        )
     else:
         overview += "A layer can hide a file of a lower layer, but never removes it."
     if is_full_copy(data):

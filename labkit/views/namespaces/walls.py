@@ -22,7 +22,7 @@ WORDS = {
     "mnt": "mounts",
     "net": "network",
     "ipc": "messages",
-    "cgroup": "view of cgroups",
+    "cgroup": "cgroup tree",
     "user": "user IDs",
 }
 """What each kind of namespace holds, in the order in which the course introduces them."""

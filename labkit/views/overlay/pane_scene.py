@@ -182,7 +182,7 @@ def _headers(
         shapes.text(x + 5, _TITLE_H + 14, fit(name, room), classes="b")
         lines = [f"{line} {names.get(line, '')}".rstrip() for line in layer["lines"]]
         if layer["name"] == "payload":
-            lines = wrap(lines[0], int(room / 6.4), max_lines=2, placeholder="…")
+            lines = wrap(lines[0], int(room / 6.8), max_lines=2, placeholder="…")
         else:
             lines[1:] = [f"→ {line}" for line in lines[1:]]
         for number, line in enumerate(lines):

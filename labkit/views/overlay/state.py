@@ -578,7 +578,7 @@ def _layers(hop: Mapping[str, Any], flow: Mapping[str, Any]) -> list[JsonDict]:
     layers += [{**layer, "outer": False} for layer in _headers(hop["headers"], flow["protocol"])]
     payload = flow["payload"]
     if echo := re.search(r"^ICMP.* (echo request|echo reply)", flow["summary"]):
-        text = f"ping: {echo[1]} with {payload['bytes']} bytes of data"
+        text = f"ping: {echo[1]}, {payload['bytes']} bytes of data"
         layers.append({"name": "payload", "lines": [text], "outer": False})
     elif payload["bytes"]:
         text = payload["opening"] or f"{payload['bytes']} bytes"

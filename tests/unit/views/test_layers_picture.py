@@ -207,6 +207,7 @@ def test_what_only_the_container_hides_is_not_the_images_waste() -> None:
 
 def test_a_larger_layer_is_a_higher_box() -> None:
     data = _running()
+    data["layers"][-1]["bytes"] = data["layers"][0]["bytes"]
     empty = data["layers"][-1] | {"bytes": 0}
     other = {**DATA["other"], "writable": empty}
     state = layers_state({**data, "other": other})
@@ -222,7 +223,7 @@ def test_the_experiment_tells_a_copy_from_a_second_write_and_a_whiteout() -> Non
     commands = [action["command"] for action in state["actions"] if action["group"] == "/b"]
     assert commands == ["docker exec web sh -c 'printf x >> /b'", "docker exec web rm /b"]
     for deed, words in (
-        (_deed("/b", "replaced", 4, l1=3), "the whole file, 4B"),
+        (_deed("/b", "replaced", 4, l1=3), "copied the whole file, 3B"),
         (_deed("/b", "replaced", 5, l1=3), "again"),
         (_deed("/b", "deleted", 0, l1=3), "a whiteout, and its 3B stay"),
     ):
