@@ -93,7 +93,7 @@ def test_chapter_01_runs_and_its_namespaces_view_is_on_the_screen(chapter):
     page.page.wait_for_function(ALL_DONE, timeout=120_000)
     assert page.errors() == []
     view = page.page.locator(".lk-dock .lkn")
-    view.get_by_text("Container guest").wait_for()
+    view.locator("svg text", has_text="Container guest").wait_for()
     view.locator("summary").click()
     container = view.locator(".lkn-card[aria-label='container sleeper']")
     container.wait_for(timeout=60_000)

@@ -14,7 +14,7 @@ from tests.browser.test_tutor_display import RUN
 pytestmark = pytest.mark.slow
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def course():
     with running_lab(has_course=True) as lab:
         yield lab
@@ -40,7 +40,7 @@ class Experimenter(Learner):
 
     def run_through(self, text):
         """Run the next cells, up to the first that contains `text`."""
-        self.page.locator(".jp-Notebook").focus()  # it may be in the view
+        self.select({"id": self.cells[self.position].id})  # the focus may be in the view
         steps = {step.id: step for step in self.lesson.steps}
         for index, cell in list(enumerate(self.cells))[self.position :]:
             if cell.cell_type != "code":
@@ -76,6 +76,8 @@ class Experimenter(Learner):
         self.picture(name)
         assert smallest_text(self.view) >= (12,)
         assert audit(self.view) == []
+        for command in self.view.locator(".lka-result code").all():
+            expect(command).to_be_in_viewport()
 
 
 def test_walls_appear_and_a_guest_shares_what_the_learner_chooses(browser, course):
@@ -92,7 +94,7 @@ def test_walls_appear_and_a_guest_shares_what_the_learner_chooses(browser, cours
         learner.look("walls-net", 'called unshare("net")')
         learner.start_part(3)
         learner.run_through("mine sleeper --dock")
-        learner.view.get_by_text("Container sleeper").wait_for()
+        learner.view.get_by_role("img", name="host name of sleeper").wait_for()
         learner.look("walls-before-guest", "")
         learner.act("the network of sleeper", is_asked=True)
         learner.see_output("Result: only its own")
