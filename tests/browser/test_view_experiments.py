@@ -101,7 +101,7 @@ def test_walls_appear_and_a_guest_shares_what_the_learner_chooses(browser, cours
         learner.look("walls-guest-network", "share the network with sleeper")
         learner.act("Remove guest")
         learner.act("the processes of sleeper")
-        learner.look("walls-guest-processes", "share the processes with sleeper")
+        learner.look("walls-guest-processes", "share the process list with sleeper")
         expect(learner.view.locator(".lk-changed")).to_contain_text("sleep 1d")
         expect(learner.view.locator(".lk-changed")).to_contain_text("sleep 2d")
 

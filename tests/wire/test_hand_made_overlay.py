@@ -103,7 +103,9 @@ def test_two_bridges_become_one_network(lab: Lab, client: LabClient, world: Worl
     assert [entry["host"] for entry in used] == [address["right"]]
 
 
-def test_a_tunnel_is_drawn_whole_without_one_of_its_ends(client: LabClient) -> None:
+def test_a_tunnel_is_drawn_whole_without_one_of_its_ends(
+    lab: Lab, client: LabClient, world: World
+) -> None:
     """It uses the tunnel of the test above."""
     right = IPRoute("right", client=client)
     right.link("del", index=right.link_lookup(ifname="t0")[0])
@@ -116,6 +118,18 @@ def test_a_tunnel_is_drawn_whole_without_one_of_its_ends(client: LabClient) -> N
     assert journey["outcome"].endswith(
         "was last seen at eth0 on right. right has no VXLAN device for shop0."
     )
+
+    # A new container does not know the MAC address, so its ping never gets beyond ARP.
+    docker = ("-H", f"unix://{lab.paths.run}/nodes/left/docker.sock")
+    here = ("--network", "shop", "--ip", "10.9.0.13", "--stop-timeout", "0")
+    lab.ok(*docker, "run", "-d", "--name", "new", *here, "busybox", "sleep", "1d")
+    capture = client.json("POST", "/v1/captures", {"target": "left/new", "nodes": True})
+    assert world.on("left").exec("new", ["ping", "-c", "1", "-W", "4", "10.9.0.12"]).exit_code == 1
+    client.json("POST", f"/v1/captures/{capture['id']}/stop")
+    _, text = render_static("overlay", client, [capture["id"]])
+    assert "The ARP request was last seen at eth0 on right." in text
+    assert "VXLAN VNI 42 | Ethernet" in text
+    assert "payload ARP: who has 10.9.0.12?" in text
 
     left = IPRoute("left", client=client)
     left.link("set", index=left.link_lookup(ifname="t0")[0], state="down")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.errors import NotFound
 from labkit.views.common.base import LiveView, Pane, view_module
 from labkit.views.common.frames import WIDTH
 from labkit.views.layers.experiment import Experiment
@@ -40,7 +41,14 @@ class LayersView(LiveView):
 
         def ask() -> dict[str, Any]:
             query = query_of(words, sorted(self._open)) | {"filter": self._filter}
-            return dict(client.json("GET", "/v1/views/layers", query=query))
+            try:
+                return dict(client.json("GET", "/v1/views/layers", query=query))
+            except NotFound:
+                if self._drawn_from is None:
+                    raise
+                # The daemon would miss an image of the removed container's name.
+                names = [query[key] for key in ("of", "other") if key in query]
+                raise NotFound(f"{' or '.join(names)} has been removed") from None
 
         def fetch() -> dict[str, Any]:
             data = ask()

@@ -18,7 +18,7 @@ __all__ = ["WORDS", "draw_walls", "room_key"]
 
 WORDS = {
     "uts": "host name",
-    "pid": "processes",
+    "pid": "process list",
     "mnt": "mounts",
     "net": "network",
     "ipc": "messages",

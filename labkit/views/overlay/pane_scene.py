@@ -47,14 +47,15 @@ def pane_scene(journey: Journey, width: float) -> JsonDict:
     topology, spots, underlay_y = _topology(journey, width)
     background = Placed("topology", pool.add(topology), 0, 0)
     packet_y = underlay_y + _UNDERLAY_H / 2 + 8
+    # The trail is all that the capture has seen, so that no step looks like the packet's end.
+    reached = max((step["at"] for step in journey["steps"]), default=0)
+    trail = Shapes()
+    trail.raw(
+        f'<path d="{_path(journey, spots[: reached + 1], underlay_y)}" fill="none" '
+        f'stroke="{diagram.WORK}" stroke-opacity=".55" stroke-width="9"/>'
+    )
     steps = []
-    for number, step in enumerate(journey["steps"]):
-        reached = max(earlier["at"] for earlier in journey["steps"][: number + 1])
-        trail = Shapes()
-        trail.raw(
-            f'<path d="{_path(journey, spots[: reached + 1], underlay_y)}" fill="none" '
-            f'stroke="{diagram.WORK}" stroke-opacity=".55" stroke-width="9"/>'
-        )
+    for step in journey["steps"]:
         placements = [Placed("trail", pool.add(trail), 0, 0), background]
         placements += _position(step, spots[step["at"]], pool)
         placements += _packet(journey, step, width, packet_y, pool)
@@ -116,7 +117,7 @@ def _station(shapes: Shapes, station: JsonDict, spot: _Spot, node: JsonDict) -> 
     elif station.get("label"):
         name, note = station["label"], station.get("note", name)
     if fault := station.get("fault"):
-        note = f"✗ {fault}"
+        note = fault
     left, top = spot.x - spot.width / 2, spot.y - _BOX_H / 2
     shapes.raw(f'<g data-id="{station_key(station)}">')
     shapes.rect(left, top, spot.width, _BOX_H, fill="var(--back)")
@@ -139,7 +140,7 @@ def _position(step: JsonDict, spot: _Spot, pool: ShapePool) -> Iterator[Placed]:
     yield Placed("halo", pool.add(halo), spot.x, spot.y)
     if step["lost"]:
         small = Shapes()
-        small.text(-32, 5, "✗ ends here", classes="b")
+        small.text(-32, 5, "✗ lost", size=14, classes="b")
     else:
         small = marker(step, is_wrapped=step["layers"][0]["outer"], has_arrow=False)
     yield Placed("marker", pool.add(small), spot.x + spot.width / 2 + 39, spot.y)

@@ -254,8 +254,8 @@ def _extend_to_tunnel(journey: JsonDict, path: TunnelPath) -> None:
             for station in stations:
                 if station.get("lacks_default"):
                     journey["outcome"] += (
-                        f" The VTEP on {station['node']} used an entry that it has learned. Only "
-                        "frames to everyone, such as ARP requests, need the default entry."
+                        f" The VTEP on {station['node']} has an entry for this MAC address. Only "
+                        "other frames, such as ARP requests, need the default entry."
                     )
         return
     here = stations[last["at"]]

@@ -99,7 +99,7 @@ def _fault(end: JsonDict, sending_end: JsonDict | None = None) -> Fault | None:
     if not end["is_up"]:
         return Fault("switched off", f"{device} is switched off.")
     if not end["is_attached"]:
-        return Fault("not on the bridge", f"{device} is not attached to {end['bridge']}.")
+        return Fault("detached", f"{device} is not attached to {end['bridge']}.")
     for key, name in (("vni", "VNI"), ("port", "UDP port")):
         if sending_end and sending_end["device"] and end[key] != sending_end[key]:
             sentence = f"{device} accepts {name} {end[key]}, not {sending_end[key]}."

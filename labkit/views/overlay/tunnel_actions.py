@@ -11,20 +11,27 @@ from labkit.views.overlay.tunnel import DEFAULT_MAC, TunnelPath, default_hosts, 
 __all__ = ["tunnel_actions", "tunnel_change"]
 
 
-def tunnel_actions(path: TunnelPath) -> list[dict[str, str]]:
-    """Return the ways to break the tunnel, to send a ping through it, and to mend it."""
+def tunnel_actions(path: TunnelPath, seen_intact: set[tuple[str, int]]) -> list[dict[str, str]]:
+    """Return the ways to break one piece of the tunnel, or else to mend it, and to send a ping.
+
+    `seen_intact` collects the pieces that the view has seen working. Only those can be mended: a
+    fault that was there before may be an exercise's.
+    """
     breaks, repairs = [], []
     for end, peer in ((path.near, path.far), (path.far, path.near)):
-        for is_intact, label, argv in _switches(end, peer) if end["device"] else ():
+        switches = _switches(end, peer) if end["device"] else ()
+        for number, (is_intact, label, argv) in enumerate(switches):
             command = ["labkit", "host", "--node", end["context"], *argv]
             if is_intact:
+                seen_intact.add((end["node"], number))
                 breaks.append(action(f"{end['node']}: {label}", command, menu="Break"))
-            else:
+            elif (end["node"], number) in seen_intact:
                 repairs.append(action(f"Mend {end['node']}: {label}", command))
     node = path.near["context"]
-    capture = ["labkit", "capture", "--overlay", "--all-hops", f"{node}/{path.sender}", "--"]
+    capture = ["labkit", "capture", "--overlay", "--all-hops", f"{node}/{path.sender}"]
+    capture += ["icmp", "or", "arp", "--"]
     ping = ["docker", "--context", node, "exec", path.sender, "ping", "-c", "1", "-W", "3"]
-    return [*breaks, action("Send a ping", [*capture, *ping, path.target]), *repairs]
+    return [*(repairs or breaks), action("Send a ping", [*capture, *ping, path.target])]
 
 
 def _switches(end: JsonDict, peer: JsonDict) -> Iterator[tuple[bool, str, list[str]]]:

@@ -42,6 +42,7 @@ class OverlayView(PacketsView):
         self._change: JsonDict | None = None
         """Its latest change, if that is newer than the capture."""
         self._examined = {identifier}
+        self._seen_intact: set[tuple[str, int]] = set()
         self._scene_source: object = None
         self._scene: JsonDict | None = None
         listings = panel_listings(OVERLAY_STEPS)
@@ -87,7 +88,11 @@ class OverlayView(PacketsView):
         )
         change = tunnel_change([previous.near, previous.far], [path.near, path.far])
         self._change = change or self._change
-        state: JsonDict = {"actions": tunnel_actions(path), "facts": [], "note": ""}
+        state: JsonDict = {
+            "actions": tunnel_actions(path, self._seen_intact),
+            "facts": [],
+            "note": "",
+        }
         if self._change is None:
             return state | {"change": {"keys": [], "say": journey["outcome"]}}
         say = f"{self._change['say']} Send a ping to see how far it gets."

@@ -104,13 +104,14 @@ class PacketsView {
     const ladder = headerLadder(picture(route.ladder, root), steps);
     stage.setAttribute("viewBox", state.scene.box);
     stage.style.maxWidth = `${state.scene.box.split(" ")[2]}px`;
-    // The outcome in a user's tunnel is its `change`, beside the actions.
+    // The outcome in a user's tunnel is its `change`.
     const isProminent = (route.lost || route.has_caveat) && !state.change;
     details.replaceChildren(this.summary, list, ...(isProminent ? [] : [outcome]), ladder);
     const notes = state.note ? [h("div", { class: "lkpk-end" }, state.note)] : [];
-    const scene = [stage, this.change.element, this.actions.element];
-    if (!route.steps.length) return scene;
-    return [...notes, ...(isProminent ? [outcome] : []), steps.bar, ...scene, this.source.element, details];
+    const { change, actions, source } = this;
+    if (!route.steps.length) return [change.element, stage, actions.element];
+    if (isProminent) notes.push(outcome);
+    return [...notes, change.element, steps.bar, stage, actions.element, source.element, details];
   }
 
   // Updates only the elements that change between steps.
