@@ -77,7 +77,7 @@ def draw_walls(
         y += height + _GAP
     if omitted := groups[len(shown) :]:
         names = ", ".join(group["name"] for group in omitted)
-        labels.text(0, y + 13, fit(f"No room for: {names}", width), classes="s")
+        labels.text(0, y + 13, fit(f"Not shown: {names}", width), classes="s")
         y += 20
     return [Placed("labels", pool.add(labels), 0, 0), *placements], y + 2, " ".join(sentences)
 

@@ -314,11 +314,10 @@ def _without_strays(capture: Capture, hops: list[Captured]) -> list[Captured]:
         if place.kind == "container":
             return hop.is_stray
         interface = place.interfaces.get(hop.interface)
-        return (
-            hop.direction == "out"
-            and interface is not None
-            and interface.container in flooded_containers
-        )
+        if hop.direction != "out" or interface is None:
+            return False
+        prefix = f"{place.name}/" if capture.spans_nodes else ""
+        return prefix + interface.container in flooded_containers
 
     return [hop for hop in hops if not is_flooded_copy(hop)] or hops
 
