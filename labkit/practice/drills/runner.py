@@ -293,15 +293,17 @@ class Runner:
 
     def restore_faults(self) -> str:
         """Put back the faults that a stop has healed, and return a sentence if there were any."""
+        app, has_lost_parts = self.drill.values["app"], self.relapses.has_lost_parts()
+        if has_lost_parts:
+            self.run(self.drill.scenario.after_stop, check=False)
         faults = self.relapses.take_healed()
         if not faults:
-            return ""
+            return f"What the stop had removed from {app} is back." if has_lost_parts else ""
         for relapse in filter(None, (fault.relapse for fault in faults)):
             with self._broken_files(relapse.files):
                 # The learner may have broken more, so that a command fails.
                 self.run(relapse.script, check=False)
         wait_until(lambda: all(map(self._shows, faults)), _SETTLE_S, every_s=_POLL_S)
-        app = self.drill.values["app"]
         if self.drill.is_solved(self.world):
             self.relapses.watch([])
             return f"The stop has ended a fault of {app}, and your changes keep it from returning."
@@ -424,13 +426,19 @@ class Runner:
         `with_work` also removes what the learner has added to it (`remove_drill`).
         """
         is_kubernetes = self.drill.scenario.name == "kubernetes"
-        if is_kubernetes and self._lab.json("GET", "/v1/kube")["state"] != "absent":
+        state = self._lab.json("GET", "/v1/kube")["state"] if is_kubernetes else "absent"
+        if state == "stopped":
             self._start_cluster()
-            for disturbance in self.drill.disturbances:  # of a check that was killed
-                disturbance.undo(App(self.world, self.drill.scenario, self.drill.values))
         if self.directory.exists():
             for fault in self.drill.faults:
                 self.run(fault.undo, check=False)
+        if state != "absent":
+            self._start_cluster()  # a damaged control plane works only after the undo
+            app = App(self.world, self.drill.scenario, self.drill.values)
+            for disturbance in self.drill.disturbances:  # of a check that was killed
+                disturbance.undo(app)
+            if self.drill.scenario.restoration and self.directory.exists():
+                self.run(self.drill.scenario.restoration(app), check=False)
         self.relapses.remove()
         return remove_drill(self.drill, self.directory, with_work=with_work)
 
