@@ -2,8 +2,8 @@
 
     python -m tests.bench.bench_view_latency [--rounds N] [--pause SECONDS]
 
-Both are on one page in Chromium. A time runs from the start of the command, or from the click, until
-the page has the new text. So it includes the command itself, whose duration is listed too.
+Both are on one page in Chromium. A time runs from the start of the command, or from the click,
+until the page has the new text. So it includes the command itself, whose duration is listed too.
 """
 
 import argparse
