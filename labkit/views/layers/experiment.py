@@ -99,8 +99,8 @@ def _first_files(files: Data, top: int) -> list[str]:
     """Return the largest files of the image's upper layers, and then small ones of its lowest."""
 
     def image_version(path: str) -> Entry:
-        entry = files[path]
-        return entry["hidden"][0] if _holder(entry) == top and entry["hidden"] else entry
+        entry: Entry = files[path]
+        return next(iter(entry["hidden"]), entry) if _holder(entry) == top else entry
 
     upper = [path for path in files if 1 < image_version(path)["layer"] < top]
     upper.sort(key=lambda path: -image_version(path)["bytes"])
@@ -169,22 +169,21 @@ class _Column:
             self._card(MERGED_Y, 0, (name, f"from layer {holder}"), diagram.PLAIN)
         else:
             self._card(MERGED_Y, 0, ("no such file", ""), diagram.BAD)
-        if original:
-            note = (
-                f"{size_of(original['bytes'])} · {'unchanged' if entry['layer'] else 'still here'}"
-            )
-            below = self._card(middles[original["layer"]], original["bytes"], (name, note))
         shapes.raw(f'<g data-id="upper:{escape(self._path)}">')
-        if not entry["layer"]:
-            self._card(middles[holder], 0, ("✕ whiteout", "0B"), diagram.BAD)
-        else:
+        if entry["layer"]:
             note = size_of(entry["bytes"]) + (" · copy" if is_own and original else "")
             colour = diagram.WORK if is_own else diagram.DATA
-            above = self._card(middles[holder], entry["bytes"], (name, note), colour)
+            _, bottom = self._card(middles[holder], entry["bytes"], (name, note), colour)
+        else:
+            _, bottom = self._card(middles[holder], 0, ("✕ whiteout", "0B"), diagram.BAD)
         shapes.raw("</g>")
-        if is_own and original and entry["layer"]:
-            x = self.width / 2
-            diagram.arrow(shapes, (x, below[0]), (x, above[1]), colour=diagram.WORK, weight=2.4)
+        if original:
+            fate = "unchanged" if entry["layer"] else "still here"
+            note = f"{size_of(original['bytes'])} · {fate}"
+            top, _ = self._card(middles[original["layer"]], original["bytes"], (name, note))
+            if is_own and entry["layer"]:
+                x = self.width / 2
+                diagram.arrow(shapes, (x, top), (x, bottom), colour=diagram.WORK, weight=2.4)
         return shapes
 
     def _card(

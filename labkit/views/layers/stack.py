@@ -90,7 +90,7 @@ def draw_stack(
 
 def _is_thin(layer: Layer) -> bool:
     """Return whether a layer holds no file of an image or a container."""
-    return layer["kind"] == "init" or (layer["kind"] == "writable" and layer["is_empty"])
+    return bool(layer["is_empty"] if layer["kind"] == "writable" else layer["kind"] == "init")
 
 
 def _colour(layer: Layer) -> str:
