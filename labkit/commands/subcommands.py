@@ -266,9 +266,10 @@ MORE = {
     ),
     "completion": Entry("Set up Tab completion in bash, zsh or fish", terminal="completion:main"),
     "control": Entry(
-        "Run your controller or scheduler on the cluster",
+        "Be the cluster's controller and scheduler, by hand or with your code",
+        terminal="practice.manual_control:run_in_terminal",
         magic="controller:control",
-        operands="[FUNCTION|FILE|stop]",
+        operands="[COMMAND|FUNCTION|FILE|stop]",
     ),
     "elections": Entry(
         "Time the leader elections of a simulated Raft cluster",

@@ -36,6 +36,7 @@ from labkit.cluster.kube.controllers.resource_quota import ResourceQuotaControll
 from labkit.cluster.kube.controllers.statefulset import StatefulSetController
 from labkit.cluster.kube.controllers.system_pods import SystemPodController
 from labkit.cluster.kube.kubelet.hollow import HollowKubelets
+from labkit.cluster.kube.manual_control import LeaseExpiry, Switchable
 from labkit.cluster.kube.scheduler.controller import Scheduler
 
 __all__ = ["UNWATCHED_RESOURCES", "controllers"]
@@ -59,7 +60,7 @@ def controllers(
         "daemonset-controller": DaemonSetController(),
         "disruption-controller": DisruptionController(),
         "customresource-controller": CustomResourceDefinitionController(),
-        "default-scheduler": Scheduler(),
+        "default-scheduler": Switchable(Scheduler()),
         "deployment-controller": DeploymentController(),
         "endpoint-controller": EndpointsController(),
         "endpoint-slice-controller": EndpointSliceController(),
@@ -71,11 +72,12 @@ def controllers(
         "nginx-ingress-controller": IngressController(*anybody),
         "job-controller": JobController(),
         "kubelet": HollowKubelets(),
+        "manual-control-expiry": LeaseExpiry(),
         "namespace-controller": NamespaceController(authority),
         "node-controller": NodeLifecycleController(),
         "persistentvolume-controller": PersistentVolumeController(folder),
         "pod-garbage-collector": PodGcController(),
-        "replicaset-controller": ReplicaSetController(),
+        "replicaset-controller": Switchable(ReplicaSetController(), "replicasets.apps"),
         "replication-controller": ReplicaSetController("replicationcontrollers"),
         "resourcequota-controller": ResourceQuotaController(),
         "service-controller": LoadBalancerController(),

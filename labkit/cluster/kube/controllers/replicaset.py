@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
 from labkit.base.types import Json
@@ -76,7 +76,7 @@ class ReplicaSetController:
         if not replica_set.value["metadata"].get("deletionTimestamp"):
             missing = int(replica_set.value["spec"].get("replicas", 1)) - len(active)
             if missing > 0:
-                names = child_names(replica_set, pods, f"{replica_set.value['metadata']['name']}-")
+                names = _free_names(view, replica_set, pods)
                 headroom = max_replicas(view.count("nodes")) - len(active)
                 for _ in range(min(missing, BURST, headroom)):
                     pod = pod_from(replica_set.value, next(names))
@@ -103,6 +103,14 @@ def creation_failed(owner: Json, why: str, now: float) -> list[Json]:
     if condition({"conditions": conditions}, FAILURE) is not None:
         return list(conditions)
     return with_condition(conditions, FAILURE, "True", now, reason="FailedCreate", message=why)
+
+
+def _free_names(view: View, owner: Object, pods: Sequence[Object]) -> Iterator[str]:
+    """Yield names for new pods. A released pod keeps the name that its replacement would get."""
+    _, namespace, owner_name = owner.key.split("/")
+    for name in child_names(owner, pods, f"{owner_name}-"):
+        if view.get(f"pods/{namespace}/{name}") is None:
+            yield name
 
 
 def _event(owner: Object, reason: str, verb: str, pod: Json) -> Event:

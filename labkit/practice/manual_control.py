@@ -1,0 +1,179 @@
+"""`labkit control off|on|create|bind|churn`: do the work of two controllers by hand."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from labkit.base.errors import Conflict, NotFound
+from labkit.base.paths import LabPaths
+from labkit.client.kube import KubeClient
+from labkit.client.kube_api import KubeApi
+from labkit.client.kubeconfig import KubeContext, read_context
+from labkit.commands.grammar.dispatch import dispatch
+from labkit.commands.grammar.tree import Call, Command, Tree
+from labkit.controller.manual import Hold, Moves, is_manual, switch_on
+from labkit.targets.selection import other_cluster
+
+if TYPE_CHECKING:
+    from labkit.client import LabClient
+    from labkit.commands.surface import Surface
+
+__all__ = ["OFF", "TABLE", "run", "run_in_terminal", "switch_off"]
+
+_NAMESPACE = "-n, --namespace string | Namespace of the objects; by default, that of your context"
+TABLE = Tree(
+    program="control",
+    description="Do the work of the ReplicaSet controller and the scheduler by hand",
+    commands=(
+        Command(
+            "off",
+            "",
+            "Switch both off, for as long as this notebook or command is in use",
+            "manual_control:off",
+            operands=(0, 0),
+        ),
+        Command(
+            "create",
+            "[OPTIONS] [REPLICASET]",
+            "Create a missing Pod from a ReplicaSet's template",
+            "manual_control:create",
+            operands=(0, 1),
+            flags=_NAMESPACE,
+        ),
+        Command(
+            "bind",
+            "[OPTIONS] [POD] NODE",
+            "Choose the node of a Pod; by default, of the one that has waited longest",
+            "manual_control:bind",
+            operands=(1, 2),
+            flags=_NAMESPACE,
+        ),
+        Command(
+            "churn",
+            "[OPTIONS] [REPLICASET]",
+            "Keep scaling a ReplicaSet and deleting its Pods, until both are on again",
+            "manual_control:churn",
+            operands=(0, 1),
+            flags=_NAMESPACE,
+        ),
+        Command("on", "", "Switch both on", "manual_control:on", operands=(0, 0)),
+    ),
+    groups=(),
+)
+OFF = "The ReplicaSet controller and the scheduler are off. Their work is now yours."
+_CHURN_INTERVAL_S = 2.0
+_CHURN_CHANGES_MAX = 60
+_CHANGES_FOR_CONTROLLERS = 3
+_CHURN = (2, None, 3, None, -1, None)
+"""The replicas to ask for, relative to the number at the start. None deletes a Pod."""
+
+
+def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str) -> int:
+    """Run `control …`."""
+    return dispatch(replace(TABLE, program=prog), words, lab, surface, package=__package__)
+
+
+def run_in_terminal(argv: Sequence[str]) -> int:
+    """Run `labkit control …`."""
+    from labkit.commands.terminal import run_for_lab
+
+    return run_for_lab("control", lambda lab, surface: run(argv, lab, surface, "labkit control"))
+
+
+def switch_off(lab: LabClient, is_wanted: Callable[[], bool]) -> Hold:
+    """Switch the controllers off while `is_wanted`, and this process lives. Raises LabkitError."""
+    return Hold(KubeApi(_context(lab)), is_wanted)
+
+
+def off(call: Call) -> None:
+    """Run `control off` in a terminal, where it lasts as long as the command."""
+    hold = switch_off(call.client, lambda: True)
+    call.surface.out(f"{OFF}\nMake your moves in another terminal. Ctrl+C switches them on.\n")
+    with contextlib.suppress(KeyboardInterrupt):
+        hold.join()
+    hold.abandon()
+    on(call)
+
+
+def on(call: Call) -> None:
+    """Run `control on`."""
+    with contextlib.closing(KubeApi(_context(call.client))) as api:
+        switch_on(api)
+    call.surface.out("The ReplicaSet controller and the scheduler are on.\n")
+
+
+def create(call: Call) -> None:
+    """Run `control create`."""
+    with contextlib.closing(_manual_client(call)) as api:
+        call.surface.out(f"Right: {_moves(call, api).create(''.join(call.args))}\n")
+
+
+def bind(call: Call) -> None:
+    """Run `control bind`."""
+    *pod, node = call.args
+    with contextlib.closing(_manual_client(call)) as api:
+        call.surface.out(f"Right: {_moves(call, api).bind(''.join(pod), node)}\n")
+
+
+def churn(call: Call) -> None:
+    """Run `control churn`: disturb a ReplicaSet, also a few times once the controllers are on."""
+    with contextlib.closing(_manual_client(call)) as api:
+        moves = _moves(call, api)
+        replica_set = moves.replica_set("".join(call.args))
+        original = replica_set.value["spec"]["replicas"]
+        remaining = _CHANGES_FOR_CONTROLLERS
+        try:
+            for change in itertools.islice(itertools.cycle(_CHURN), _CHURN_CHANGES_MAX):
+                if change is not None:
+                    replicas = max(0, original + change)
+                    moves.scale(replica_set, replicas)
+                    call.surface.out(f"replicas: {replicas}\n")
+                elif name := _moves(call, api).lose_pod(replica_set):
+                    call.surface.out(f"deleted {name}\n")
+                time.sleep(_CHURN_INTERVAL_S)
+                if not is_manual(api):
+                    remaining -= 1
+                if remaining < 0:
+                    break
+        finally:
+            moves.scale(replica_set, original)
+        call.surface.out(f"replicas: {original}, as at the start\n")
+
+
+def _moves(call: Call, api: KubeApi) -> Moves:
+    return Moves(api, call.flags["namespace"] or api.context.namespace)
+
+
+def _manual_client(call: Call) -> KubeClient:
+    """Return a client of a cluster whose controllers are off. Raises LabkitError."""
+    api = KubeClient(_context(call.client))
+    if not is_manual(api):
+        api.close()
+        raise Conflict(
+            "the ReplicaSet controller and the scheduler are on, and do their work themselves",
+            hint="%lab control off",
+        )
+    return api
+
+
+def _context(lab: LabClient) -> KubeContext:
+    """Return the context of the lab's cluster, if it has labkit's own control plane."""
+    if other := other_cluster():
+        raise Conflict(
+            f"only the lab's controllers can be switched off, but kubectl uses {other.description}",
+            hint="%lab env",
+        )
+    cluster = lab.json("GET", "/v1/kube")
+    if cluster["state"] != "running":
+        raise NotFound("no Kubernetes cluster runs in this lab", hint="%lab kube start")
+    if "upstream" in cluster:
+        raise Conflict(
+            "the controllers of the upstream control plane cannot be switched off",
+            hint="use a cluster that was started without --upstream",
+        )
+    return read_context(LabPaths.from_environment())
