@@ -15,7 +15,10 @@ from labkit.exam_journal import refuse_during_exam
 __all__ = ["COMMANDS", "main"]
 
 _ALLOCATIONS_PER_COLLECTION = 100_000
-_RECORDED = ("docker", "compose", "kubectl", "kube", "swarm", "nodes", "host", "chaos", "load")
+_RECORDED = (
+    *("docker", "compose", "kubectl", "kube", "swarm"),
+    *("nodes", "host", "chaos", "load", "control"),
+)
 """The commands that count as work in an exercise or a supervised exam."""
 
 COMMANDS: dict[str, tuple[str, str]] = {

@@ -28,6 +28,7 @@ chapter.retire(
 )
 chapter.retire("80884dfc 9224193d 94e328a3 ae02b382 f4949e7c")
 chapter.retire("09befa08 3f3d2632")
+chapter.retire("f2f2ba6d")
 
 COUNT_ANSWERS = (
     "kubectl exec client -- sh -c 'for i in $(seq 50); do wget -qO- shop 2>&1 & done; wait' | "
@@ -80,17 +81,19 @@ chapter.step(
 )
 
 
-# You delete all three Pods. Which Pods exist a moment later?
-step = chapter.step("deleted pods")
+POD_TO_STOP = Wait("the Pod to stop", "kubectl get pods", until="Terminating", count=0)
+
+# Only the kubelets still work. What replaces the Pod?
+step = chapter.step("unnoticed loss", waits=[POD_TO_STOP.after_cell()])
 
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    deleted = set(re.findall(r'"(shop-\w+)" deleted', world.output))
-    listed = set(re.findall(r"^shop-\w+", world.output, re.MULTILINE))
-    if len(deleted) == len(listed) == 3 and not deleted & listed:
-        return "three new Pods"
-    return None
+    listed = re.findall(r"^shop-\w+ +\d/1 +(?!Terminating)\w", world.output, re.MULTILINE)
+    return "nothing" if "deleted" in world.output and len(listed) < 3 else None
+
+
+chapter.step("manual delete", waits=[POD_TO_STOP.after_cell()])
 
 
 # Gap: %kubectl label --overwrite pod {suspect} ____
@@ -103,15 +106,7 @@ step = chapter.step(
             "selector."
         )
     },
-    waits=[
-        Wait(
-            "the three replicas to run",
-            "kubectl get pods -l app=shop",
-            until="1/1 +Running",
-            count=3,
-        )
-    ],
-    undo=["kubectl delete pod {suspect} --now"],
+    undo=["kubectl label --overwrite pod {suspect} app=shop"],
     failing=["app:debug"],
 )
 
@@ -128,11 +123,31 @@ def leaves_selector(world: Attempt) -> Verdict:
     )
 
 
-# %kubectl get pods --show-labels
 chapter.step(
-    "pod labels",
-    waits=[Wait("the controller to act", "kubectl get pods -l app=shop", until="Running", count=3)],
+    "busy day",
+    waits=[
+        Wait(
+            "the first change", "kubectl get rs shop -o jsonpath={.spec.replicas}", until="^[^3]"
+        ).after_cell()
+    ],
 )
+chapter.step(
+    "controllers on",
+    waits=[Wait("the last change", "lab jobs", until="running.*churn", count=0).after_cell()],
+)
+
+
+# You delete all three Pods. Which Pods exist a moment later?
+step = chapter.step("deleted pods", waits=[for_three_servers("shop")])
+
+
+@step.outcome
+def _(world: Attempt) -> str | None:
+    deleted = set(re.findall(r'"(shop-\w+)" deleted', world.output))
+    listed = set(re.findall(r"^shop-\w+", world.output, re.MULTILINE))
+    if len(deleted) == len(listed) == 3 and not deleted & listed:
+        return "three new Pods"
+    return None
 
 
 # Which version do the ReplicaSet's three Pods run afterwards?

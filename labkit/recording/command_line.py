@@ -22,7 +22,7 @@ _ONLY_PRINTS = {
     *("current-context", "describe", "diff", "env", "events", "explain", "get", "get-contexts"),
     *("help", "history", "images", "info", "inspect", "kustomize", "lint", "list", "logs", "ls"),
     *("port", "port-forward", "proxy", "ps", "search", "services", "show", "stats", "status"),
-    *("template", "token", "top", "version", "view", "whoami"),
+    *("off", "template", "token", "top", "version", "view", "whoami"),
 }
 _SWARM_OBJECTS = ("config", "secret", "service", "stack")
 _FILE_FLAGS = re.compile(

@@ -89,10 +89,10 @@ def record(workbench: Workbench, target: Path) -> None:
     recording.caption = "2. A live view follows every change"
     workbench.command("application:toggle-left-area")  # the drawings grow with the notebook
     recording.enter("%lab view objects web")
-    page.locator("svg").get_by_text("2 wanted, 2 ready").nth(1).wait_for()
+    page.locator("svg").get_by_text("wants 2, counts 2, 2 ready").nth(1).wait_for()
     recording.hold(2000, top_cell=1)
     recording.enter("%kubectl scale deployment web --replicas 5")
-    page.locator("svg").get_by_text("5 wanted, 5 ready").nth(1).wait_for()
+    page.locator("svg").get_by_text("wants 5, counts 5, 5 ready").nth(1).wait_for()
     recording.hold(2500, top_cell=1)
 
     recording.caption = "3. A mistake: the Service gets the wrong target port"

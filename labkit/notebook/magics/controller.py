@@ -1,4 +1,4 @@
-"""`%lab judge` and `%lab control`: test and run a controller written in the notebook."""
+"""`%lab judge` and `%lab control`: test and run a controller of the notebook's, or be one."""
 
 from __future__ import annotations
 
@@ -67,9 +67,22 @@ def _where(error: Exception, function: Callable[..., Any]) -> str:
     return f"{type(error).__name__} in line {lines[-1].lineno} of the cell: {lines[-1].line}\n"
 
 
+def _is_manual_command(notebook: Notebook, words: list[str]) -> bool:
+    """Return whether the words are a command of manual control. A function's name comes first."""
+    from labkit.practice.manual_control import TABLE
+
+    if not words or (len(words) == 1 and callable(notebook.namespace.get(words[0]))):
+        return False
+    return words[0] in TABLE.index or not {"-h", "--help"}.isdisjoint(words)
+
+
 def control(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     """Run a function as the cluster's PodSet controller, stop it, or show its log."""
     session = notebook.session
+    if _is_manual_command(notebook, words):
+        from labkit.notebook.magics.manual_control import control_by_hand
+
+        return control_by_hand(notebook, words, surface)
     if words == ["stop"]:
         running, session.controller = session.controller, None
         if running is not None:

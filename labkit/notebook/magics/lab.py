@@ -53,7 +53,19 @@ _HELP_THEMSELVES = frozenset(
 """The subcommands that have their own subcommands and print their own help."""
 
 _TERMINAL_COMMANDS = frozenset(
-    {"capture", "chaos", "clock", "control", "doctor", "kube", "load", "nodes", "raft", "source", "status"}
+    {
+        "capture",
+        "chaos",
+        "clock",
+        "control",
+        "doctor",
+        "kube",
+        "load",
+        "nodes",
+        "raft",
+        "source",
+        "status",
+    }
 )
 """The subcommands that `labkit` has too, so that sh can run them in a pipeline."""
 

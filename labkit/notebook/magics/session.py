@@ -12,6 +12,7 @@ from labkit.base.paths import LabPaths
 if TYPE_CHECKING:
     from labkit.client import Client, LabClient
     from labkit.controller import Running
+    from labkit.controller.manual import Hold
     from labkit.views.common.jobs import Jobs
 
 __all__ = ["CHAPTER_LABEL", "KernelSession"]
@@ -34,6 +35,8 @@ class KernelSession:
         """Connections to Kubernetes' API, kept from one `%kubectl` to the next."""
         self.controller: Running | None = None
         """The learner's controller, if one is running on the cluster."""
+        self.hold: Hold | None = None
+        """The thread that keeps the cluster's own controllers off, or that last did."""
         self.missing_images: list[str] = []
         """The images that the latest start of a part could not fetch."""
 

@@ -10,9 +10,9 @@ from labkit.base.types import JsonDict
 from labkit.views.apply.state import ComponentAction, lanes_of, outcome, steps_of
 from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH, Frame, Placed, ShapePool, describe, still
-from labkit.views.common.svg import Shapes, fit
+from labkit.views.common.svg import Shapes
 from labkit.views.objects.picture import parse_workload_args
-from labkit.views.objects.state import kind_of
+from labkit.views.objects.records import kind_of
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 __all__ = ["apply_state", "picture"]
 
 
-_STORE_W, _TIME_W, _HEAD_H, _BOX_H = 84, 136, 48, 22
-_TIME_X = WIDTH - _TIME_W
+_STORE_W, _TIME_W, _HEAD_H, _BOX_H = 72, 96, 48, 22
+_LANE_W_MIN = 72
 
 Bounds = tuple[float, float, float]
 """The left edge, the vertical middle and the width of a step's box."""
@@ -36,16 +36,18 @@ def picture(client: LabClient, words: list[str]) -> tuple[str, str]:
     return still(state, lines=len(state["frames"])), describe(state)
 
 
-def apply_state(past: Mapping[str, Any]) -> JsonDict:
+def apply_state(past: Mapping[str, Any], width: int = WIDTH) -> JsonDict:
     """Build the view state from the response of GET /v1/kube/past."""
     steps = steps_of(past)
     name = past["key"].rpartition("/")[2]
     pool = ShapePool()
-    frames = _frames(steps, pool) if steps else [_empty_frame()]
+    width = max(width, _STORE_W + _TIME_W + _LANE_W_MIN * (len(lanes_of(steps)) - 1))
+    frames = _frames(steps, pool, width - _TIME_W) if steps else [_empty_frame()]
     return {
         "name": "apply",
         "title": f"The last request for {kind_of(past)} {name}, step by step",
         "facts": outcome(past, steps),
+        "width": width,
         "parts": pool.parts,
         "frames": frames,
         "start": 0,
@@ -60,24 +62,29 @@ def _empty_frame() -> Frame:
     return Frame("nothing", "", say, 20, ())
 
 
-def _frames(steps: Sequence[ComponentAction], pool: ShapePool) -> list[Frame]:
+def _frames(steps: Sequence[ComponentAction], pool: ShapePool, time_x: float) -> list[Frame]:
     lanes = [lane for lane in lanes_of(steps) if lane != "store"]
-    pitch = (_TIME_X - _STORE_W) / len(lanes)
+    pitch = (time_x - _STORE_W) / len(lanes)
     columns = {
         lane: (_STORE_W + number * pitch + 3, pitch - 6) for number, lane in enumerate(lanes)
     }
-    columns["store"] = 2, _STORE_W - 18
+    columns["store"] = 2, _STORE_W - 14
     rows = sum(step.lane != "store" for step in steps)
     row_h = max(25.0, min(34.0, 400 / rows))
     boxes, y = [], _HEAD_H - row_h / 2
     for step in steps:
         y += 0 if step.lane == "store" else row_h  # a write shares the row of its cause
-        boxes.append((columns[step.lane][0], y, columns[step.lane][1]))
+        x, lane_w = columns[step.lane]
+        width = lane_w if step.lane == "store" else max(lane_w, 6.8 * len(step.action) + 8)
+        if step.lane != "store":  # alone in its row, so it may be wider than its lane
+            x = min(max(_STORE_W + 3, x + (lane_w - width) / 2), time_x - width)
+        boxes.append((x, y, width))
     bottom = y + row_h / 2
     shapes = Shapes()
     _draw_lanes(shapes, columns, bottom)
+    shapes.text(time_x + 6, 26, "Duration", size=12.5, classes="b")
     _draw_arrows(shapes, steps, boxes, columns)
-    _draw_steps(shapes, steps, boxes)
+    _draw_steps(shapes, steps, boxes, time_x)
     background, frames = Placed("diagram", pool.add(shapes), 0, 0), []
     for number, (step, (x, y, width)) in enumerate(zip(steps, boxes, strict=True)):
         ring = Shapes()
@@ -90,6 +97,8 @@ def _frames(steps: Sequence[ComponentAction], pool: ShapePool) -> list[Frame]:
 
 def _ms(seconds: float) -> str:
     milliseconds = seconds * 1000
+    if milliseconds >= 1000:
+        return f"{seconds:.1f} s"
     return f"{milliseconds:.1f} ms" if milliseconds < 9.95 else f"{milliseconds:.0f} ms"
 
 
@@ -102,19 +111,20 @@ def _colour(lane: str) -> str:
 def _draw_lanes(shapes: Shapes, columns: Mapping[str, tuple[float, float]], bottom: float) -> None:
     for lane, (x, width) in columns.items():
         diagram.box(shapes, x, 2, width, 38, _colour(lane), tint=0.3)
-        lines = wrap(lane, int(width / 8), max_lines=2, placeholder="…", break_on_hyphens=False)
+        lines = wrap(
+            lane, max(10, int(width / 7.5)), max_lines=2, placeholder="…", break_on_hyphens=False
+        )
         for number, line in enumerate(lines):
             y = 33 - 7.5 * len(lines) + 15 * number
-            shapes.text(x + width / 2, y, line, size=12.5, classes="b", anchor="middle")
+            shapes.text(x + width / 2, y, line, classes="b", anchor="middle")
         shapes.rect(x + width / 2 - 0.75, 41, 1.5, bottom - 41, fill="var(--line)", radius=0)
-    shapes.text(_TIME_X + 12, 26, "Duration", size=12.5, classes="b")
     y = bottom + 16
     diagram.arrow(shapes, (44, y), (8, y), weight=1.4)
     shapes.text(52, y + 4, "write through the API server", classes="s")
     diagram.arrow(shapes, (250, y), (286, y), weight=1.2, dashed=True)
     shapes.text(294, y + 4, "watch event", classes="s")
     diagram.arrow(shapes, (396, y), (432, y), weight=1.4, colour=diagram.WORK)
-    shapes.text(440, y + 4, "call to the container runtime", classes="s")
+    shapes.text(440, y + 4, "call to the runtime", classes="s")
 
 
 def _draw_arrows(
@@ -141,7 +151,9 @@ def _draw_arrows(
             actor = step.lane
 
 
-def _draw_steps(shapes: Shapes, steps: Sequence[ComponentAction], boxes: Sequence[Bounds]) -> None:
+def _draw_steps(
+    shapes: Shapes, steps: Sequence[ComponentAction], boxes: Sequence[Bounds], time_x: float
+) -> None:
     """Draw each step's box, and each row's duration as a bar. Waiting has no bar."""
     rows: dict[float, list[ComponentAction]] = {}
     for step, (x, y, width) in zip(steps, boxes, strict=True):
@@ -149,16 +161,15 @@ def _draw_steps(shapes: Shapes, steps: Sequence[ComponentAction], boxes: Sequenc
         colour = diagram.PLAIN if step.is_wait else _colour(step.lane)
         shapes.rect(x, y - _BOX_H / 2, width, _BOX_H, fill="var(--back)")
         diagram.box(shapes, x, y - _BOX_H / 2, width, _BOX_H, colour, dashed=step.is_wait)
-        size = 12 if len(step.action) * 7 < width else 10.5
-        shapes.text(x + width / 2, y + 4, fit(step.action, width, size), size=size, anchor="middle")
+        shapes.text(x + width / 2, y + 4, step.action, anchor="middle")
     working = [sum(step.took_s for step in row if not step.is_wait) for row in rows.values()]
-    scale = (_TIME_W - 72) / max(0.001, *working)
+    scale = (_TIME_W - 64) / max(0.001, *working)
     for y, row in rows.items():
-        x = _TIME_X + 12.0
+        x = time_x + 6
         for step in row:
             if not step.is_wait:
                 length = max(1.0, step.took_s * scale)
                 shapes.rect(x, y - 5, length, 10, fill=_colour(step.lane), radius=1)
                 x += length
         total = _ms(sum(step.took_s for step in row))
-        shapes.text(x + 5, y + 4, f"{total} idle" if row[0].is_wait else total, size=11.5)
+        shapes.text(x + 5, y + 4, f"{total} idle" if row[0].is_wait else total, size=12)

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from labkit.base.types import JsonDict
-from labkit.views.objects.state import actor_of, kind_of, name_of
+from labkit.views.objects.records import actor_of, kind_of, name_of
 
 __all__ = ["ComponentAction", "lanes_of", "outcome", "steps_of"]
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from labkit.views.apply.picture import apply_state
+from labkit.views.common.base import Pane
 from labkit.views.common.frames import FramesView
 from labkit.views.objects.view import WorkloadHistory
 
@@ -16,5 +17,5 @@ __all__ = ["make"]
 
 def make(client: LabClient, words: list[str]) -> FramesView:
     """Return the view of the latest request for the named workload, or for any workload."""
-    past = WorkloadHistory(client, words)
-    return FramesView(lambda: apply_state(past()))
+    past, pane = WorkloadHistory(client, words), Pane()
+    return FramesView(lambda: apply_state(past(), pane.width), pane=pane)

@@ -23,7 +23,7 @@ from labkit.views.common.still import picture_data, picture_metadata
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = ["LiveView", "Pane", "View", "end_views", "module_file", "view_module"]
+__all__ = ["LiveView", "Pane", "View", "end_views", "is_attended", "module_file", "view_module"]
 
 _POLL_S = 0.7
 _QUIET_POLL_S = 3.0
@@ -129,6 +129,11 @@ def end_views(reason: str) -> None:
     """Refresh and freeze every live view, showing `reason`."""
     for view in list(_live_views):
         view.end(reason)
+
+
+def is_attended() -> bool:
+    """Return whether a browser shows one of this kernel's live views."""
+    return any(view.is_polling for view in list(_live_views))
 
 
 class LiveView(View):

@@ -9,18 +9,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from labkit.base.types import JsonDict
+from labkit.views.common import diagram
 from labkit.views.common.frames import Placed, ShapePool
-from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Shapes, fit, fit_name
-from labkit.views.objects.state import Moment, kind_of, name_of
+from labkit.views.objects.records import kind_of, name_of
+from labkit.views.objects.state import Moment
 
 __all__ = ["RelatedObject", "draw_related", "links_of"]
 
 
-_X, _WIDTH, _HEIGHT, _GAP = 232, 196, 40, 8
-_TO_X, _TO_WIDTH = 470, 456
-_CHIP, _CHIPS_MAX = 76, 5
-_COLOURS = {"ready": OKABE_ITO["green"], "waiting": OKABE_ITO["yellow"]}
+_EDGE, _WIDTH, _HEIGHT, _GAP, _CHIP = 5, 156, 36, 8, 126
 
 
 class RelatedObject(NamedTuple):
@@ -33,6 +31,8 @@ class RelatedObject(NamedTuple):
     is_missing: bool = False
     pods: Sequence[tuple[str, str]] = ()
     """Endpoints, each with `ready` or `waiting`."""
+    endpoints: str = ""
+    """The UID of the object that lists them."""
 
     @property
     def kind(self) -> str:
@@ -74,6 +74,7 @@ def _service(
     pods = [
         (name, readiness) for readiness in ("ready", "waiting") for name in addresses[readiness]
     ]
+    listing = endpoints["uid"] if endpoints is not None else ""
     is_ours = any(selector.items() <= pod_labels.items() for pod_labels in labels)
     if not is_ours and pods:
         return  # it belongs to another workload
@@ -84,11 +85,10 @@ def _service(
         )
     elif not addresses["ready"]:
         problem = "none of its pods is ready" if pods else f"no pod with {selector_text} runs yet"
-        yield RelatedObject(service["key"], service["uid"], problem, True, pods)
+        yield RelatedObject(service["key"], service["uid"], problem, True, pods, listing)
     else:
-        yield RelatedObject(
-            service["key"], service["uid"], f"{len(addresses['ready'])} ready", False, pods
-        )
+        count = f"{len(addresses['ready'])} ready"
+        yield RelatedObject(service["key"], service["uid"], count, False, pods, listing)
 
 
 def _claim(claim: JsonDict) -> RelatedObject:
@@ -107,25 +107,15 @@ def _claim(claim: JsonDict) -> RelatedObject:
 
 
 def draw_related(
-    links: Sequence[RelatedObject],
-    y: float,
-    things: list[Placed],
-    pool: ShapePool,
-    sizes: dict[int, tuple[float, float]],
+    links: Sequence[RelatedObject], y: float, things: list[Placed], pool: ShapePool, width: float
 ) -> float:
     """Draw the related objects starting at `y` and return the next y position."""
-    head = ""
     for link in links:
-        heading = "found by" if link.kind == "Service" else "its pods use"
-        if heading != head:
-            head = heading
-            title = Shapes()
-            title.text(0, 0, heading, size=12, classes="s", anchor="end")
-            things.append(Placed(heading, pool.add(title), _X - 14, y + 24))
-        shape_index = pool.add(_box(link))
-        sizes[shape_index] = _WIDTH, _HEIGHT
-        things.append(Placed(link.uid, shape_index, _X, y))
-        things.append(Placed(f"{link.uid} to", pool.add(_end(link)), _X + _WIDTH, y))
+        things.append(Placed(link.uid, pool.add(_box(link)), _EDGE, y))
+        target = _target(link, width - _WIDTH - 2 * _EDGE)
+        things.append(
+            Placed(link.endpoints or f"{link.uid} to", pool.add(target), _EDGE + _WIDTH, y)
+        )
         y += _HEIGHT + _GAP
     return y
 
@@ -133,35 +123,31 @@ def draw_related(
 def _box(link: RelatedObject) -> Shapes:
     box = Shapes()
     is_absent = link.is_missing and link.uid == link.key
-    stroke = OKABE_ITO["vermillion"] if is_absent else "var(--soft)"
-    box.rect(0, 0, _WIDTH, _HEIGHT, fill="var(--panel)", stroke=stroke, radius=9,
-             dash="5 4" if is_absent else "")  # fmt: skip
-    box.text(10, 15, link.kind, size=11, classes="s")
-    name = fit_name(name_of({"key": link.key}), _WIDTH - 18, 12.5)
-    box.text(10, 32, name, size=12.5, classes="m b")
+    colour = diagram.BAD if is_absent else diagram.PLAIN
+    diagram.box(box, 0, 0, _WIDTH, _HEIGHT, colour, dashed=is_absent, tint=0.1)
+    box.text(7, 15, link.kind, classes="s")
+    box.text(7, 30, fit_name(name_of({"key": link.key}), _WIDTH - 12), classes="b")
     return box
 
 
-def _end(link: RelatedObject) -> Shapes:
-    """Draw the line from an object's box, and its target."""
-    shapes, length, middle = Shapes(), _TO_X - _X - _WIDTH, _HEIGHT / 2
-    colour = OKABE_ITO["vermillion"] if link.is_missing else "var(--soft)"
-    dash = ' stroke-dasharray="6 5"' if link.is_missing else ""
-    shapes.raw(f'<path d="M0,{middle:g} H{length - 6}" stroke="{colour}" '
-              f'stroke-width="{2.2 if link.is_missing else 1.4}"{dash} fill="none"/>')  # fmt: skip
-    x = float(length)
-    for name, readiness in link.pods[:_CHIPS_MAX]:
-        shapes.rect(x, 10, _CHIP - 6, 20, fill="var(--panel)", radius=5)
-        shapes.raw(f'<circle cx="{x + 9:g}" cy="20" r="3.5" fill="{_COLOURS[readiness]}"/>')
-        short = name if len(name) <= 7 else f"…{name[-5:]}"
-        shapes.text(x + 17, 24, short, size=11, classes="m")
-        x += _CHIP
-    more = len(link.pods) - _CHIPS_MAX
+def _target(link: RelatedObject, width: float) -> Shapes:
+    """Draw the line from an object's box, and what it leads to."""
+    shapes, x = Shapes(), 28.0
+    colour = diagram.BAD if link.is_missing else "var(--soft)"
+    diagram.arrow(shapes, (2, _HEIGHT / 2), (x - 4, _HEIGHT / 2), colour=colour)
+    shown = link.pods[: int((width - x) // _CHIP)]
     label = f"✗ {link.said}" if link.is_missing else link.said
-    if more > 0:
-        label = f"and {more} more · {label}"
-    text_width = _TO_WIDTH - (x - length)
-    shapes.text(
-        x + 2, 24, fit(label, text_width, 12), size=12, classes="b" if link.is_missing else "s"
-    )
+    if link.pods:
+        label = f"endpoints: {label}"
+    if len(shown) < len(link.pods):
+        label += f" ({len(link.pods) - len(shown)} not shown)"
+    classes = "b" if link.is_missing else "s"
+    shapes.text(x, 12 if shown else 22, fit(label, width - x), classes=classes)
+    for name, readiness in shown:
+        is_ready = readiness == "ready"
+        colour = diagram.WORK if is_ready else diagram.PLAIN
+        diagram.box(shapes, x, 17, _CHIP - 6, 19, colour, dashed=not is_ready)
+        short = name if len(name) <= 6 else f"…{name[-5:]}"
+        shapes.text(x + 6, 31, f"{short} {'ready' if is_ready else 'not ready'}")
+        x += _CHIP
     return shapes

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from labkit.views.common.base import Pane
 from labkit.views.common.frames import FramesView
 from labkit.views.compose.view import ComposeView
 from labkit.views.objects.picture import large_namespace, objects_state, parse_workload_args
@@ -54,5 +55,5 @@ def make(client: LabClient, words: list[str]) -> FramesView | ComposeView:
     """Return the live view of the named workload, of the latest, or of a large namespace."""
     if namespace := large_namespace(client, words):
         return ComposeView(client, ["-n", namespace])
-    past = WorkloadHistory(client, words)
-    return FramesView(lambda: objects_state(past()))
+    past, pane = WorkloadHistory(client, words), Pane()
+    return FramesView(lambda: objects_state(past(), pane.width), pane=pane)

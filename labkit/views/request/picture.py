@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Mapping, Sequence
-from textwrap import wrap
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, NotFound
@@ -20,10 +19,11 @@ from labkit.diagnosis.service_backends import OtherBackends, other_backends
 from labkit.kubeapi.endpoint_slices import SLICES, endpoints_in, group_by_service
 from labkit.kubeapi.gateway_api import HTTP_ROUTES
 from labkit.views.common import diagram
-from labkit.views.common.frames import WIDTH, Frame, Placed, ShapePool, describe, still
+from labkit.views.common.frames import Frame, Placed, ShapePool, describe, still
 from labkit.views.common.packet_ends import ends
 from labkit.views.common.svg import Shapes, fit, fit_name
 from labkit.views.objects.picture import parse_workload_args
+from labkit.views.request.drawing import WIDTH, path_frames
 from labkit.views.request.routes import gateways_at, routes_between
 from labkit.views.request.sending import plan_request, service_of
 from labkit.views.request.state import (
@@ -48,16 +48,7 @@ if TYPE_CHECKING:
 __all__ = ["picture", "read", "request_story"]
 
 
-_BOX_H, _TOP, _ENDPOINT_W, _ENDPOINT_H, _CARD_W = 96, 92, 250, 52, 230
-_NODE_W, _GAP = 62, 22
 _ENDPOINTS_MAX = 5
-_COLOURS = {
-    "client": diagram.PLAIN,
-    "pod": diagram.WORK,
-    "node": diagram.PLAIN,
-    "rule": diagram.NET,
-    "route": diagram.NET,
-}
 _SETTLING_S, _RECENT_S = 2, 120
 
 
@@ -220,11 +211,10 @@ def request_story(
 
     `routes` holds the HTTPRoutes, each with its Service, that lead from `gateway` to the last pod.
     """
-    steps, pool, shapes = steps_of(legs, services, names), ShapePool(), Shapes()
+    steps, pool = steps_of(legs, services, names), ShapePool()
     # The last rule or proxy chose the endpoint; the nodes after it only forward the packet.
     chooser = max((n for n, step in enumerate(steps[:-1]) if step.kind != "node"), default=0)
     outcome = outcome or Outcome()
-    is_seen = steps[-1].kind != "unseen"
     destination = steps[-1].target.rpartition(":")[0]
     steps[-1] = steps[-1]._replace(said=f"{steps[-1].said} {outcome.text}".strip())
     has_service = destination in services or any(step.kind == "rule" for step in steps)
@@ -236,76 +226,13 @@ def request_story(
         steps[chooser] = steps[chooser]._replace(said=_route_caption(legs, gateway, routes))
     if routes:
         names_of_routes = " or ".join(dict.fromkeys(route for route, _ in routes))
-        steps[chooser] = steps[chooser]._replace(kind="route", owner=names_of_routes)
-    stations, forwarders = steps[: chooser + 1], steps[chooser + 1 : -1]
+        steps[chooser] = steps[chooser]._replace(kind="route", route=f"HTTPRoute {names_of_routes}")
     shown, hidden = _shown_endpoints(steps[-1], endpoints)
     if destination in services:  # no endpoint is known to have been chosen
         shown, hidden = list(endpoints[:_ENDPOINTS_MAX]), len(endpoints[_ENDPOINTS_MAX:])
-    right = WIDTH - _ENDPOINT_W - 12
-    height = max(_BOX_H, len(shown) * (_ENDPOINT_H + 8) - 8)
-    middle = _TOP + height / 2
-    nodes = sum(step.kind == "node" for step in stations)
-    available = right - 80 - 64 * min(2, len(forwarders)) - _NODE_W * nodes
-    available -= 0 if is_seen else 48
-    wide = min(210.0, (available - _GAP * chooser) / max(1, len(stations) - nodes))
-    x, stops = 2.0, []
-    for number, step in enumerate(stations):
-        width = _NODE_W if step.kind == "node" else wide
-        address = steps[number - 1].target if number else step.source
-        _station(shapes, step, address, (x, middle - _BOX_H / 2), width)
-        if number:
-            diagram.arrow(shapes, (x - _GAP, middle), (x, middle), colour="var(--fg)", weight=2.4)
-        stops.append((x + width / 2, middle - _BOX_H / 2))
-        x += width + _GAP
-    origin = x - _GAP, middle
-    bend, chosen_y = origin[0] + 50, middle
-    diagram.region(shapes, right - 10, _TOP - 32, _ENDPOINT_W + 20, height + 42 + 20 * bool(hidden))
-    title = f"Endpoints now: {len(endpoints)}" if endpoints else "Destination"
-    shapes.text(right, _TOP - 11, title, size=13.5, classes="b")
-    if hidden:
-        shapes.text(right, _TOP + height + 20, f"and {hidden} more", classes="s")
-    for number, endpoint in enumerate(shown):
-        y = middle + (number - (len(shown) - 1) / 2) * (_ENDPOINT_H + 8)
-        is_chosen = endpoint.address == destination
-        _endpoint(shapes, endpoint, right, y, is_chosen=is_chosen, is_direct=via == "direct")
-        if is_chosen:
-            chosen_y = y
-        elif endpoint.is_ready and destination not in services:
-            diagram.arrow(shapes, origin, (bend, y), (right, y), weight=1.2, dashed=True)
-    end_x = right if is_seen else right - 48
-    diagram.arrow(
-        shapes, origin, (bend, chosen_y), (end_x, chosen_y), colour="var(--fg)", weight=2.4
-    )
-    if outcome.has_failed or not is_seen:
-        mark, colour = ("✗", diagram.BAD) if outcome.has_failed else ("?", "")
-        mark_x = right + _ENDPOINT_W - 18 if is_seen else right - 29
-        shapes.text(mark_x, chosen_y + 8, mark, size=24, classes="b", fill=colour, anchor="middle")
-    bottom = _TOP + height + 34
-    for line in wrap(outcome.cause, 120, break_on_hyphens=False):
-        shapes.text(4, bottom + 14, line, size=13.5, fill=diagram.BAD)
-        bottom += 20
-    for number, step in enumerate(forwarders):
-        slot = (end_x - 20 - bend) / len(forwarders)
-        x, label = bend + (number + 0.5) * slot, fit(step.node, slot - 16, 11, mono=True)
-        left = x - diagram.pill_width(label) / 2
-        shapes.rect(left, chosen_y - 9, diagram.pill_width(label), 18, fill="var(--back)", radius=9)
-        diagram.pill(shapes, left, chosen_y - 9, label, diagram.PLAIN)
-        stops.append((x, chosen_y - 16))
-    stops.append((right + 6, chosen_y - _ENDPOINT_H / 2) if is_seen else stops[-1])
-    background, frames = Placed("path", pool.add(shapes), 0, 0), []
-    for number, (step, (x, y)) in enumerate(zip(steps, stops, strict=False)):
-        card_x = min(max(2.0, x - _CARD_W / 2), right - _CARD_W - 20)
-        marker = Shapes()
-        marker.raw(
-            f'<circle r="8" fill="{diagram.CONTROL}" stroke="var(--back)" stroke-width="2"/>'
-        )
-        placements = [
-            background,
-            Placed("packet", pool.add(_packet(step, steps[max(0, number - 1)])), card_x, 2),
-            Placed("marker", pool.add(marker), x, y),
-        ]
-        elapsed = f"{(step.at_ns - steps[0].at_ns) / 1e6:.3f} ms"
-        frames.append(Frame(str(number), elapsed, step.said, bottom, placements))
+    notes = [f"Endpoints now: {len(endpoints)}"] if endpoints else []
+    notes += [f"{hidden} not shown"] if hidden else []
+    frames = path_frames(steps, shown, outcome, pool, " · ".join(notes), is_direct=via == "direct")
     return _story(
         f"The path of {title_of(legs[0])}",
         [via,
@@ -338,68 +265,12 @@ def _shown_endpoints(last: PathPoint, endpoints: Sequence[Endpoint]) -> tuple[li
     return sorted([chosen, *others[: _ENDPOINTS_MAX - 1]]), len(others[_ENDPOINTS_MAX - 1 :])
 
 
-def _station(
-    shapes: Shapes, step: PathPoint, address: str, corner: tuple[float, float], width: float
-) -> None:
-    x, y = corner
-    diagram.box(shapes, x, y, width, _BOX_H, _COLOURS[step.kind])
-    kinds = {"rule": "Node" if step.owner.startswith("port ") else "Service", "route": "HTTPRoute"}
-    kind = kinds.get(step.kind, step.kind.capitalize())
-    lines = [f"{kind} {step.owner}"]
-    if fit_name(lines[0], width - 4, 13.5) != lines[0]:
-        lines = [kind, fit_name(step.owner.rpartition("/")[2], width - 4, 13.5)]
-    top = y + 41 - 8 * len(lines)
-    for number, line in enumerate(lines):
-        shapes.text(
-            x + width / 2, top + 16 * number + 4, line, size=13.5, classes="b", anchor="middle"
-        )
-    if step.kind == "node":
-        return
-    at = top + 16 * len(lines) + 6
-    note = f"{'DNAT ' if step.kind == 'rule' else ''}on {step.node}"
-    shapes.text(
-        x + width / 2, at, address, size=min(11.5, 1.6 * width / len(address)), anchor="middle"
-    )
-    if step.node:
-        shapes.text(x + width / 2, at + 15, fit(note, width), classes="s", anchor="middle")
-
-
-def _endpoint(
-    shapes: Shapes, endpoint: Endpoint, x: float, y: float, *, is_chosen: bool, is_direct: bool
-) -> None:
-    colour = diagram.WORK if endpoint.is_ready else diagram.BAD
-    top, tint = y - _ENDPOINT_H / 2, 0.3 if is_chosen else 0.05
-    diagram.box(shapes, x, top, _ENDPOINT_W, _ENDPOINT_H, colour, tint=tint)
-    shapes.text(x + 14, y - 10, fit_name(endpoint.name, _ENDPOINT_W - 28, 13), size=13, classes="b")
-    place = f"{endpoint.address} on {endpoint.node}" if endpoint.node else endpoint.address
-    shapes.text(x + 14, y + 5, fit(place, _ENDPOINT_W - 20, 11.5), size=11.5)
-    notes = ["chosen"] if is_chosen and not is_direct else []
-    notes += [] if endpoint.is_ready else ["not ready"]
-    if endpoint.requests or not is_chosen:
-        notes.append(f"{endpoint.requests} captured request{'' if endpoint.requests == 1 else 's'}")
-    shapes.text(x + 14, y + 19, " · ".join(notes), size=11.5)
-
-
-def _packet(step: PathPoint, previous: PathPoint) -> Shapes:
-    """Draw the packet's addresses, highlighting those that this step changed."""
-    card = Shapes()
-    diagram.box(card, 0, 0, _CARD_W, 66, diagram.CONTROL, tint=0.1)
-    card.text(10, 17, "● The packet", size=12, classes="b")
-    fields = ("from", step.source, previous.source), ("to", step.target, previous.target)
-    for number, (name, value, before) in enumerate(fields):
-        y = 37 + 20 * number
-        if value != before:
-            diagram.box(card, 46, y - 14, _CARD_W - 52, 19, diagram.NET, tint=0.35, radius=4)
-        card.text(10, y, name, size=12.5, classes="s")
-        card.text(52, y, value, size=13, classes="m b" if value != before else "m")
-    return card
-
-
 def _story(title: str, facts: list[str], pool: ShapePool, frames: list[Frame]) -> JsonDict:
     return {
         "name": "request",
         "title": title,
         "facts": facts,
+        "width": WIDTH,
         "parts": pool.parts,
         "frames": frames,
         "start": len(frames) - 1,
@@ -416,18 +287,18 @@ def _not_followed(service: Mapping[str, Any], backends: OtherBackends) -> JsonDi
     """Build the view of a Service that does not lead only to Pods, from its configuration."""
     pool, shapes, spec = ShapePool(), Shapes(), service["spec"]
     title = f"Service {name_of(service)}"
-    diagram.box(shapes, 4, 14, 246, 84, diagram.NET)
-    shapes.text(12, 36, fit_name(title, 232, 14), size=14, classes="b")
+    diagram.box(shapes, 4, 14, 196, 84, diagram.PLAIN)
+    shapes.text(12, 36, fit_name(title, 182, 13), size=13, classes="b")
     shapes.text(12, 58, spec["type"], size=13.5, classes="s")
-    shapes.text(12, 80, spec.get("clusterIP", ""), size=14, classes="m")
-    diagram.arrow(shapes, (250, 57), (500, 57), dashed=True)
-    shapes.text(375, 48, "configured, not tried", size=13.5, classes="s", anchor="middle")
-    diagram.region(shapes, 500, 14, 420, 84)
+    shapes.text(12, 80, spec.get("clusterIP", ""), size=13, classes="m")
+    diagram.arrow(shapes, (200, 57), (330, 57), dashed=True)
+    shapes.text(265, 48, "configured, not tried", size=12, classes="s", anchor="middle")
+    diagram.region(shapes, 330, 14, WIDTH - 334, 84)
     names = backends.names
     lines = names if len(names) <= 4 else [*names[:3], f"and {len(names) - 3} more"]
     for number, line in enumerate(lines):
         y = 70 - 8.5 * len(lines) + 17 * number
-        shapes.text(510, y, fit(line, 400, 14, mono=True), size=14, classes="m")
+        shapes.text(338, y, fit(line, WIDTH - 346, 13, mono=True), size=13, classes="m")
     caption = f"{backends.explanation} The view sends requests only to Pods."
     frame = Frame("configured", "", caption, 110, [Placed("link", pool.add(shapes), 0, 0)])
     return _story(f"Where {title} leads", [f"namespace {namespace_of(service)}"], pool, [frame])
@@ -437,24 +308,24 @@ def _broken(name: str, namespace: str, missing: Mapping[str, Any]) -> JsonDict:
     """Build the view of a Service without endpoints, beside the pods that it could select."""
     pool, shapes = ShapePool(), Shapes()
     lost = diagram.BAD
-    diagram.box(shapes, 4, 14, 246, 84, diagram.NET)
-    shapes.text(12, 36, fit_name(f"Service {namespace}/{name}", 232, 14), size=14, classes="b")
+    diagram.box(shapes, 4, 14, 196, 84, diagram.PLAIN)
+    shapes.text(12, 36, fit_name(f"Service {name}", 182, 13), size=13, classes="b")
     shapes.text(12, 58, "selects pods with", size=13.5, classes="s")
-    selector = fit(missing["selector"] or "nothing", 232, 14, mono=True)
-    shapes.text(12, 80, selector, size=14, classes="m")
-    shapes.raw(f'<path d="M250,57 H{500}" stroke="{lost}" stroke-width="2.5" '
+    selector = fit(missing["selector"] or "nothing", 182, 13, mono=True)
+    shapes.text(12, 80, selector, size=13, classes="m")
+    shapes.raw(f'<path d="M200,57 H330" stroke="{lost}" stroke-width="2.5" '
                'stroke-dasharray="7 6" fill="none"/>')  # fmt: skip
-    shapes.text(375, 50, "✗ no endpoints", size=15, classes="b", fill=lost, anchor="middle")
-    diagram.region(shapes, 500, 14, 420, 84)
+    shapes.text(265, 50, "✗ no endpoints", size=13, classes="b", fill=lost, anchor="middle")
+    diagram.region(shapes, 330, 14, WIDTH - 334, 84)
     head = (
-        "these pods, and none is a ready endpoint"
-        if missing["chosen"]
-        else f"the pods of {namespace} have"
+        "these pods, none of them ready" if missing["chosen"] else f"the pods of {namespace} have"
     )
-    shapes.text(510, 34, head, size=13.5, classes="s")
+    shapes.text(338, 34, fit(head, WIDTH - 346, 13), size=13, classes="s")
     entries = missing["pods"] if missing["chosen"] else missing["near"] or ["no such label"]
     for line, text in enumerate(entries[:3]):
-        shapes.text(510, 54 + 17 * line, fit(text, 400, 14, mono=True), size=14, classes="m")
+        shapes.text(
+            338, 54 + 17 * line, fit(text, WIDTH - 346, 13, mono=True), size=13, classes="m"
+        )
     hint = "kubectl describe pod" if missing["chosen"] else "kubectl get pods --show-labels"
     caption = f"{missing['said']} Check with: {hint} -n {namespace}"
     frame = Frame("missing", "", caption, 110, [Placed("link", pool.add(shapes), 0, 0)])

@@ -47,6 +47,8 @@ class PathPoint(NamedTuple):
     target: str
     said: str
     at_ns: int
+    route: str = ""
+    """At a Gateway's proxy, the HTTPRoute that it follows."""
 
 
 class Outcome(NamedTuple):
@@ -294,8 +296,11 @@ def _leg(
         destination = names.get(ip["dst"], ip["dst"])
         if before and before != target:
             service = services.get(before.rpartition(":")[0], "")
-            what = f"is Service {service}" if service else "is a port of this node"
-            caption = f"{before} {what}. DNAT on {node} picks the endpoint {destination}."
+            what = f"stands for Service {service}" if service else "is a port of this node"
+            caption = (
+                f"{before} {what}. A rule on {node} replaces it with the address of "
+                f"{destination} (DNAT)."
+            )
             if ip["src"] != _hosts(leg)[0]:
                 caption += f" SNAT makes {ip['src']} the source."
             yield PathPoint(
@@ -322,9 +327,8 @@ def _leg(
             yield PathPoint(pod, "pod", node, source, target, caption, hop["at_ns"])
         else:
             service = services.get(ip["dst"], "")
-            caption = (
-                f"{pod} sends to {f'Service {service}' if service else destination}: {opening}"
-            )
+            receiver = f"the address of Service {service}" if service else destination
+            caption = f"{pod} sends to {receiver}: {opening}"
             if not is_first:
                 caption = (
                     f"{pod} reads the host and path, and proxies the request to {destination}."

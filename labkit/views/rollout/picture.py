@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 __all__ = ["describe", "draw", "newest", "picture"]
 
-_WIDTH, _LEFT, _RIGHT = 920, 64, 18
+_WIDTH, _LEFT, _RIGHT = 600, 64, 18
 _TOP, _REPLICAS, _GAP, _REQUESTS = 92, 150, 40, 84
 _BARS_MAX = 160
 _FAILED = OKABE_ITO["vermillion"]
@@ -68,19 +68,19 @@ def draw(load: Mapping[str, Any]) -> str:
     """Return the view as an SVG document."""
     title = f"{load['service']} during its update"
     drawing = Drawing(_WIDTH, title, describe(load))
-    drawing.text(18, 32, fit(title, 560, 17), size=17, classes="b")
+    drawing.text(18, 32, fit(title, 330, 15), size=15, classes="b")
     state = "running" if load["running"] else "ended"
     rate = load.get("actual_rate", load["rate"])
     drawing.text(_WIDTH - _RIGHT, 32, f"{rate:g} requests per second · {state}",
                  classes="s", anchor="end")  # fmt: skip
-    drawing.text(18, 54, fit(_outcome(load), 880, 13), size=13,
+    drawing.text(18, 54, fit(_outcome(load), _WIDTH - 36, 13), size=13,
                  fill=_FAILED if load["failed"] else "")  # fmt: skip
     scale = _Scale(load)
     colours = _colours(load["replicas"])
     x = float(_LEFT)
     for name, colour in colours.items():
         drawing.rect(x, _TOP - 23, 12, 12, fill=colour, radius=3)
-        drawing.text(x + 17, _TOP - 13, fit(name, 200, 11.5), size=11.5)
+        drawing.text(x + 17, _TOP - 13, fit(name, 200), size=12)
         x += 40 + 6.8 * min(len(name), 30)
     _replicas(drawing, load["replicas"], scale, colours)
     _phases(drawing, load["phases"], scale)
@@ -88,7 +88,7 @@ def draw(load: Mapping[str, Any]) -> str:
     _requests(drawing, load["buckets"], scale, bottom)
     step = next(s for s in (1, 2, 5, 10, 20, 30, 60, 120, 300, 600) if scale.span / s <= 12)
     for second in range(0, int(scale.span) + 1, step):
-        drawing.text(scale.x(scale.began + second), bottom + 16, f"{second} s", size=10.5,
+        drawing.text(scale.x(scale.began + second), bottom + 16, f"{second} s", size=12,
                      classes="s", anchor="middle")  # fmt: skip
     return drawing.document(bottom + 28)
 
@@ -100,12 +100,12 @@ def _colours(replicas: Sequence[Mapping[str, Any]]) -> dict[str, str]:
 
 
 def _axis(drawing: Drawing, top: float, bottom: float, maximum: float, title: str) -> None:
-    drawing.text(18, top - 9, title, size=10.5, classes="s")
+    drawing.text(18, top - 9, title, size=12, classes="s")
     for value, y in ((f"{maximum:g}", top), ("0", bottom)):
         drawing.raw(
             f'<path d="M{_LEFT} {y:g}H{_WIDTH - _RIGHT}" stroke="var(--line)" fill="none"/>'
         )
-        drawing.text(_LEFT - 8, y + 5, value, size=10.5, classes="s", anchor="end")
+        drawing.text(_LEFT - 8, y + 5, value, size=12, classes="s", anchor="end")
 
 
 def _replicas(
@@ -136,11 +136,11 @@ def _phases(drawing: Drawing, phases: Sequence[Mapping[str, Any]], scale: _Scale
             f'<path d="M{x:g} {_TOP}v{_REPLICAS}m0 {_GAP}v{_REQUESTS}" '
             'stroke="var(--fg)" stroke-width="1.2" stroke-dasharray="4 3" fill="none"/>'
         )
-        width = 6.6 * len(label)
+        width = 7 * len(label)
         start = x - 5 - width if x + width > _WIDTH - _RIGHT else x + 5
         line = 0 if start >= free[0] else 1
         if start >= free[line]:
-            drawing.text(start, _TOP + _REPLICAS + 13 + 13 * line, label, size=11)
+            drawing.text(start, _TOP + _REPLICAS + 13 + 13 * line, label, size=12)
             free[line] = start + width + 7
 
 

@@ -240,8 +240,8 @@ class WatchCache:
 def test_a_workloads_history_is_replayed_from_the_watch_cache():
     watcher = WorkloadWatcher(WatchCache())
     assert [moment.say for moment in moments(watcher({}))] == [
-        "Deployment web is created (kubectl create).",
-        "Deployment web is scaled from 1 to 3 pods (helm).",
+        "kubectl create created Deployment web.",
+        "helm scaled Deployment web from 1 to 3.",
     ]
     old = watcher({"word": "old"})
     assert ([record["uid"] for record in old["first"]], old["changes"]) == (["old"], [])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import json
+import re
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -31,7 +32,7 @@ def test_the_last_request_is_followed_to_its_first_ready_pod():
     assert steps[-1].lane == "store"
     assert "is ready" in steps[-2].say
     assert lanes_of(steps)[:5] == [
-        "API server", "store", "deployment controller", "replicaset controller", "scheduler",
+        "API server", "store", "Deployment controller", "ReplicaSet controller", "scheduler",
     ]  # fmt: skip
     runtime = [step.say for step in steps if step.lane.startswith("runtime on ")]
     assert [word for word in ("sandbox", "container", "process") if word in " ".join(runtime)]
@@ -86,25 +87,32 @@ def test_without_a_request_the_trace_says_so():
 
 def test_the_timeline_shows_a_rollout_in_order():
     timeline = list(moments(RECORDED))
-    assert timeline[0].say == "Deployment one is created (kubectl create)."
+    assert timeline[0].say.startswith("kubectl create created Deployment one")
     rollout = next(n for n, moment in enumerate(timeline) if "kubectl set" in moment.say)
-    assert pods_of(timeline[rollout]) == ["ready"]
+    assert pods_of(timeline[rollout]) == ["Running"]
     # The old pod is only asked to end once the new one is ready.
-    ending = next(moment for moment in timeline[rollout:] if "is terminating" in moment.say)
-    assert pods_of(ending) == ["ending", "ready"]
-    assert pods_of(timeline[-1]) == ["ready"]
+    ending = next(moment for moment in timeline[rollout:] if "as Terminating" in moment.say)
+    assert pods_of(ending) == ["Running", "Terminating"]
+    assert pods_of(timeline[-1]) == ["Running"]
 
 
-def test_each_moment_is_a_drawing_and_a_pod_keeps_its_place():
+def test_each_moment_is_a_drawing_and_a_pod_moves_only_to_its_node():
     state = objects_state(RECORDED)
     positions = {}
-    for number, frame in enumerate(state["frames"]):
+    for number, (frame, moment) in enumerate(zip(state["frames"], moments(RECORDED), strict=True)):
         for key, part, x, _ in frame.things:
             assert part < len(state["parts"])
-            if key not in ("changed", "links"):
-                assert positions.setdefault(key, x) == x
+            node = moment.objects[key]["facts"].get("node") if key in moment.objects else None
+            assert positions.setdefault((key, node), x) == x
         ElementTree.fromstring(still({**state, "start": number}))
     assert "Deployment one" in describe(state)
+
+
+@pytest.mark.parametrize("draw", [objects_state, apply_state])
+def test_a_drawing_fits_the_pane_and_has_no_small_text(draw):
+    state = draw(RECORDED, 600)
+    assert state["width"] == 600
+    assert min(map(float, re.findall(r'font-size="([\d.]+)"', "".join(state["parts"])))) >= 12
 
 
 def test_a_deleted_workload_is_described():
@@ -173,7 +181,7 @@ def test_links_lead_to_endpoints_and_volumes_and_missing_ones_are_marked():
     assert "services/other" not in links
     assert not [link for link in links_of(timeline[0]) if link.kind == "Service"]
     state = objects_state(past)
-    assert "Service one leads to 1 ready pod." in describe(state)
+    assert "added it. Service one has 1 ready endpoint." in describe(state)
     assert "no pod has app=noe" in describe(state)
     ElementTree.fromstring(still(state))
 

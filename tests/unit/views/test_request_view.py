@@ -1,11 +1,13 @@
 """The request view: a way told from packets, and what is missing between a Service and pods."""
 
+import re
 from types import SimpleNamespace
 
 import pytest
 
 from labkit.kubeapi.endpoint_slices import SLICES
 from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL, HTTP_ROUTES
+from labkit.views.common.diagram import NET
 from labkit.views.common.frames import describe, still
 from labkit.views.request.picture import read, request_story
 from labkit.views.request.state import endpoints_of, legs_of, missing_link, outcome_of, services_at
@@ -52,8 +54,9 @@ def test_a_request_through_an_ingress_has_two_legs():
     story = request_story(legs, services_at([service]), NAMES)
     captions = [frame.say for frame in story["frames"]]
     assert captions == [
-        "api-z sends to Service edge/door: GET / HTTP/1.1",
-        "10.96.1.1:80 is Service edge/door. DNAT on one picks the endpoint nginx-y.",
+        "api-z sends to the address of Service edge/door: GET / HTTP/1.1",
+        "10.96.1.1:80 stands for Service edge/door. A rule on one replaces it with the address of "
+        "nginx-y (DNAT).",
         "nginx-y reads the host and path, and proxies the request to web-x.",
         "one forwards the packet to web-x.",
         "two forwards the packet to web-x.",
@@ -119,6 +122,24 @@ def test_every_endpoint_is_drawn_and_the_chosen_one_is_marked():
         assert svg.count(label) == 1
 
 
+def test_a_packet_passes_through_nodes_and_only_the_replaced_address_is_pink():
+    hops = (
+        hop("one/api-z", "out", API, "10.96.1.1"),
+        hop("one", "in", API, "10.96.1.1"),
+        hop("one", "out", API, WEB),
+        hop("two", "in", API, WEB),
+        hop("two/web-x", "in", API, WEB),
+    )
+    story = request_story([flow(1, *hops)], {"10.96.1.1": "default/web"}, NAMES)
+    path = story["parts"][story["frames"][0].things[0].part]
+    labels = re.findall(r">([^<>]+)</text>", path)
+    assert not [label for label in labels if label.startswith("Service")]
+    on_first_node = labels[labels.index("Node one") : labels.index("Node two")]
+    assert {"Rule for default/web", "10.96.1.1:80", f"→ {WEB}:80"} <= set(on_first_node)
+    assert path.count(f'fill="{NET}"') == 1
+    assert min(map(float, re.findall(r'font-size="([\d.]+)"', "".join(story["parts"])))) >= 12
+
+
 def test_a_selector_that_matches_nothing_is_the_missing_link():
     metadata = {"namespace": "default", "name": "web"}
     service = {"metadata": metadata, "spec": {"selector": {"app": "wbe"}}}
@@ -139,7 +160,7 @@ def test_a_dropped_request_replaces_an_earlier_success_and_chooses_no_endpoint()
     backends = endpoints_of(legs, flows, list(slice_of("web", WEB).values()), services)
     story = request_story(legs, services, NAMES, backends, outcome=outcome_of(legs[0], flows))
     assert [frame.say for frame in story["frames"]] == [
-        "api-z sends to Service default/web: a TCP connection to port 80",
+        "api-z sends to the address of Service default/web: a TCP connection to port 80",
         "one receives the packet.",
         "It was last seen on one. No reply was captured.",
     ]

@@ -14,6 +14,7 @@ from labkit.cluster.kube.kubelet.volume_files import referenced_objects
 __all__ = [
     "KINDS",
     "RelatedObjects",
+    "changes_after",
     "facts_of",
     "is_deployment_pod",
     "labels_of",
@@ -103,7 +104,7 @@ def related_objects(
     related = RelatedObjects([], [], set())
     for kind in KINDS:
         initial: dict[str, Object | None] = {}
-        for entry in _changes(history, kind, after):
+        for entry in changes_after(history, kind, after):
             now, before = entry.update.now, entry.update.before
             if belongs(now) or belongs(before):
                 verb = "deleted" if now is None else "changed" if before else "created"
@@ -120,7 +121,8 @@ def related_objects(
     return related
 
 
-def _changes(history: WatchHistory, kind: str, after: int) -> Iterator[HistoryEntry]:
+def changes_after(history: WatchHistory, kind: str, after: int) -> Iterator[HistoryEntry]:
+    """Yield a resource's retained changes after a revision."""
     since = history.position(kind, after) if after else None
     yield from history.after(kind, history.first(kind) if since is None else since, 1 << 60) or ()
 

@@ -20,6 +20,11 @@ from labkit.cluster.kube.apiserver.registry.related import (
     related_objects,
     used_by,
 )
+from labkit.cluster.kube.apiserver.registry.surroundings import (
+    cluster_objects,
+    judge_deletion,
+    node_facts,
+)
 from labkit.cluster.kube.apiserver.registry.watch_history import (
     UNKNOWN,
     ChangeOrigin,
@@ -27,7 +32,10 @@ from labkit.cluster.kube.apiserver.registry.watch_history import (
     WatchHistory,
 )
 from labkit.cluster.kube.apiserver.resources import Catalog
+from labkit.cluster.kube.conditions import condition
+from labkit.cluster.kube.manual_control import LEASE
 from labkit.cluster.kube.pods import is_ready, is_terminating, node_of, phase
+from labkit.cluster.kube.selectors import matches
 from labkit.kubeapi.workloads import WORKLOADS
 
 __all__ = ["WORKLOADS", "newest_workload", "past_of"]
@@ -92,8 +100,14 @@ def past_of(view: View, history: WatchHistory, key: str, after: int = 0) -> Json
 
     If `after` is 0, `first` holds the objects as they were at the start. `around` holds the same
     for the Services that select the pods and the objects that the pods use, and lists their `keys`.
+    It also has the nodes, and the Lease of manual control.
     """
     entries, current = _ownership_tree(view, history, key, after)
+    selectors = {
+        obj.value["metadata"]["uid"]: obj.value["spec"].get("selector")
+        for obj in current
+        if kind_of(obj.key) == "replicasets.apps"
+    }
     first: list[JsonDict] = []
     if not after:
         entries = entries[-_CHANGES_MAX:]
@@ -103,19 +117,45 @@ def past_of(view: View, history: WatchHistory, key: str, after: int = 0) -> Json
         for obj in current:
             initial.setdefault(obj.key, obj)
         existing = [obj for obj in initial.values() if obj is not None]
-        first = [_record(obj, UNKNOWN, obj.revision, "") for obj in existing]
+        for obj in existing:
+            first.append(_record(obj, UNKNOWN, obj.revision, ""))
+            first[-1]["facts"] |= _stray_labels(obj, selectors)
     changed = [entry.update.now or entry.update.before for entry in entries]
     family = (obj.value for obj in (*changed, *current) if obj is not None)
     related = related_objects(view, history, key, family, after)
-    around = {
+    cluster = cluster_objects(view, history, after)
+    around: JsonDict = {
         "keys": sorted(related.keys),
-        "first": [_record(obj, UNKNOWN, obj.revision, "") for obj in related.first],
-        "changes": [_change(*change) for change in related.entries[-_CHANGES_MAX:]],
+        "first": [_record(obj, UNKNOWN, obj.revision, "") for obj in related.first + cluster.first],
+        "changes": [
+            _change(*change) for change in related.entries[-_CHANGES_MAX:] + cluster.entries
+        ],
     }
-    changes = [_change(entry) for entry in entries]
+    was_manual = any(obj["key"] == LEASE for obj in (*around["first"], *around["changes"]))
+    changes = []
+    for entry in entries:
+        change = _change(entry, "left" if _is_released(entry, key) else "")
+        if entry.update.now is not None:
+            change["facts"] |= _stray_labels(entry.update.now, selectors)
+        if (was_manual or view.get(LEASE)) and (judgement := judge_deletion(view, history, entry)):
+            change |= {"is_right": judgement.is_right, "reason": judgement.reason}
+        changes.append(change)
     return {
         "key": key, "revision": view.revision, "first": first, "changes": changes, "around": around,
     }  # fmt: skip
+
+
+def _stray_labels(obj: Object, selectors: Mapping[str, Any]) -> JsonDict:
+    """Return the labels of a pod that its ReplicaSet still owns, but no longer selects."""
+    selector, labels = selectors.get(_owner(obj.value)), obj.value["metadata"].get("labels")
+    return {} if not selector or matches(selector, labels) else {"stray_labels": labels or {}}
+
+
+def _is_released(entry: HistoryEntry, root: str) -> bool:
+    key, now, before = entry.update
+    if key == root or now is None or before is None:
+        return False
+    return bool(_owner(before.value)) and not _owner(now.value)
 
 
 def _change(entry: HistoryEntry, verb: str = "") -> JsonDict:
@@ -143,7 +183,7 @@ def _ownership_tree(
         start = history.first(resource) if since is None else since
         for entry in history.after(resource, start, 1 << 60) or ():
             obj = entry.update.now or entry.update.before
-            if obj is not None and belongs(obj):
+            if obj is not None and (belongs(obj) or belongs(entry.update.before)):
                 uids.add(obj.value["metadata"]["uid"])
                 if entry.revision > after:
                     entries.append(entry)
@@ -181,6 +221,10 @@ def _record(obj: Object, origin: ChangeOrigin, revision: int, verb: str) -> Json
 
 def _facts(obj: Object) -> JsonDict:
     kind, namespace = obj.key.split("/")[:2]
+    if obj.key == LEASE:
+        return {}
+    if kind == "nodes":
+        return node_facts(obj.value)
     if kind in KINDS:
         return facts_of(kind, obj.value)
     facts = _pod(obj.value) if kind == "pods" else _workload(obj.value)
@@ -218,6 +262,7 @@ def _pod(value: Mapping[str, Any]) -> JsonDict:
     return {
         "phase": phase(value),
         "node": node_of(value),
+        "is_unschedulable": (condition(status, "PodScheduled") or {}).get("status") == "False",
         "ready": is_ready(value),
         "address": status.get("podIP", ""),
         "why": status.get("reason", ""),
