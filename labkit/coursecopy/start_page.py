@@ -35,7 +35,7 @@ _EXPLORE = (
 _TEACH = (
     "In a terminal, `labkit grade --sample` grades a sample class, and opens its report. "
     "`labkit course new DIRECTORY` begins a course of your own. Add `--workshop` to get the "
-    "three-hour workshop, with slides and a timetable."
+    "afternoon workshop, with slides and a timetable."
 )
 
 

@@ -83,7 +83,7 @@ TABLE = Tree(
             flags="""
 --from string  | The directory of your earlier course, whose dates are all moved
 --start string | The date of the first week (YYYY-MM-DD), instead of today
---workshop     | Take only the three-hour workshop, and write its slides and its timetable
+--workshop     | Take only the afternoon workshop, and write its slides and its timetable
 """,
         ),
         Command(

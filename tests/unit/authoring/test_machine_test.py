@@ -23,7 +23,7 @@ def names(*selection):
 
 
 def test_it_runs_the_workshops_parts_in_their_order_and_then_the_exercise():
-    assert names("exercise", "11", "12", "12.1") == ["12.1", "12.2", "11.4", "exercise"]
+    assert names("exercise", "11", "12", "12.1") == ["11.4", "12.1", "12.2", "exercise"]
     assert names()[0] == "00.1"
 
 

@@ -12,7 +12,7 @@ from labkit.outline.index import lesson_of
 from labkit.outline.navigation import Navigation
 
 COURSE = load_course(builtin_course())
-WORKSHOP_MINUTES_MAX = 190
+WORKSHOP_MINUTES_MAX = 220
 
 
 def parts_on(route):
@@ -26,7 +26,7 @@ def parts_on(route):
 
 @pytest.mark.parametrize(
     ("route", "views"),
-    [("workshop", "namespaces layers raft overlay"), ("short", "namespaces layers overlay")],
+    [("workshop", "namespaces layers raft overlay objects"), ("short", "namespaces layers overlay")],
 )
 def test_a_route_shows_its_views(route, views):
     code = "\n".join(step.source for _, steps in parts_on(route) for step in steps)
@@ -35,6 +35,16 @@ def test_a_route_shows_its_views(route, views):
 
 def test_the_workshop_fits_an_afternoon():
     assert sum(part.minutes for part, _ in parts_on("workshop")) <= WORKSHOP_MINUTES_MAX
+
+
+def test_in_the_workshop_the_learner_is_the_control_plane():
+    assert any("%lab control off" in s.source for _, steps in parts_on("workshop") for s in steps)
+
+
+@pytest.mark.parametrize("route", COURSE.routes)
+def test_a_route_takes_its_chapters_in_the_order_of_their_numbers(route):
+    numbers = Navigation(COURSE, route).numbers
+    assert numbers == sorted(numbers)
 
 
 @pytest.mark.parametrize("route", COURSE.routes)

@@ -1,0 +1,97 @@
+"""In 16.1 a learner does the work of the control plane in the docked view, on a laptop's screen."""
+
+import pytest
+
+from tests.browser.conftest import running_lab
+from tests.browser.panel import Learner
+
+CHAPTER = "notebooks/16-deployments.ipynb"
+RELABEL = (
+    "suspect = %kubectl get pods -l app=shop -o jsonpath={.items[0].metadata.name}\n"
+    "%kubectl label --overwrite pod {suspect} app=debug"
+)
+
+
+class Operator(Learner):
+    """A learner with the objects view. It keeps a picture of each state that it waits for."""
+
+    def __init__(self, browser, lab, chapter=CHAPTER):
+        super().__init__(browser, lab, chapter)
+        self.chapter = chapter
+        self.view = self.page.locator("[aria-label='objects view']:visible").last
+        self.pictures = 0
+
+    def expect(self, in_view, in_notebook=""):
+        self.view.get_by_text(in_view).first.wait_for(timeout=40_000)
+        if in_notebook:
+            self.page.locator(".jp-Notebook").get_by_text(in_notebook).first.wait_for(
+                timeout=40_000
+            )
+        self.page.wait_for_timeout(500)  # for the animation
+        self.pictures += 1
+        self.picture(f"manual-control-{self.pictures:02}")
+
+    def select(self, pattern):
+        self.open_file(self.chapter)  # the view may have the focus
+        return super().select(pattern)
+
+    def choose_pod(self, status):
+        self.view.locator(".lka-object", has_text=status).first.click()
+
+    def act(self, label):
+        self.view.locator(".lka:not(.lka-running)").wait_for()
+        self.view.get_by_role("button", name=label).press("Enter")
+
+
+@pytest.mark.slow
+def test_the_learner_makes_each_move_in_the_view(browser):
+    with running_lab(has_course=True) as lab, Operator(browser, lab) as learner:
+        learner.wait_for_notebook(CHAPTER)
+        for cell in ("16.1", "kube start", "docker build", "replicaset.yaml", "get rs,pods"):
+            learner.run(cell)
+        learner.run("%lab control off")
+        learner.expect("scheduler: off")
+
+        learner.run("What replaces the Pod")
+        learner.page.get_by_role("radio", name="nothing").check()
+        learner.choose_pod("Running")
+        learner.act("Delete")
+        learner.expect("wants 3, counts 2", "Somebody has to count")
+        learner.act("Create a Pod")
+        learner.expect("Pending · shop:1", "an object without containers")
+        learner.act("Create a Pod")
+        learner.expect("A Pending Pod counts too")
+        learner.choose_pod("Pending")
+        learner.act("Assign to kube-2")
+        learner.expect("counts 3, 3 ready", "started a real container")
+
+        learner.run("--replicas 2")
+        learner.expect("wants 2, counts 3")
+        learner.choose_pod("Running")
+        learner.act("Delete")
+        learner.expect("✓ Right", "interchangeable")
+
+        learner.run("suspect = ", RELABEL)
+        learner.expect("app=debug")
+        learner.run("chaos kill")
+        learner.expect("kube-2: out-of-service")
+        learner.act("Create a Pod")
+        learner.choose_pod("Pending")
+        learner.act("Assign to kube-2")
+        learner.expect("TaintToleration rejects kube-2")
+        learner.act("Assign to kube-1")
+        learner.expect("1 ready", "Pods never move")
+
+        learner.run("control churn")
+        learner.expect("wants 6")
+        learner.act("Switch the controllers on")
+        learner.expect("wants 3, counts 3, 3 ready", "within milliseconds")
+
+        learner.run("%kubectl delete pods -l app=shop")
+        learner.expect("wants 3, counts 3, 3 ready", "None of them called another")
+        caption = learner.view.locator(".lks-say")
+        for _ in range(20):
+            if "so the ReplicaSet controller created" in caption.inner_text():
+                break
+            learner.view.get_by_role("button", name="one step back").click()
+        learner.expect("It is Pending")
