@@ -10,6 +10,7 @@ import { stepFrame, STEPS_CSS } from "./steps.js";
 import CSS from "./frames.css" with { type: "text" };
 
 const WIDTH = 940;
+const BURST_MS = 2500; // the more frames are waiting, the faster they pass
 
 class FramePlayer {
   constructor(model) {
@@ -18,6 +19,7 @@ class FramePlayer {
     this.slider = h("input", { type: "range", min: 0, "aria-label": "moment" });
     this.at = -1;
     this.clock = 0;
+    this.burst = 0;
     this.previousNames = null;
     this.steps = stepFrame({
       label: "moments",
@@ -41,6 +43,8 @@ class FramePlayer {
   }
 
   go(to) {
+    clearTimeout(this.burst);
+    this.burst = 0;
     this.at = Math.max(0, Math.min(this.frames().length - 1, to));
     const [, time, say, , placements, changed] = this.frames()[this.at];
     const height = Math.max(...this.frames().map((entry) => entry[3])); // the buttons stay where they are
@@ -55,6 +59,14 @@ class FramePlayer {
     this.slider.value = this.at;
     this.slider.setAttribute("aria-valuetext", `${time} ${say}`);
     this.steps.tell(say);
+  }
+
+  // Shows `from`, and then each later frame for a moment. A cluster passes through its states too fast to be seen.
+  catchUp(from) {
+    this.go(from);
+    const waiting = this.frames().length - 1 - this.at;
+    const pause = Math.min(this.model.get("state").slow_ms, BURST_MS / waiting);
+    if (waiting) this.burst = setTimeout(() => this.catchUp(this.at + 1), pause);
   }
 
   run(on) {
@@ -76,7 +88,10 @@ class FramePlayer {
     const same = previousNames ? names.indexOf(previousNames[at]) : -1;
     const first = !previousNames || (previousNames[0] !== names[0] && same < 0);
     this.previousNames = names;
-    this.go(first ? state.start : follows && state.follows ? names.length - 1 : Math.max(0, same));
+    if (first) this.go(state.start);
+    else if (!state.follows || !(follows || this.burst)) this.go(Math.max(0, same));
+    else if (state.slow_ms && same >= 0) this.catchUp(same + 1);
+    else this.go(names.length - 1);
   }
 }
 

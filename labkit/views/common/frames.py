@@ -73,6 +73,7 @@ class FramesView(LiveView):
 
     `state` is {name, title, facts, parts, frames, start, step_ms, error}. It may have `code`,
     `actions`, and the `width` that the frames are laid out for, which is `WIDTH` otherwise.
+    With `slow_ms`, frames that arrive together are shown one after another, each for that long.
     """
 
     _esm = view_module("frames.js")

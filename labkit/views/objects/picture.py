@@ -82,6 +82,7 @@ def objects_state(past: Mapping[str, Any], width: int = _WIDTH_MAX) -> JsonDict:
         "start": len(frames) - 1,
         "follows": True,
         "step_ms": 1500,
+        "slow_ms": 0 if history[-1].is_manual else 600,  # a move needs the present state
         "actions": _actions(history[-1], namespace) if past.get("is_measured", True) else [],
         "error": "",
     }
