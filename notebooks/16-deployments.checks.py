@@ -74,10 +74,7 @@ def expect_completions(world: Attempt, job: str, count: int) -> Verdict:
 # %kubectl get rs,pods
 chapter.step(
     "replicaset",
-    waits=[
-        Wait("the Pods to start", "kubectl get rs shop", until="3 +3 +3"),
-        for_three_servers("shop"),
-    ],
+    waits=[Wait("the Pods to start", "kubectl get rs shop", until="3 +3 +3")],
 )
 
 
@@ -138,7 +135,7 @@ chapter.step(
 
 
 # You delete all three Pods. Which Pods exist a moment later?
-step = chapter.step("deleted pods", waits=[for_three_servers("shop")])
+step = chapter.step("deleted pods", waits=[POD_TO_STOP])
 
 
 @step.outcome

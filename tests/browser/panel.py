@@ -91,15 +91,15 @@ class Learner(Page):
         )
 
     def select(self, pattern):
-        """Select the first cell that matches `pattern`, and return it."""
+        """Select and return the first cell that matches `pattern`, or that has `{"id": ID}`."""
         if self.page.evaluate("jupyterapp.shell.currentWidget.hasClass('lk-dock')"):
             self.page.locator(".lm-TabBar-tab[data-lesson]:visible").first.click()
             self.page.wait_for_function(f"{NOTEBOOK}?.widgets")
         cell = self.page.evaluate_handle(
             f"""async pattern => {{
               const notebook = {NOTEBOOK};
-              const index = notebook.widgets.findIndex(
-                cell => cell.model.sharedModel.source.match(pattern));
+              const index = notebook.widgets.findIndex(({{model}}) =>
+                pattern.id ? model.id === pattern.id : model.sharedModel.source.match(pattern));
               if (index < 0) throw new Error(`no cell matches ${{pattern}}`);
               notebook.mode = 'command';
               notebook.activeCellIndex = index;

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.browser.audit import smallest_text
 from tests.browser.conftest import running_lab
 from tests.browser.panel import Learner
 
@@ -17,7 +18,6 @@ class Operator(Learner):
 
     def __init__(self, browser, lab, chapter=CHAPTER):
         super().__init__(browser, lab, chapter)
-        self.chapter = chapter
         self.view = self.page.locator("[aria-label='objects view']:visible").last
         self.pictures = 0
 
@@ -28,12 +28,9 @@ class Operator(Learner):
                 timeout=40_000
             )
         self.page.wait_for_timeout(500)  # for the animation
+        assert smallest_text(self.view) >= (12,)
         self.pictures += 1
         self.picture(f"manual-control-{self.pictures:02}")
-
-    def select(self, pattern):
-        self.open_file(self.chapter)  # the view may have the focus
-        return super().select(pattern)
 
     def choose_pod(self, status):
         self.view.locator(".lka-object", has_text=status).first.click()
@@ -87,7 +84,9 @@ def test_the_learner_makes_each_move_in_the_view(browser):
         learner.act("Switch the controllers on")
         learner.expect("wants 3, counts 3, 3 ready", "within milliseconds")
 
-        learner.run("%kubectl delete pods -l app=shop")
+        learner.select("%kubectl delete pods -l app=shop")
+        learner.page.keyboard.press("Shift+Enter")
+        learner.view.get_by_text("It is Pending").wait_for()  # without stepping back
         learner.expect("wants 3, counts 3, 3 ready", "None of them called another")
         caption = learner.view.locator(".lks-say")
         for _ in range(20):
