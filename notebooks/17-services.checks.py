@@ -395,6 +395,19 @@ chapter.step(
 )
 
 
+chapter.step(
+    "replaced endpoint",
+    waits=[
+        Wait(
+            "the new Pod to be ready",
+            "kubectl get pods -l app=prices",
+            until="1/1 +Running",
+            count=2,
+        ).after_cell()
+    ],
+)
+
+
 # Gap: run: shop
 step = chapter.step(
     "network policy",
