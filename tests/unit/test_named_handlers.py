@@ -39,6 +39,7 @@ COMMAND_TREES = {
     "authoring.exercise.cli": "authoring.exercise",
     "gradebook.cli": "gradebook",
     "practice.drills.cli": "practice.drills",
+    "practice.manual_control": "practice",
     "exam.cli": "exam",
     "practice.project.cli": "practice.project",
     "authoring.course.cli": "authoring.course",

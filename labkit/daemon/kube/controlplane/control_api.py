@@ -24,6 +24,7 @@ from labkit.cluster.kube.apiserver.registry.watch_history import WatchHistory
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.conditions import is_condition_true
 from labkit.cluster.kube.kubelet.hollow import HOLLOW_LABEL, hollow_node
+from labkit.cluster.kube.manual_deletions import add_judgements
 from labkit.cluster.kube.pods import is_built_in
 from labkit.cluster.kube.scheduler.controller import explain_scheduling
 from labkit.daemon.http.call import Call
@@ -156,4 +157,6 @@ def history_response(
         view, history, catalog, query.get("word", ""), query.get("namespace", "")
     )
     past = past_of(view, history, key, int(query.get("after") or 0)) if key else None
+    if past is not None:
+        add_judgements(past, view, history)
     return web.Response(body=orjson.dumps(past), content_type="application/json")

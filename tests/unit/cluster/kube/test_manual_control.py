@@ -4,6 +4,7 @@ import pytest
 
 from labkit.cluster.kube.apiserver.registry.timeline import past_of
 from labkit.cluster.kube.manual_control import DURATION_S, LEASE
+from labkit.cluster.kube.manual_deletions import add_judgements
 from labkit.cluster.kube.manual_moves import judge_bind, judge_create, judge_delete
 from labkit.cluster.kube.pods import node_of
 from labkit.kubeapi.timestamps import micro_stamp
@@ -33,7 +34,10 @@ def renewal(at):
 
 
 def timeline(plane):
-    return past_of(plane.view, plane.cluster.registry.history, SHOP)
+    history = plane.cluster.registry.history
+    past = past_of(plane.view, history, SHOP)
+    add_judgements(past, plane.view, history)
+    return past
 
 
 async def lose_pod(plane):

@@ -9,12 +9,9 @@ from labkit.cluster.control import Object, View
 from labkit.cluster.kube.apiserver.registry.related import RelatedObjects, changes_after
 from labkit.cluster.kube.apiserver.registry.watch_history import HistoryEntry, WatchHistory
 from labkit.cluster.kube.conditions import is_condition_true
-from labkit.cluster.kube.controllers.owners import controller_key
 from labkit.cluster.kube.manual_control import LEASE
-from labkit.cluster.kube.manual_moves import Judgement, indexed_view, judge_delete
-from labkit.cluster.kube.pods import is_terminating
 
-__all__ = ["cluster_objects", "judge_deletion", "node_facts"]
+__all__ = ["cluster_objects", "node_facts"]
 
 _NODES_MAX = 4
 """A view has no room for more nodes, and a simulated cluster has thousands."""
@@ -58,25 +55,3 @@ def _node_changes(history: WatchHistory, after: int) -> Iterator[HistoryEntry]:
         _, now, before = entry.update
         if now is None or before is None or node_facts(now.value) != node_facts(before.value):
             yield entry
-
-
-def judge_deletion(view: View, history: WatchHistory, entry: HistoryEntry) -> Judgement | None:
-    """Judge a change if it is a person's deletion of a ReplicaSet's pod during manual control."""
-    key, now, pod = entry.update
-    if not key.startswith("pods/") or pod is None or is_terminating(pod.value):
-        return None
-    is_deletion = now is None or is_terminating(now.value)
-    if not is_deletion or not entry.origin.by.startswith("kubectl"):
-        return None
-    revision = entry.revision - 1
-    leases = history.as_of(_LEASES, revision, view.every(_LEASES)) or ()
-    if all(lease.key != LEASE for lease in leases):
-        return None
-    earlier = indexed_view()
-    for resource in ("replicasets.apps", "pods", "nodes"):
-        for obj in history.as_of(resource, revision, view.every(resource)) or ():
-            earlier.put(obj.key, obj.value, obj.revision, obj.created)
-    owner = earlier.get(controller_key(pod.value))
-    if owner is None or not owner.key.startswith("replicasets.apps/"):
-        return None
-    return judge_delete(earlier, owner, pod, entry.origin.decided_at)

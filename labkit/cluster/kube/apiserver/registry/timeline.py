@@ -20,11 +20,7 @@ from labkit.cluster.kube.apiserver.registry.related import (
     related_objects,
     used_by,
 )
-from labkit.cluster.kube.apiserver.registry.surroundings import (
-    cluster_objects,
-    judge_deletion,
-    node_facts,
-)
+from labkit.cluster.kube.apiserver.registry.surroundings import cluster_objects, node_facts
 from labkit.cluster.kube.apiserver.registry.watch_history import (
     UNKNOWN,
     ChangeOrigin,
@@ -131,14 +127,11 @@ def past_of(view: View, history: WatchHistory, key: str, after: int = 0) -> Json
             _change(*change) for change in related.entries[-_CHANGES_MAX:] + cluster.entries
         ],
     }
-    was_manual = any(obj["key"] == LEASE for obj in (*around["first"], *around["changes"]))
     changes = []
     for entry in entries:
         change = _change(entry, "left" if _is_released(entry, key) else "")
         if entry.update.now is not None:
             change["facts"] |= _stray_labels(entry.update.now, selectors)
-        if (was_manual or view.get(LEASE)) and (judgement := judge_deletion(view, history, entry)):
-            change |= {"is_right": judgement.is_right, "reason": judgement.reason}
         changes.append(change)
     return {
         "key": key, "revision": view.revision, "first": first, "changes": changes, "around": around,
