@@ -73,8 +73,8 @@ def _pod(now: JsonDict, before: JsonDict | None, actor: str, objects: _Objects) 
     if now["is_ending"] and not before["is_ending"]:
         if now["by"] == "taint-eviction-controller":
             return f"Node {facts['node']} is tainted, so {actor} evicted {pod}. It is Terminating."
-        uncounted = ", and no longer counts" if now["owner"] in objects else ""
-        return f"{_reason(now, objects)}{actor} marked {pod} as Terminating{uncounted}."
+        uncounted = " It no longer counts." if now["owner"] in objects else ""
+        return f"{_reason(now, objects)}{actor} marked {pod} as Terminating.{uncounted}"
     return "" if now["is_ending"] else _pod_progress(now, before, actor)
 
 
