@@ -117,7 +117,9 @@ function scissorsMarkup({ trace, at, controls }, places) {
       const ends = [trace.name(first), trace.name(other)];
       const control = `link ${ends.join(" ")}`;
       if (first >= other || !controls.has(control) || !trace.state(other, at)?.up) continue;
-      parts.push(scissors([(a[0] + b[0]) / 2, (a[1] + b[1]) / 2], control, `Cut the link between ${ends.join(" and ")}`));
+      parts.push(
+        scissors([(a[0] + b[0]) / 2, (a[1] + b[1]) / 2], control, `Cut the link between ${ends.join(" and ")}`),
+      );
     }
   return parts.join("");
 }
