@@ -229,7 +229,14 @@ def labels_node(world: Attempt) -> Iterator[Verdict]:
 
 
 # You delete the Pod. Does a control loop recreate it?
-step = chapter.step("deleted pod")
+step = chapter.step(
+    "deleted pod",
+    waits=[
+        Wait("the Pod to stop", "kubectl get pods", until="Terminating", count=0).before_line(
+            "get pods"
+        )
+    ],
+)
 
 
 @step.outcome

@@ -121,10 +121,10 @@ def _draw_lanes(shapes: Shapes, columns: Mapping[str, tuple[float, float]], bott
     y = bottom + 16
     diagram.arrow(shapes, (44, y), (8, y), weight=1.4)
     shapes.text(52, y + 4, "write through the API server", classes="s")
-    diagram.arrow(shapes, (250, y), (286, y), weight=1.2, dashed=True)
-    shapes.text(294, y + 4, "watch event", classes="s")
-    diagram.arrow(shapes, (396, y), (432, y), weight=1.4, colour=diagram.WORK)
-    shapes.text(440, y + 4, "call to the runtime", classes="s")
+    diagram.arrow(shapes, (232, y), (262, y), weight=1.2, dashed=True)
+    shapes.text(268, y + 4, "watch event", classes="s")
+    diagram.arrow(shapes, (358, y), (388, y), weight=1.4, colour=diagram.WORK)
+    shapes.text(394, y + 4, "call to the runtime", classes="s")
 
 
 def _draw_arrows(

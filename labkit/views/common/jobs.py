@@ -6,6 +6,7 @@ import atexit
 import codecs
 import contextlib
 import os
+import select
 import signal
 import subprocess
 import threading
@@ -64,7 +65,8 @@ class Job:
     def _read(self) -> None:
         assert self._process.stdout is not None
         descriptor = self._process.stdout.fileno()
-        notified_at = 0.0
+        notified_at, output = 0.0, select.poll()
+        output.register(descriptor, select.POLLIN)
         decoder = codecs.getincrementaldecoder("utf-8")("replace")
         while data := os.read(descriptor, _CHUNK):
             piece = decoder.decode(data)
@@ -73,8 +75,10 @@ class Job:
                 self.text = (self.text + piece)[-_KEPT_CHARACTERS:]
                 self._changed.notify_all()
             # Batch the reads, so that a verbose command does not update the browser for every line.
-            if (now := time.monotonic()) - notified_at >= 0.2:
-                notified_at = now
+            # The last lines before a pause must not wait for the next ones.
+            due_in_s = notified_at + 0.2 - time.monotonic()
+            if due_in_s <= 0 or not output.poll(due_in_s * 1000):
+                notified_at = time.monotonic()
                 self._notify_listeners()
             time.sleep(0.05)
         code = self._process.wait()

@@ -11,7 +11,7 @@ from textwrap import wrap
 from labkit.base.types import JsonDict
 from labkit.views.common import diagram
 from labkit.views.common.frames import Frame, Placed, ShapePool
-from labkit.views.common.svg import Shapes, fit, fit_name
+from labkit.views.common.svg import Shapes, fit
 from labkit.views.objects.records import (
     counted_pods,
     kind_of,
@@ -119,8 +119,11 @@ class Layout:
         count = f"wants {facts['wanted']}, counts {len(pods)}, {ready} ready"
         count += " · paused" if facts["is_paused"] else ""
         shapes.text(width - 8, 16.5, count, size=12.5, classes="b", anchor="end")
-        details = [f"{kind_of(owner)} {fit_name(name_of(owner), 170)}", ", ".join(facts["images"])]
-        details.append(f"revision {facts['rollout']}" if facts["rollout"] else "")
+        details = [
+            f"{kind_of(owner)} {_short_name(name_of(owner), 16)}",
+            ", ".join(facts["images"]),
+        ]
+        details.append(f"rev. {facts['rollout']}" if facts["rollout"] else "")
         label = " · ".join(filter(None, details))
         shapes.text(8, 16.5, fit(label, width - 24 - 7.4 * len(count), 12.5), size=12.5)
         things.append(Placed(owner["uid"], self.pool.add(shapes), _EDGE + inset, y))
@@ -213,7 +216,7 @@ class Layout:
             shapes.text(width / 2, 14.5, name[-5:], classes="m", anchor="middle")
             return shapes, height
         ready = sum(container["ready"] for container in facts["containers"])
-        shapes.text(7, 15, fit_name(name, width - 38), classes="b")
+        shapes.text(7, 15, _short_name(name, int((width - 38) / 7.8)), classes="b")
         shapes.text(width - 6, 15, f"{ready}/{len(facts['containers'])}", anchor="end")
         details = [pod_status_label(pod)]
         if "stray_labels" in facts:
@@ -232,6 +235,13 @@ class Layout:
 
 def _pods_of(moment: Moment) -> list[JsonDict]:
     return [obj for obj in moment.objects.values() if kind_of(obj) == "Pod"]
+
+
+def _short_name(name: str, length: int) -> str:
+    """Shorten a generated name to its beginning and its random ending."""
+    if len(name) <= length:
+        return name
+    return f"{name.partition('-')[0][: max(1, length - 7)]}…{name[-5:]}"
 
 
 def _age(group: JsonDict) -> tuple[int, str]:

@@ -26,7 +26,10 @@ def parts_on(route):
 
 @pytest.mark.parametrize(
     ("route", "views"),
-    [("workshop", "namespaces layers raft overlay objects"), ("short", "namespaces layers overlay")],
+    [
+        ("workshop", "namespaces layers raft overlay objects"),
+        ("short", "namespaces layers overlay"),
+    ],
 )
 def test_a_route_shows_its_views(route, views):
     code = "\n".join(step.source for _, steps in parts_on(route) for step in steps)

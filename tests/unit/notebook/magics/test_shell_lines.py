@@ -196,3 +196,13 @@ def test_without_a_browser_the_panel_is_a_drawing_renewed_after_cells(
     assert renewed[0].data["text/plain"].endswith("one\ntwo")
     assert "ended, exit code 0" in renewed[0].data["text/plain"]
     assert run(shell, "pass").outputs == []
+
+
+def test_a_job_reports_the_last_line_before_a_pause() -> None:
+    jobs, reported = Jobs(), threading.Event()
+    job = jobs.start("watch", "sleep 0.3; echo Pending; sleep 0.07; echo Running; exec sleep 60")
+    job.on_change(lambda job: reported.set() if "Running" in job.text else None)
+    try:
+        assert reported.wait(20)
+    finally:
+        jobs.stop_all()
