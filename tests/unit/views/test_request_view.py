@@ -56,8 +56,8 @@ def test_a_request_through_an_ingress_has_two_legs():
     assert captions == [
         "api-z sends to the address of Service edge/door: GET / HTTP/1.1",
         (
-            "10.96.1.1:80 stands for Service edge/door. A rule on one replaces it with the address of "
-            "nginx-y (DNAT)."
+            "10.96.1.1:80 stands for Service edge/door. A rule on one replaces it with the "
+            "address of nginx-y (DNAT)."
         ),
         "nginx-y reads the host and path, and proxies the request to web-x.",
         "one forwards the packet to web-x.",
