@@ -20,7 +20,7 @@ from labkit.controller.manual import Hold, Moves, is_manual, switch_on
 from labkit.targets.selection import other_cluster
 
 if TYPE_CHECKING:
-    from labkit.client import LabClient
+    from labkit.client import Client, LabClient
     from labkit.commands.surface import Surface
 
 __all__ = ["OFF", "TABLE", "run", "run_in_terminal", "switch_off"]
@@ -85,7 +85,7 @@ def run_in_terminal(argv: Sequence[str]) -> int:
     return run_for_lab("control", lambda lab, surface: run(argv, lab, surface, "labkit control"))
 
 
-def switch_off(lab: LabClient, is_wanted: Callable[[], bool]) -> Hold:
+def switch_off(lab: Client, is_wanted: Callable[[], bool]) -> Hold:
     """Switch the controllers off while `is_wanted`, and this process lives. Raises LabkitError."""
     return Hold(KubeApi(_context(lab)), is_wanted)
 
@@ -161,7 +161,7 @@ def _manual_client(call: Call) -> KubeClient:
     return api
 
 
-def _context(lab: LabClient) -> KubeContext:
+def _context(lab: Client) -> KubeContext:
     """Return the context of the lab's cluster, if it has labkit's own control plane."""
     if other := other_cluster():
         raise Conflict(

@@ -19,7 +19,7 @@ from labkit.views.objects.records import (
     node_trouble,
     pod_status_label,
 )
-from labkit.views.objects.related import draw_related, links_of
+from labkit.views.objects.related import links_of, place_related
 from labkit.views.objects.state import Moment
 
 __all__ = ["Layout"]
@@ -72,7 +72,7 @@ class Layout:
             if root is not None and kind_of(root) != "Pod":
                 y = self._owner(root, moment, y, things)
             y = self._grid(root, moment, y, things)
-        y = draw_related(list(links_of(moment)), y, things, self.pool, self._width)
+        y = place_related(list(links_of(moment)), y, things, self.pool, self._width)
         for number, line in enumerate(wrap(moment.verdict, int(self._width / 7.4))):
             things.append(self._line(f"verdict {number}", line, y))
             y += 17

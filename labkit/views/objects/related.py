@@ -15,7 +15,7 @@ from labkit.views.common.svg import Shapes, fit, fit_name
 from labkit.views.objects.records import kind_of, name_of
 from labkit.views.objects.state import Moment
 
-__all__ = ["RelatedObject", "draw_related", "links_of"]
+__all__ = ["RelatedObject", "links_of", "place_related"]
 
 
 _EDGE, _WIDTH, _HEIGHT, _GAP, _CHIP = 5, 156, 36, 8, 126
@@ -106,7 +106,7 @@ def _claim(claim: JsonDict) -> RelatedObject:
 # -- drawing ---------------------------------------------------------------------------------------
 
 
-def draw_related(
+def place_related(
     links: Sequence[RelatedObject], y: float, things: list[Placed], pool: ShapePool, width: float
 ) -> float:
     """Draw the related objects starting at `y` and return the next y position."""
