@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from labkit.client import LabClient
 
-__all__ = ["LiveView", "Pane", "View", "end_views", "module_file", "view_module"]
+__all__ = ["LiveView", "Pane", "View", "end_views", "is_attended", "module_file", "view_module"]
 
 _POLL_S = 0.7
 _MIN_PAUSE_S = 0.02
@@ -135,6 +135,11 @@ def end_views(reason: str) -> None:
     undock(reason)
     for view in list(_live_views):
         view.end(reason)
+
+
+def is_attended() -> bool:
+    """Return whether a browser shows one of this kernel's live views."""
+    return any(view.is_polling for view in list(_live_views))
 
 
 class LiveView(View):
