@@ -50,8 +50,9 @@ def notebook_file(exercise: str, shell: InteractiveShell | None = None) -> str:
 
 
 def _code_cell(source: str, cell_id: str) -> dict[str, Any]:
-    cell = {"cell_type": "code", "execution_count": None, "metadata": {}, "outputs": []}
-    return {**cell, "source": source, **({"id": cell_id} if cell_id else {})}
+    cell: dict[str, Any] = {"id": cell_id} if cell_id else {}  # notebooks before 4.5 have no IDs
+    cell |= {"cell_type": "code", "execution_count": None, "metadata": {}, "outputs": []}
+    return cell | {"source": source}
 
 
 class ExerciseHistory(Stage):

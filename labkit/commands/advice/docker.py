@@ -185,6 +185,7 @@ def _typing_mistake(line: TypedLine, error: str, engine: EngineEvidence) -> str 
     """Return the advice of the rules that explain only a line's own words."""
     if _is_compose(line):
         return advise_on_compose_line(line.args[1:], error)
+    rules: list[Callable[[TypedLine, str, EngineEvidence], str | None]]
     rules = [_operand_count, _image_or_container, _operands, _template, _build_files]
     rules += [_misplaced_word, _typed_program]
     if "No such container" in error or line.verb in _NAMES_SERVICE:

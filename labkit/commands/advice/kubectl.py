@@ -78,6 +78,7 @@ _REFUSALS = (
 def explain_error(line: TypedLine, error: str, kubectl: _Kubectl) -> str | None:
     """Return advice for a line that printed `error`."""
     messages = _MESSAGES
+    rules: list[Callable[[TypedLine, str, _Kubectl], str | None]]
     rules = [_unknown_kind, _mistyped_object, _missing_container, _typed_program]
     if not is_in_incident():
         messages += _REFUSALS

@@ -57,7 +57,7 @@ class RelapseRecord:
         records = read_records(self._paths, self._drill.values["app"])
         if not (self._drill.scenario.after_stop and records):
             return False
-        return records[0].get("complete_in") != self._boot()["boot"]
+        return bool(records[0].get("complete_in") != self._boot()["boot"])
 
     def take_healed(self) -> list[Fault]:
         """Return the faults that a stop has healed. They stay due until the next `watch`."""

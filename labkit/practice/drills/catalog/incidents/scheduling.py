@@ -168,14 +168,15 @@ def _fits(pod_spec: Json, node: Json) -> bool:
 
 def _judge_growth(app: App) -> Iterator[Verdict]:
     expected = "a further Pod would start"
-    webs, others = [], []
+    webs: list[dict[str, Any]] = []
+    others: list[dict[str, Any]] = []
     for pod in app.world.objects("pods", app["app"]):
         metadata = pod["metadata"]
         if "deletionTimestamp" in metadata or pod["status"]["phase"] in ("Succeeded", "Failed"):
             continue
         (webs if metadata["name"].startswith(f"{app['web']}-") else others).append(pod)
     web = webs[0]
-    needed = sum(sum(_memory(pod, "requests")) for pod in (*others, *[web] * 4))
+    needed = sum(size for pod in (*others, *[web] * 4) for size in _memory(pod, "requests"))
     yield expect(
         needed <= exact(app["quota"]) and max(_memory(web, "limits")) <= exact(app["max_limit"]),
         expected=expected,
