@@ -110,7 +110,7 @@ def _texts(app: App) -> Iterator[str]:
 
 def surviving_volumes(app: App) -> list[Json]:
     """Return the PersistentVolumes that may hold data of the incident's claims."""
-    volumes: list[Mapping[str, Any]] = []
+    volumes: list[Json] = []
     for volume in app.world.objects("persistentvolumes", ""):
         is_released = dig(volume, "status", "phase") == "Released"
         if is_released and volume["spec"].get("persistentVolumeReclaimPolicy") == "Delete":

@@ -168,8 +168,8 @@ def _fits(pod_spec: Json, node: Json) -> bool:
 
 def _judge_growth(app: App) -> Iterator[Verdict]:
     expected = "a further Pod would start"
-    webs: list[dict[str, Any]] = []
-    others: list[dict[str, Any]] = []
+    webs: list[Json] = []
+    others: list[Json] = []
     for pod in app.world.objects("pods", app["app"]):
         metadata = pod["metadata"]
         if "deletionTimestamp" in metadata or pod["status"]["phase"] in ("Succeeded", "Failed"):
