@@ -188,7 +188,9 @@ class _Comparison:
         for period in periods:
             self._answered_by.update(dict.fromkeys(period.answers, period))
             self._targets.update(request.name for request in period.requests)
-            created.update(period.created)
+            # A restart and a Check replace objects of which the replay has counterparts.
+            if not period.has_restart and (period.source is None or is_work(period.source)):
+                created.update(period.created)
             # Of two runs of one cell that both created objects, the replay repeats one.
             if period.created and self._is_held(period.source):
                 last_created[period.source] = period.created

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+from dataclasses import asdict
 
 import pytest
 
 from labkit.client.ownership.record import Entry
 from labkit.coursefiles.notebook_file import parse_notebook
 from labkit.grading.submissions.given_cells import restore_given_cells
+from labkit.recording.incident_restarts import KIND, Restart
 from labkit.recording.unsaved_work import SavedNotebook, current_cells, find_unsaved
 
 CREATE, CONNECT = "%docker network create front", "%docker network connect front web"
@@ -189,3 +191,13 @@ def test_a_deleted_answer_counts_unless_another_cell_gives_it():
     history = ran(1, source, answers=["pid"])
     assert unsaved(history, "x = 1") == [source]
     assert unsaved(history, 'answer("pid", 2 - 1)') == []
+
+
+@pytest.mark.parametrize("source", ["%check --level 3", "%lab drill incident volumes --again"])
+def test_the_removal_of_what_a_button_has_rebuilt_counts(source):
+    remove, names = "%docker network rm front", {"gone": ["front"]}
+    run, effect = ran(1, source, names=names, created={"gone": "network front"})
+    restart = Restart("volumes", "shop7", [], "", {}, run=run.step)
+    events = [Entry.event("", "restart", KIND, asdict(restart))] if "again" in source else []
+    removal = ran(2, remove, remove, request="DELETE /networks/front", names=names)
+    assert unsaved([*pause(names={}), run, *events, effect, *removal], "%docker ps") == [remove]
