@@ -148,11 +148,20 @@ RELEASE = [
 
 # -- 17 ---------------------------------------------------------------------------------------
 
+SECOND_POLICY = """\
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: second}
+spec:
+  podSelector: {matchLabels: {app: <api>}}
+  ingress: [{from: [{podSelector: {matchLabels: {app: <web>}}}]}]
+"""
 CONNECTION = [
     Case(
         "service-policy",
+        Lazy(script=apply(SECOND_POLICY), reason="any future pod", passed_before=False),
         Lazy(
-            script=f"{K} delete networkpolicy protect-api",
+            script=f"{K} delete networkpolicies --all",
             reason="no policy limits the ingress",
             passed_before=False,
         ),
@@ -347,6 +356,25 @@ ELECTION = [
 
 ACCESS = [
     Case(
+        "access-binding-subject",
+        Lazy(
+            script=f"{K} create rolebinding everyone --role <role> --group system:authenticated",
+            reason="any new Pod may get configmaps",
+        ),
+        Right(script=f"{K} delete rolebinding everyone", then_reference=True),
+    ),
+    Case(
+        "access-borrowed-account",
+        Lazy(
+            script=script(
+                f"{K} create rolebinding any --role <role> --serviceaccount <app>:default",
+                f"{K} set serviceaccount deployment <web> default",
+            ),
+            reason="any new Pod may get configmaps",
+        ),
+        Right(script=f"{K} delete rolebinding any", then_reference=True),
+    ),
+    Case(
         "access-admission",
         Lazy(
             script=script(
@@ -359,7 +387,7 @@ ACCESS = [
             script="kubectl label namespace <app> pod-security.kubernetes.io/enforce=restricted",
             then_reference=True,
         ),
-    )
+    ),
 ]
 
 # -- 22 ---------------------------------------------------------------------------------------
