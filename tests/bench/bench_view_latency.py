@@ -60,7 +60,7 @@ def cases(page):
         "Swarm, from a terminal": (0, "of 0 run", lambda n: page.lab.labkit(docker.format(n))),
         "Swarm, from a cell": (0, "of 0 run", lambda n: page.execute(f"%{docker.format(n)}")),
         "Swarm, from a click": (0, "in fact", lambda n: click("Cut off" if n else "Repair all")),
-        "Kubernetes, from a cell": (2, "0 of 0", lambda n: page.execute(f"%{kubectl.format(n)}")),
+        "Kubernetes, from a cell": (2, "wants 1", lambda n: page.execute(f"%{kubectl.format(n)}")),
     }
 
 
