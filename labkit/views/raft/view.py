@@ -185,7 +185,8 @@ class RaftView(LiveView):
 
     def saved_traits(self) -> dict[str, Any]:
         """Return the run as a recording. A live view would ask the kernel for its events."""
-        state = {**self.state, "mode": "recorded", "why": "", "actions": [], "change": None}
+        state: dict[str, Any] = {**self.state, "mode": "recorded", "why": ""}
+        state |= {"actions": [], "change": None}
         if election := state["election"]:
             state |= {"meta": {"title": "the last election"}, "at": len(election["events"]) - 1}
             state["election"] = None
