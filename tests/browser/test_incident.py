@@ -54,6 +54,13 @@ def test_a_student_loses_an_order_starts_again_and_gets_the_points(browser):
             student.page.set_default_timeout(300_000)
             student.see("File to upload: 4 of 10")
             student.picture("incident-hand-in")
+            student.run({"id": "incident-repair"}, "%docker ps")
+            student.click("Hand in")
+            student.see("Include code that the notebook has lost?")
+            student.see("File to upload: 1 of 10")
+            student.picture("incident-overwritten")
+            student.page.get_by_role("button", name="Include and hand in").click()
+            student.see("File to upload: 4 of 10")
 
 
 def make_a_false_start(student):
