@@ -105,12 +105,19 @@ def test_an_exercise_keeps_its_lab_and_names_until_it_is_started_again(course, o
 
 @pytest.mark.slow
 @pytest.mark.timeout(400)
-@pytest.mark.parametrize("name", ["11-consensus", "12-swarm", "13-overlays", "14-rollouts"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        *("11-consensus", "12-swarm", "13-overlays", "14-rollouts"),
+        *("22-scheduling", "23-packaging", "26-shipping"),
+    ],
+)
 def test_the_setup_of_nodes_can_run_again_before_and_after_a_stop(name, course, own_lab):
     need_images(own_lab, ROOT / "exercises" / name)
     path = course / "exercises" / name / f"{name}.ipynb"
     code = [cell for cell in nbformat.read(path, 4).cells if cell.cell_type == "code"]
     setup = list(takewhile(lambda cell: not cell.metadata.nbgrader.solution, code))
+    setup += [cell for cell in code if cell.id == "operator"]
     with closing(open_notebook(path)) as kernel:
         for has_stopped in (False, False, True):
             if has_stopped:
