@@ -266,9 +266,10 @@ MORE = {
     ),
     "completion": Entry("Set up Tab completion in bash, zsh or fish", terminal="completion:main"),
     "control": Entry(
-        "Run your controller or scheduler on the cluster",
+        "Be the cluster's controller and scheduler, by hand or with your code",
+        terminal="practice.manual_control:run_in_terminal",
         magic="controller:control",
-        operands="[FUNCTION|FILE|stop]",
+        operands="[COMMAND|FUNCTION|FILE|stop]",
     ),
     "elections": Entry(
         "Time the leader elections of a simulated Raft cluster",
@@ -299,6 +300,7 @@ MORE = {
         "Show each manager's Raft state",
         terminal="commands.swarm:main raft",
         magic="lab:run_cluster_command raft",
+        operands="[--short]",
     ),
     "separate": Entry(
         "Use a second lab in this notebook, beside your own",

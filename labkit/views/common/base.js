@@ -3,6 +3,8 @@
 
 export const SVG = "http://www.w3.org/2000/svg";
 const BEAT_MS = 10_000;
+const RESIZE_MS = 120;
+const MARGIN_PX = 26; // a view's padding, and room for a scroll bar
 
 // Declarations for a view's own first rule: the colours of VS Code, of JupyterLab, or light ones. VS Code's come first,
 // because its widget support defines JupyterLab's too, with light colours in every theme.
@@ -18,7 +20,7 @@ export const THEME = `
   font: 13px/1.45 var(--jp-ui-font-family, system-ui, sans-serif)`;
 export const STRONG_LINE = "--line: var(--vscode-charts-lines, var(--jp-border-color1, #c4cad1))"; // after THEME
 export const WARNING = `
-  border: 1px solid #D55E00;
+  border: 1px solid var(--soft);
   border-radius: 7px;
   padding: 5px 10px;
   margin-bottom: 8px`;
@@ -130,6 +132,31 @@ export function restoreMessageHandler(model) {
   model.off("change:hears", repair);
 }
 
+// Python lays a drawing out for this width (`Pane` in base.py). In steps, so that not every pixel is a new drawing.
+const paneWidth = (el) => Math.floor((el.clientWidth - MARGIN_PX) / 20) * 20;
+
+// Calls `onResize` when `paneWidth` has settled on a new value, and passes the kernel's request to leave the dock on to
+// labkit's JupyterLab extension. Returns a function that ends both.
+function followPane(model, el, onResize) {
+  el.style.display = "block"; // an inline element has no width
+  let width = paneWidth(el);
+  let timer = 0;
+  const sizes = new ResizeObserver(() => {
+    if (paneWidth(el) === width) return;
+    width = paneWidth(el);
+    clearTimeout(timer);
+    timer = setTimeout(onResize, RESIZE_MS);
+  });
+  sizes.observe(el);
+  const undock = ({ type }) =>
+    type === "undock" && el.dispatchEvent(new CustomEvent("labkit:undock", { bubbles: true }));
+  model.on("msg:custom", undock);
+  return () => {
+    sizes.disconnect();
+    model.off("msg:custom", undock);
+  };
+}
+
 // Keeps a view live only while `el` is on the screen. Out of sight, Python gets no heartbeat and stops polling, CSS
 // animations pause, and the functions in `redraws`, by the trait that they show, wait. Returns a function that ends it.
 export function whileVisible(model, el, redraws, onVisibility = (_isVisible) => {}) {
@@ -142,7 +169,7 @@ export function whileVisible(model, el, redraws, onVisibility = (_isVisible) => 
 
   function sendPresence(type) {
     try {
-      model.send({ type, view });
+      model.send({ type, view, width: paneWidth(el) });
     } catch {
       // the kernel that drew this view has exited, and the new one does not know it
       clearInterval(timer);
@@ -189,10 +216,12 @@ export function whileVisible(model, el, redraws, onVisibility = (_isVisible) => 
   });
   // A view in full screen leaves its container, which may then scroll away.
   intersections.observe(el.querySelector(":scope > :not(style)"));
+  const leavePane = followPane(model, el, () => isVisible && sendPresence("beat"));
   document.addEventListener("visibilitychange", update);
   return () => {
     for (const [event, listener] of listeners) model.off(event, listener);
     intersections.disconnect();
+    leavePane();
     document.removeEventListener("visibilitychange", update);
     isInViewport = false;
     update();

@@ -2,12 +2,15 @@
 // and a frame lists its parts and their positions.
 
 import { SOURCE_CSS, SourcePanel } from "../source/panel.js";
+import { ActionPanel, ACTIONS_CSS } from "./actions.js";
 import { h, placeParts, s, styleElement, whileVisible } from "./base.js";
+import { CHANGE_CSS, markChanged } from "./change.js";
 import { showWarning } from "./controls.js";
 import { stepFrame, STEPS_CSS } from "./steps.js";
 import CSS from "./frames.css" with { type: "text" };
 
 const WIDTH = 940;
+const BURST_MS = 2500; // the more frames are waiting, the faster they pass
 
 class FramePlayer {
   constructor(model) {
@@ -16,6 +19,7 @@ class FramePlayer {
     this.slider = h("input", { type: "range", min: 0, "aria-label": "moment" });
     this.at = -1;
     this.clock = 0;
+    this.burst = 0;
     this.previousNames = null;
     this.steps = stepFrame({
       label: "moments",
@@ -33,23 +37,37 @@ class FramePlayer {
     this.svg.addEventListener("keydown", this.steps.keys);
   }
 
-  // [name, time, say, height, placements], where a placement is [key, part, x, y]
+  // [name, time, say, height, placements, changed], where a placement is [key, part, x, y]
   frames() {
     return this.model.get("state").frames;
   }
 
   go(to) {
+    clearTimeout(this.burst);
+    this.burst = 0;
     this.at = Math.max(0, Math.min(this.frames().length - 1, to));
-    const [, time, say, , placements] = this.frames()[this.at];
-    const height = Math.max(...this.frames().map((entry) => entry[3])); // the buttons stay where they are
-    const parts = this.model.get("state").parts;
-    this.svg.setAttribute("viewBox", `0 0 ${WIDTH} ${height}`);
+    const [, time, say, ownHeight, placements, changed] = this.frames()[this.at];
+    // The buttons must stay where they are. A dock has them at its bottom.
+    const height = this.svg.closest(".lk-dock") ? ownHeight : Math.max(...this.frames().map((entry) => entry[3]));
+    const { parts, width } = this.model.get("state");
+    this.svg.setAttribute("viewBox", `0 0 ${width ?? WIDTH} ${height}`);
+    this.svg.classList.toggle("lkfr-fitted", Boolean(width));
+    this.svg.style.setProperty("--width", `${width ?? WIDTH}px`);
     this.svg.setAttribute("aria-label", say);
     placeParts(this.svg, parts, placements);
+    markChanged(this.svg, changed);
     this.slider.max = this.frames().length - 1;
     this.slider.value = this.at;
     this.slider.setAttribute("aria-valuetext", `${time} ${say}`);
     this.steps.tell(say);
+  }
+
+  // Shows `from`, and then each later frame for a moment. A cluster passes through its states too fast to be seen.
+  catchUp(from) {
+    this.go(from);
+    const waiting = this.frames().length - 1 - this.at;
+    const pause = Math.min(this.model.get("state").slow_ms, BURST_MS / waiting);
+    if (waiting) this.burst = setTimeout(() => this.catchUp(this.at + 1), pause);
   }
 
   run(on) {
@@ -71,7 +89,10 @@ class FramePlayer {
     const same = previousNames ? names.indexOf(previousNames[at]) : -1;
     const first = !previousNames || (previousNames[0] !== names[0] && same < 0);
     this.previousNames = names;
-    this.go(first ? state.start : follows && state.follows ? names.length - 1 : Math.max(0, same));
+    if (first) this.go(state.start);
+    else if (!state.follows || !(follows || this.burst)) this.go(Math.max(0, same));
+    else if (state.slow_ms && same >= 0) this.catchUp(same + 1);
+    else this.go(names.length - 1);
   }
 }
 
@@ -94,6 +115,7 @@ function render({ model, el }) {
   head.append(title, facts, full);
   const player = new FramePlayer(model);
   const source = new SourcePanel(model);
+  const actions = new ActionPanel(model, { drawing: player.svg, onRun: () => player.steps.jump(Infinity) });
 
   function draw() {
     const state = model.get("state");
@@ -102,16 +124,19 @@ function render({ model, el }) {
     showWarning(warning, state.error);
     root.setAttribute("aria-label", `${state.name} view`);
     player.draw(state);
+    actions.draw();
     source.offer(state.code);
   }
 
-  root.append(head, warning, h("div", { class: "lkfr-scroll" }, player.svg), player.steps.bar, source.element);
-  el.replaceChildren(styleElement(CSS + STEPS_CSS + SOURCE_CSS), root);
+  const scroll = h("div", { class: "lkfr-scroll" }, player.svg);
+  root.append(head, warning, scroll, player.steps.bar, actions.element, source.element);
+  el.replaceChildren(styleElement(CSS + STEPS_CSS + SOURCE_CSS + CHANGE_CSS + ACTIONS_CSS), root);
   draw();
   const gone = whileVisible(model, el, { state: draw });
   return () => {
     player.steps.play(false);
     document.removeEventListener("fullscreenchange", rename);
+    actions.dispose();
     gone();
   };
 }

@@ -17,7 +17,7 @@ from labkit.progress.store import record_last_part, record_part
 
 pytestmark = pytest.mark.slow
 
-PARTS = "00.1 00.2 01.1 01.2 01.3 04.1 04.2 12.1 12.2 11.4 13.1 15.1"
+PARTS = "00.1 00.2 01.1 01.2 01.3 04.1 04.2 11.4 12.1 12.2 13.1 15.1 16.1"
 RAFT = Path("notebooks/11-consensus.ipynb")
 PRIMER = "But who replaces a manager?"
 
@@ -44,7 +44,7 @@ def test_the_short_route_goes_on_with_what_the_workshop_has_skipped(tmp_path, mo
     choose_route("workshop", Path.cwd())
     assert PRIMER in RAFT.read_text()
     assert "Prerequisites" not in RAFT.read_text()
-    assert "| **Workshop** | 3&nbsp;hours |" in Path("start.md").read_text()
+    assert "| **Workshop** | 4&nbsp;hours |" in Path("start.md").read_text()
     assert [finish_next() for _ in PARTS.split()] == PARTS.split()
     assert "Choose what comes next" in start_page(builtin_course())
     choose_route("short", Path.cwd())

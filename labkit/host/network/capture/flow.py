@@ -126,7 +126,7 @@ class _FlowBuilder:
             rows.append(self._hop(hop, current_headers, changes))
             previous_headers = current_headers
         self.rewrites.learn(first, ends(hops[-1].packet), nat_rules)
-        tcp = hops[0].packet.layer("TCP")
+        tcp, arp = hops[0].packet.layer("TCP"), hops[0].packet.layer("ARP")
         ingress_indexes = [
             index
             for index, row in enumerate(rows)
@@ -141,6 +141,7 @@ class _FlowBuilder:
                 "opening": hops[0].packet.opening,
             },
             "tcp_flags": tcp.fields["flags"] if tcp is not None else [],
+            "arp": arp.fields if arp is not None else None,
             "started_ns": hops[0].at_ns,
             "duration_ns": hops[-1].at_ns - hops[0].at_ns,
             "hops": rows,
@@ -313,11 +314,10 @@ def _without_strays(capture: Capture, hops: list[Captured]) -> list[Captured]:
         if place.kind == "container":
             return hop.is_stray
         interface = place.interfaces.get(hop.interface)
-        return (
-            hop.direction == "out"
-            and interface is not None
-            and interface.container in flooded_containers
-        )
+        if hop.direction != "out" or interface is None:
+            return False
+        prefix = f"{place.name}/" if capture.spans_nodes else ""
+        return prefix + interface.container in flooded_containers
 
     return [hop for hop in hops if not is_flooded_copy(hop)] or hops
 
