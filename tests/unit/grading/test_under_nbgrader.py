@@ -49,14 +49,14 @@ def report(score: float) -> Report:
 
 @pytest.mark.parametrize("score", [0.0, 2.5, 4.0])
 def test_a_check_is_worth_its_points(monkeypatch: pytest.MonkeyPatch, score: float) -> None:
-    monkeypatch.setattr(instant, "check", lambda name, stage: report(score))
+    monkeypatch.setattr(instant, "check", lambda name, stage, level: report(score))
     assert run_check(Notebook(), "01", keep=False) is None
     monkeypatch.setenv("NBGRADER_EXECUTION", "autograde")
     assert repr(run_check(Notebook(), "01", keep=False)) == repr(score)
 
 
 def test_checks_that_cannot_run_are_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    def fail(name: str | None, stage: int | None) -> Report:
+    def fail(name: str | None, stage: int | None, level: int | None) -> Report:
         raise CommandError("no lab")
 
     monkeypatch.setattr(instant, "check", fail)
