@@ -110,9 +110,12 @@ def _texts(app: App) -> Iterator[str]:
 
 def surviving_volumes(app: App) -> list[Json]:
     """Return the PersistentVolumes that may hold data of the incident's claims."""
+    claims = app.world.objects("persistentvolumeclaims", app["app"])
+    claim_ids = {claim["metadata"]["uid"] for claim in claims}
     volumes: list[Json] = []
     for volume in app.world.objects("persistentvolumes", ""):
-        is_released = dig(volume, "status", "phase") == "Released"
+        # Its phase follows the deletion of its claim only a moment later.
+        is_released = dig(volume, "spec", "claimRef", "uid") not in (None, *claim_ids)
         if is_released and volume["spec"].get("persistentVolumeReclaimPolicy") == "Delete":
             continue
         if dig(volume, "spec", "claimRef", "namespace") in (None, app["app"]):
