@@ -93,11 +93,14 @@ def test_an_anonymous_volume_is_known_by_where_it_is_mounted():
         {"Name": ANONYMOUS, "Destination": "/data"},
         {"Type": "bind", "Source": "/work/src", "Destination": "/src"},
     ]
-    volumes = [{"Name": name, "CreatedAt": "2026"} for name in (ANONYMOUS, "1" * 64, "notes")]
-    db, mounted, unused, named = items(
+    generated = {"CreatedAt": "2026", "Labels": {"com.docker.volume.anonymous": ""}}
+    volumes = [{"Name": name, **generated} for name in (ANONYMOUS, "1" * 64)]
+    volumes += [{"Name": name, "CreatedAt": "2026"} for name in ("2" * 64, "notes")]
+    db, mounted, unused, pasted, named = items(
         engine([container("a1", "db", Mounts=mounts)], volumes)
     ).values()
     assert db.volumes == (ANONYMOUS,)
+    assert pasted.group == ""
     assert (mounted.group, mounted.created, unused.group) == ("db:/data", "2026", "unused")
     assert (named.name, named.is_managed) == ("notes", False)
 
