@@ -137,7 +137,7 @@ def _(world: Attempt) -> str | None:
     return {"B": "1 byte", "kB": "one block of 4 kB", "MB": "20 MB"}[unit]
 
 
-# The film is now stored twice. `cut` deletes it. How much disk space does that free?
+# Now `cut` deletes the film. How much disk space does that free?
 step = chapter.step("delete copy")
 
 

@@ -247,7 +247,7 @@ def _(world: Attempt) -> str | None:
     return {4: "four, until worker-1 is back", 5: "five, on the four nodes"}.get(len(used))
 
 
-# `worker-1` is Ready again and has no task of `web`. Another node has two. Where do the five …
+# `worker-1` is switched on, and is Ready again. Where do the five tasks run now?
 step = chapter.step(
     "worker returns",
     waits=[

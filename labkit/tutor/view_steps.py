@@ -121,10 +121,19 @@ class ViewSteps:
         return [re.sub(r"\{(\w+)\}", expand, pattern) for pattern in step.actions]
 
     def _claims(self, step: Step) -> dict[int, _Taken]:
-        """Return the action that stands for each of a step's patterns, by the pattern's index."""
+        """Return the action that stands for each of a step's patterns, by the pattern's index.
+
+        Commands of one program may come in any order. Another program's, such as a capture after
+        a change, counts only if it followed them.
+        """
         claims: dict[int, _Taken] = {}
-        for index, pattern in enumerate(self._patterns(step)):
-            for taken in self._taken:
+        patterns, start = self._patterns(step), 0
+        for index, pattern in enumerate(patterns):
+            if index and pattern.split()[0] != patterns[index - 1].split()[0]:
+                if len(claims) < index:
+                    break
+                start = max(map(self._taken.index, claims.values())) + 1
+            for taken in self._taken[start:]:
                 command, status, _ = taken.result
                 is_free = taken.step in ("", step.id) and taken not in claims.values()
                 has_worked = not step.unexpected([(command, status)])

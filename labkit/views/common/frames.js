@@ -17,6 +17,12 @@ class FramePlayer {
     this.model = model;
     this.svg = s("svg", { tabindex: 0, role: "img" });
     this.slider = h("input", { type: "range", min: 0, "aria-label": "moment" });
+    // Without it, an earlier moment of a live view would pass for the present.
+    this.now = h("button", { type: "button", class: "lkfr-now" }, "This is the past. Go to now");
+    this.now.addEventListener("click", () => {
+      this.steps.jump(Infinity);
+      this.slider.focus({ preventScroll: true });
+    });
     this.at = -1;
     this.clock = 0;
     this.burst = 0;
@@ -28,7 +34,7 @@ class FramePlayer {
       go: (to) => this.go(to),
       run: (on) => this.run(on),
       place: () => this.frames()[this.at][1] && `${this.frames()[this.at][1]} · `,
-      arrange: ({ back, play, next }, say) => [back, play, next, this.slider, say],
+      arrange: ({ back, play, next }, say) => [back, play, next, this.slider, this.now, say],
     });
     this.slider.addEventListener("input", () => {
       this.steps.play(false);
@@ -60,11 +66,14 @@ class FramePlayer {
     this.slider.value = this.at;
     this.slider.setAttribute("aria-valuetext", `${time} ${say}`);
     this.steps.tell(say);
+    const isPast = this.model.get("state").follows && this.at < this.frames().length - 1;
+    this.now.style.display = isPast ? "" : "none";
   }
 
   // Shows `from`, and then each later frame for a moment. A cluster passes through its states too fast to be seen.
   catchUp(from) {
     this.go(from);
+    this.now.style.display = "none";
     const waiting = this.frames().length - 1 - this.at;
     const pause = Math.min(this.model.get("state").slow_ms, BURST_MS / waiting);
     if (waiting) this.burst = setTimeout(() => this.catchUp(this.at + 1), pause);
