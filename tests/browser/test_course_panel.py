@@ -71,7 +71,7 @@ def predict_and_review(student):
     text = student.select("Your colleague has just installed Python")
     wrong = student.page.locator(".lk-question label", has_text="the application starts").first
     student.page.keyboard.press(wrong.locator("kbd").text_content())
-    student.see("Saved. Now run")
+    student.see("Saved. Now try it")
     assert text.evaluate("cell => cell.model.sharedModel.source").startswith("Your colleague")
     student.run("python:slim python /app/app.py")
     student.hear("not what you predicted")

@@ -109,7 +109,7 @@ def test_a_chapter_is_answered_repaired_and_reviewed_without_running_a_cell(
     question.wait_for()
     page.evaluate(SELECT, step.id)  # the number also counts on the experiment below the question
     page.keyboard.press(str(right + 1))
-    page.get_by_text("Saved. Now run").wait_for()
+    page.get_by_text("Saved. Now try it").wait_for()
     page.evaluate(SELECT, step.question_id)
     for key in ("1", str(right + 1), "Enter", "ArrowDown"):
         page.keyboard.press(key)

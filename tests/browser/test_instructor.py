@@ -65,7 +65,7 @@ def solve_the_new_chapter_in_the_preview(instructor):
     instructor.wait_for_notebook(f"preview/{CHAPTER}")
     instructor.run("labkit.learn")
     instructor.page.get_by_label("the last").check()
-    instructor.see("Saved. Now run")
+    instructor.see("Saved. Now try it")
     instructor.run("printenv A")
     instructor.run("# Task 30.1", "# Task 30.1\n%docker ps")
     instructor.click("Hint")

@@ -125,7 +125,7 @@ def test_a_kubernetes_part(course, browser):
             "aria-description", re.compile("^Question: ")
         )
         page.keyboard.press("1")
-        student.see("Saved. Now run")
+        student.see("Saved. Now try it")
         advance(student, "^%docker rm -f web sidecar", "Shift+Enter")
         student.hear("you predicted")
         advance(student, "^%%writefile shop-pod", "Shift+Enter")
