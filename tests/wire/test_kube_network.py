@@ -155,9 +155,9 @@ def test_all_types_of_services_lead_to_the_same_pods(cluster, kubectl, home):
     api("wget", "-qO-", "web")
     cluster.request("POST", f"/v1/captures/{started_at['id']}/stop", lab=True)
     output = view(cluster, "request", "web", "-n", home)
-    assert f" sends to Service {home}/web: GET / HTTP/1.1\n" in output
+    assert f" sends to the address of Service {home}/web: GET / HTTP/1.1\n" in output
     assert re.search(
-        r" on kube-\d picks the endpoint web-\S+\.\n.* web-\S+ receives the request",
+        r" on kube-\d replaces it with the address of web-\S+ \(DNAT\)\.\n.* web-\S+ receives the",
         output,
         re.DOTALL,
     )
