@@ -52,3 +52,7 @@ def no_overlay_capture_error(word: str) -> NotFound:
     """Return the error for when no multi-node capture exists."""
     hint = f"%lab view overlay {quote(word or 'SERVICE')}"
     return NotFound("there is no capture of an overlay network yet", hint=hint)
+
+
+LABEL_W = 330
+"""The width that a drawn stack of layers once reserved for its labels."""
