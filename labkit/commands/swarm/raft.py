@@ -23,7 +23,7 @@ _RAFT = Command(
     "",
     "[OPTIONS]",
     "Show each manager's current Raft state",
-    "",
+    "raft:run",
     operands=(0, 0),
     flags="""
 --short | Show only the role and the term
@@ -45,11 +45,12 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str) -> in
     line = parse_command_line(prog, _RAFT, words, surface)
     if line is None:
         return 0
+    flags, _ = line
     managers = lab.json("GET", "/v1/raft")
     names = {manager["id"]: manager["name"] for manager in managers}
     rows = [_row(manager, names) for manager in managers]
     columns = ("NAME", "ROLE", "TERM", "VOTE", "LEADER", "LOG", "COMMIT", "APPLIED", "LAST TERM")
-    count = columns.index("TERM") + 1 if line[0]["short"] else len(columns)
+    count = columns.index("TERM") + 1 if flags["short"] else len(columns)
     surface.table(Table.aligned(columns[:count], [row[:count] for row in rows], managers))
     return 0
 
