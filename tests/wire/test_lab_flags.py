@@ -53,6 +53,7 @@ LINES = {
     "swarm up --mount absent": 1,
     "kube start --mount absent": 1,
     "swarm up --managers 1 --workers 1 --hollow --clock fast": 0,
+    "raft --short": 0,
     "chaos monkey --every 600s": 0,
     "chaos ls --last 1": 0,
     "kube start --control-planes 1 --nodes 0 --hollow 1": 0,
