@@ -293,7 +293,7 @@ _KEEPS_WAY = Goal(
 )
 _QUESTION = "Which file has votes that are missing from the result? Give its path in its container."
 _RESULT_ENV = f"{_LIST}, {_KEY_REFERENCE}"
-# A log begins anew with its container, as after a stop of the lab, so some votes come first.
+# A log restarts with its container, as after a stop of the lab, so some votes come first.
 _VOTES = (
     f"{_K} exec deployment/vote -- "
     "sh -c 'for _ in $(seq 20); do wget -qO /dev/null vote/?coffee; done; wget -qO- result'"

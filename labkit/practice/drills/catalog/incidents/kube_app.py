@@ -99,7 +99,7 @@ WEB_RESTART = f"{KUBECTL} rollout restart deployment/<web>\n{WEB_READY}"
 API_READY = "kubectl -n <api_namespace> rollout status deployment/<api> --timeout 60s"
 _URL = "http://<web>.<app>.svc.cluster.local:<service_port>"
 VISIT = f"{KUBECTL} exec <client> -- timeout 3 wget -qO- {_URL}"
-# A log begins anew with its container, as after a stop of the lab, so a request comes first.
+# A log restarts with its container, as after a stop of the lab, so a request comes first.
 WEB_LOG = f"{VISIT}\n{KUBECTL} logs deployment/<web> --tail 2"
 _RECOVERY_S = 30.0
 _NAMES = {
