@@ -8,6 +8,7 @@ import threading
 import time
 import weakref
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -66,13 +67,45 @@ class View(anywidget.AnyWidget):
     listings = traitlets.Dict().tag(sync=True)
     """The engine's functions that the view can show (source/panel.py). They never change."""
 
+    def __init__(self, **kwargs: Any) -> None:
+        super().__init__(**kwargs)
+        self.on_msg(self._send_snapshot)
+
     def static(self) -> tuple[str, str]:
         """Return the SVG and text of the current state."""
         raise AssertionError(f"{type(self).__name__} draws nothing")
 
     def saved_traits(self) -> dict[str, Any]:
         """Return what a page needs to show the view without a kernel."""
+        return self._synced_traits()
+
+    def _synced_traits(self) -> dict[str, Any]:
         return {key: value for key, value in self.get_state().items() if not key.startswith("_")}
+
+    def snapshot(self) -> dict[str, Any]:
+        """Return this moment of the view for a recording, which page.js plays without a kernel.
+
+        `layouts` has the traits for a narrow and a wide pane, or one set for both.
+        `replies` has the messages that answer a browser's request, by the request's type.
+        """
+        return {
+            "layouts": self._layouts(),
+            "replies": self._replies(),
+            "text": self.static()[1],
+            "class": f"{type(self).__module__}:{type(self).__qualname__}",
+            "is_live": isinstance(self, LiveView),
+        }
+
+    def _layouts(self) -> list[dict[str, Any]]:
+        return [self._synced_traits()]
+
+    def _replies(self) -> dict[str, list[dict[str, Any]]]:
+        return {}
+
+    def _send_snapshot(self, _: object, content: object, __: object) -> None:
+        if isinstance(content, dict) and content.get("type") == "snapshot":
+            with suppress(LabkitError):  # what the view showed is gone
+                self.send({"type": "snapshot", "snapshot": self.snapshot()})
 
     def _repr_mimebundle_(self, **kwargs: Any) -> Any:
         """Return the widget's MIME bundle, with a static fallback."""
@@ -192,6 +225,17 @@ class LiveView(View):
             fresh = {**self.state, "error": str(error) or type(error).__name__}
         if fresh != self.state:
             self.state = fresh
+
+    def _layouts(self) -> list[dict[str, Any]]:
+        if self._pane is None:
+            self.refresh()
+            return [self._synced_traits()]
+        layouts = []
+        for width in (_MIN_WIDTH, _MAX_WIDTH):
+            self._pane.width = width
+            self.refresh()
+            layouts.append(self._synced_traits())
+        return layouts
 
     @property
     def is_polling(self) -> bool:

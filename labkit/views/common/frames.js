@@ -12,6 +12,9 @@ import CSS from "./frames.css" with { type: "text" };
 const WIDTH = 940;
 const BURST_MS = 2500; // the more frames are waiting, the faster they pass
 
+// A recording delivers all frames of a command together, however slowly they came.
+const slowMs = (state) => state.slow_ms ?? (state.is_recording ? state.step_ms : 0);
+
 class FramePlayer {
   constructor(model) {
     this.model = model;
@@ -75,7 +78,7 @@ class FramePlayer {
     this.go(from);
     this.now.style.display = "none";
     const waiting = this.frames().length - 1 - this.at;
-    const pause = Math.min(this.model.get("state").slow_ms, BURST_MS / waiting);
+    const pause = Math.min(slowMs(this.model.get("state")), BURST_MS / waiting);
     if (waiting) this.burst = setTimeout(() => this.catchUp(this.at + 1), pause);
   }
 
@@ -100,7 +103,7 @@ class FramePlayer {
     this.previousNames = names;
     if (first) this.go(state.start);
     else if (!state.follows || !(follows || this.burst)) this.go(Math.max(0, same));
-    else if (state.slow_ms && same >= 0) this.catchUp(same + 1);
+    else if (slowMs(state) && same >= 0) this.catchUp(same + 1);
     else this.go(names.length - 1);
   }
 }

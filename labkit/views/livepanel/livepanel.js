@@ -7,7 +7,7 @@ function render({ model, el }) {
   const dot = h("span");
   const title = h("span", { class: "lkp-title" });
   const status = h("span", { class: "lkp-state", role: "status" });
-  const stop = h("button", { type: "button" }, "Stop");
+  const stop = h("button", { type: "button", class: "lk-needs-kernel" }, "Stop");
   const output = h("pre", { tabindex: 0, role: "log" });
   const root = h("section", { class: "lkp" }, h("div", { class: "lkp-head" }, dot, title, status, stop), output);
   el.replaceChildren(styleElement(CSS), root);

@@ -54,7 +54,7 @@ export function systemCallForm(model, group, typed) {
   const submit = button("What happens?", ask, { "data-key": `${group.id}/go` });
   const answer = model.get("verdict");
   return [
-    h("div", { class: "lkn-ask" }, h("label", {}, "system call ", input), submit),
+    h("div", { class: "lkn-ask lk-needs-kernel" }, h("label", {}, "system call ", input), submit),
     h("div", { class: "lkn-verdict", role: "status" }, answer?.group === group.id ? verdict(answer) : null),
   ];
 }

@@ -3,8 +3,10 @@
 import { restoreMessageHandler, styleElement } from "../common/base.js";
 import CSS from "./prediction.css" with { type: "text" };
 
+const NOTES = { open: "Choose before you run the next cell.", chosen: "Saved. Now try it, and compare." };
+
 // Renders `code` and *emphasis* as the notebook's Markdown does. No other markup is supported.
-function renderInline(text) {
+export function renderInline(text) {
   const nodes = [];
   let last = 0;
   for (const match of text.matchAll(/`([^`]+)`|\*(\S|\S[^*]*\S)\*/g)) {
@@ -16,7 +18,7 @@ function renderInline(text) {
   return [...nodes, text.slice(last)];
 }
 
-function render({ model, el }) {
+export function render({ model, el }) {
   restoreMessageHandler(model);
   const root = document.createElement("div");
   root.className = "lk-predict";
@@ -48,7 +50,7 @@ function render({ model, el }) {
     for (const input of inputs) input.checked = input.value === chosen;
     const verdicts = model.get("verdicts") ?? {};
     if (Object.keys(verdicts).length) note.replaceChildren(...renderInline(verdicts[chosen] ?? "Choose the cause."));
-    else note.textContent = chosen ? "Saved. Now try it, and compare." : "Choose before you run the next cell.";
+    else note.textContent = (model.get("notes") ?? NOTES)[chosen ? "chosen" : "open"];
   };
   model.on("change:chosen", update);
   update();

@@ -53,9 +53,7 @@ export class Explorer {
     });
     this.nowButton = button("● Now", () => this.controls.goToEnd(), { title: "L: follow the live state" });
     this.replay = new Replay(() => this.draw(), this.nowButton);
-    this.electionButton = button("Replay the last election", () => send({ type: "election" }), {
-      class: "lk-needs-kernel",
-    });
+    this.electionButton = button("Replay the last election", () => send({ type: "election" }));
     this.header.moreButton.before(this.electionButton);
     this.ring = new Ring((control) => this.useControl(control));
     this.actions = new ActionPanel(model, { drawing: this.ring.element, onRun: () => this.controls.goToEnd() });

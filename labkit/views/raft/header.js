@@ -34,8 +34,9 @@ export class Header {
 
   draw(state, isOnElection) {
     const isLive = state.mode === "live";
-    this.dot.classList.toggle("off", !isLive || isOnElection || Boolean(state.error));
-    const liveTitle = isOnElection ? "the last election" : "the servers, live";
+    this.dot.classList.toggle("off", !isLive || isOnElection || Boolean(state.error || state.is_recording));
+    const present = state.is_recording ? "the servers" : "the servers, live";
+    const liveTitle = isOnElection ? "the last election" : present;
     this.title.textContent = `Raft: ${isLive ? liveTitle : state.meta.title}`;
     this.scenarios.replaceChildren(
       option("", "The running swarm", state.name),

@@ -195,24 +195,35 @@ class RaftView(LiveView):
             state |= {"meta": {"title": "the managers"}, "at": len(self._trace.events) - 1}
         return {"state": state, "piece": self._narrated_piece, "listings": self.listings}
 
+    def _replies(self) -> dict[str, list[dict[str, Any]]]:
+        if self.state["mode"] != "live":
+            return {}
+        with self._trace_lock:
+            return {"pull": self._full_trace("snapshot"), "election": [self._election()]}
+
     def _send_full_trace(self, view: str) -> None:
         """Send all retained events to one rendering, or to all if `view` is empty."""
+        for message in self._full_trace(view):
+            self.send(message)
+
+    def _full_trace(self, view: str) -> list[dict[str, Any]]:
         piece = fetch_live(self._client, -1)
         base = {int(node): dict(state) for node, state in piece["base"].items()}
-        narrator, first = TraceNarrator(piece["meta"], base), True
+        narrator = TraceNarrator(piece["meta"], base)
         present, after = Present(piece), -1
-        while piece["events"] or first:
+        messages: list[dict[str, Any]] = []
+        while piece["events"] or not messages:
             present.extend(piece)
-            self.send(
-                {"type": "piece", "view": view, "fresh": first, **with_narration(piece, narrator)}
-            )
-            after, first = int(piece["next"]), False
+            narrated = with_narration(piece, narrator)
+            messages.append({"type": "piece", "view": view, "fresh": not messages, **narrated})
+            after = int(piece["next"])
             if len(piece["events"]) < PAGE_EVENTS:
                 break  # a running swarm always has newer events, which `refresh` sends
             piece = fetch_live(self._client, after)
         if not view or piece["meta"].get("swarm") != self._swarm:
             self._narrator, self._after, self._present = narrator, after, present
             self._swarm = str(piece["meta"].get("swarm", ""))
+        return messages
 
     def static(self) -> tuple[str, str]:
         """Return the SVG and text of the requested step, the last note or the live state."""
@@ -261,13 +272,13 @@ class RaftView(LiveView):
                 raise
 
     def _send_election(self, content: dict[str, Any]) -> None:
+        self.send({**self._election(), "view": str(content.get("view", ""))})
+
+    def _election(self) -> dict[str, Any]:
         if election := _narrated_election(fetch_live(self._client, -1)):
-            self.send({**election, "type": "election", "view": str(content.get("view", ""))})
-        else:
-            text = (
-                "There has been no election: the first manager appointed itself. Stop the leader."
-            )
-            self.send({"type": "said", "text": text, "ok": False})
+            return {**election, "type": "election"}
+        text = "There has been no election: the first manager appointed itself. Stop the leader."
+        return {"type": "said", "text": text, "ok": False}
 
     def _load_scenario(self, content: dict[str, Any]) -> None:
         numbers = {key: int(content[key]) for key in ("servers", "seed") if content.get(key)}
