@@ -37,7 +37,7 @@ from labkit.tutor.questions import read_question
 __all__ = ["Problem", "check_course", "describe_step"]
 
 _WARNING = "warning: "
-_TAGS = ("explanation", "keep", "parameters", "raises-exception", "resume")
+_TAGS = ("explanation", "keep", "parameters", "raises-exception", "resume", "try-in-lab")
 _GENERATED = ("start.md", "cheat-sheet.md", "playground.ipynb", "tour.ipynb")
 # Courses from 0.5.0 were ordered before labkit added these, and must still be publishable.
 _LATER_PREREQUISITES = {"10-health": {"09"}, "26-shipping": {"19", "21", "23"}}
