@@ -199,8 +199,8 @@ dist: $(VENV)/bin/python # an sdist and, built from it, a manylinux abi3 wheel, 
 	PATH="$(abspath $(BIN)):$$PATH" auditwheel repair --wheel-dir dist build/dist/*.whl
 	cp build/dist/*.tar.gz dist/
 
-site: packages $(VENV)/.site ## the manual and the executed course, in build/site; CHAPTERS="01 04" executes only those
-	PATH="$(abspath $(BIN)):$$PATH" $(BIN)/python docs/site/build.py $(CHAPTERS)
+site: packages $(VENV)/.site ## the recorded course and the manual, in build/site; CHAPTERS="01 04" runs only those again
+	PATH="$(abspath $(BIN)):$$PATH" $(BIN)/python docs/site/build.py $(CHAPTERS) $(if $(REPOSITORY),--url "$(REPOSITORY)")
 
 screenshots: packages-browser $(VENV)/.dev # make docs/img and docs/samples again, in JupyterLab
 	$(PYTEST) -q tests/browser/screenshots.py

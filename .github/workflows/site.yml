@@ -11,7 +11,7 @@ concurrency: site
 jobs:
   build:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     # As in test.yml: the chapters create namespaces, mounts and cgroups.
     container:
       image: debian:12
@@ -25,6 +25,7 @@ jobs:
       - run: make packages-long site
         env:
           LABKIT_OFFLINE: images
+          REPOSITORY: ${{ github.server_url }}/${{ github.repository }}
       - uses: actions/upload-pages-artifact@v5
         with:
           path: build/site

@@ -129,6 +129,12 @@ class Guide(Stage):
             self.checker, self.state.current_part or self.state.journal.part or 1, again=True
         )
 
+    def commands_of(self, step_id: str) -> list[str]:
+        """Return the commands of a step's last successful run, for the site's recorder."""
+        evidence = self.verdicts.evidence.get(step_id)
+        statuses = evidence.statuses if evidence else ()
+        return [self.view_steps.with_variables(command) for command, _ in statuses]
+
     def transform(self, lines: list[str]) -> list[str]:
         """Rewrite a step's source: stop at an unfilled gap, and add the waits within the cell.
 

@@ -320,7 +320,7 @@ class Verdicts:
             self.report_broken(step, "the lab was not in the state that the question assumes")
             return False
         settle_prediction(question.key)
-        show(outcome_of(question, str(happened)))
+        show(outcome_of(question, str(happened)), {"labkit": {"outcome": str(happened)}})
         if not is_expected:
             show(notice(f"The usual result is: {step.expected}. The explanation does not apply."))
         return is_expected

@@ -116,13 +116,17 @@ class ViewSteps:
         below = steps[ids.index(journal.last_step) + 1 :] if journal.last_step in ids else steps
         return below[0] if below else None
 
-    def _patterns(self, step: Step) -> list[str]:
+    def with_variables(self, command: str) -> str:
+        """Return a command or a pattern with the value of each `{variable}` in it."""
         names = self._state.shell.user_ns
 
         def expand(field: re.Match[str]) -> str:
             return str(names.get(field[1], field[0])).strip()
 
-        return [re.sub(r"\{(\w+)\}", expand, pattern) for pattern in step.actions]
+        return re.sub(r"\{(\w+)\}", expand, command)
+
+    def _patterns(self, step: Step) -> list[str]:
+        return [self.with_variables(pattern) for pattern in step.actions]
 
     def _claims(self, step: Step) -> dict[int, _Taken]:
         """Return the action that stands for each of a step's patterns, by the pattern's index.

@@ -86,7 +86,7 @@ def test_local_links_and_their_anchors_resolve(page: Path) -> None:
 
 def test_the_readme_and_the_site_list_every_page() -> None:
     pages = {f"docs/{page.name}" for page in ROOT.glob("docs/*.md")}
-    for index in ("README.md", "docs/site/mkdocs.yml"):
+    for index in ("README.md", "docs/site/manual.yml"):
         text = (ROOT / index).read_text(encoding="utf-8")
         assert set(re.findall(r"docs/[\w-]+\.md", text)) == pages, index
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import datetime
 import os
 from collections.abc import Sequence
+from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
 from shlex import quote
@@ -49,6 +50,7 @@ __all__ = [
     "preview",
     "publish",
     "route",
+    "site",
 ]
 
 TABLE = Tree(
@@ -133,6 +135,18 @@ TABLE = Tree(
             flags="""
 --dry-run      | List what would be published and why, and write nothing
 --until string | Release the weeks up to this date (YYYY-MM-DD) instead of today, or "all"
+""",
+        ),
+        Command(
+            "site",
+            "[OPTIONS] DIR [CHAPTER...]",
+            "Run these chapters, or all, and write the released weeks as a static website",
+            "cli:site",
+            operands=(1, None),
+            flags="""
+--no-run       | Run no chapter; each shows its last run
+--until string | Include the weeks up to this date (YYYY-MM-DD) instead of today, or "all"
+--url string   | The address of the published course, which each page gives to its readers
 """,
         ),
     ),
@@ -278,11 +292,16 @@ def preview(call: Call) -> int:
 def lecture(call: Call) -> None:
     """Run `labkit course lecture`."""
     course = _own_course()
-    numbers = [name.removeprefix(BUILTIN).partition("-")[0].zfill(2) for name in call.args]
+    _write_lectures(call, course, _chapter_numbers(course, call.args))
+
+
+def _chapter_numbers(course: Course, names: Sequence[str]) -> list[str]:
+    """Return the numbers of the named chapters, or of all."""
+    numbers = [name.removeprefix(BUILTIN).partition("-")[0].zfill(2) for name in names]
     for number in numbers:
         if number not in course.chapters:
             raise InvalidParameter(f"the course has no chapter {number!r}", hint="labkit course ls")
-    _write_lectures(call, course, numbers or list(course.chapters))
+    return numbers or list(course.chapters)
 
 
 def _write_lectures(call: Call, course: Course, numbers: list[str]) -> None:
@@ -323,17 +342,8 @@ def check(call: Call) -> int:
 def publish(call: Call) -> None:
     """Run `labkit course publish`."""
     whole, out, dry_run = _own_course(), Path(call.args[0]), call.flags["dry-run"]
-    if call.flags["until"] == "all":
-        until = datetime.date.max
-    elif call.flags["until"]:
-        until = _date(call, "until", "YYYY-MM-DD or all")
-    else:  # a correction must not take back a week that was released early
-        until = max([course_time(whole), *release_times(out)])
-    course = released_until(whole, until)
-    # A mistake in a later week must not hold up a correction.
-    withheld = _contents(whole) - _contents(course)
-    if _count_errors(call, [p for p in check_course(whole) if p.file not in withheld]):
-        raise CommandError("nothing was published", hint="correct the errors above")
+    # A correction must not take back a week that was released early.
+    course = _released(call, whole, max([course_time(whole), *release_times(out)]))
     changes = publish_changes(course, out, dry_run=dry_run)
     count = _report_changes(call, changes)
     _report_weeks(call, whole, course)
@@ -344,6 +354,46 @@ def publish(call: Call) -> None:
     if ignored := ignored_files(out, [*written_hashes(out), PUBLISHED_RECORD]):
         _say(call, f"warning: git ignores files that students need. Before you commit in {out}:")
         _say(call, f"  git add --force -- {' '.join(map(quote, ignored))}")
+
+
+def site(call: Call) -> int:
+    """Run `labkit course site`."""
+    if not find_spec("material") or not find_spec("ipykernel"):
+        hint = "install labkit with its extra [site]; in its clone, run `make .venv/.site`"
+        raise CommandError("cannot build a site without MkDocs Material and ipykernel", hint=hint)
+    from labkit.authoring.site.build import build_course_site
+
+    whole, out, names = _own_course(), Path(call.args[0]), call.args[1:]
+    if names and call.flags["no-run"]:
+        raise InvalidParameter("--no-run cannot be combined with chapters to run")
+    numbers = [] if call.flags["no-run"] else _chapter_numbers(whole, names)
+    course = _released(call, whole, course_time(whole))
+    hint = "to include later weeks, add --until all; a draft needs a date first"
+    if not course.chapters:
+        raise CommandError("cannot build a site: no chapter is released yet", hint=hint)
+    if names and (withheld := set(numbers) - course.chapters.keys()):
+        raise CommandError(f"chapter {min(withheld)} is not released yet", hint=hint)
+    problems = build_course_site(course, out, numbers, call.flags["url"], partial(_say, call))
+    for problem in problems:
+        _say(call, *f"✘ {problem}".splitlines())
+    _report_weeks(call, whole, course)
+    _say(call, f"Open {out / 'index.html'}, or copy {out} to a web server.")
+    return 1 if problems else 0
+
+
+def _released(call: Call, whole: Course, now: datetime.datetime) -> Course:
+    """Return the weeks up to `--until`, or else `now`. Raises CommandError if one has an error."""
+    until: datetime.date = now
+    if call.flags["until"] == "all":
+        until = datetime.date.max
+    elif call.flags["until"]:
+        until = _date(call, "until", "YYYY-MM-DD or all")
+    course = released_until(whole, until)
+    # A mistake in a later week must not hold up a correction.
+    withheld = _contents(whole) - _contents(course)
+    if _count_errors(call, [p for p in check_course(whole) if p.file not in withheld]):
+        raise CommandError("nothing was published", hint="correct the errors above")
+    return course
 
 
 def _contents(course: Course) -> set[str]:

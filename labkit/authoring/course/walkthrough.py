@@ -12,12 +12,17 @@ from labkit.coursefiles.notebook_file import read_document
 from labkit.judging.card import NOT_MET
 from labkit.outline.lesson import BLANK, Gap, Lesson, Part, Step, WrongAnswer, source_of
 
-__all__ = ["CORRECT", "NOT_YET", "RESULT", "SKIPPED", "Walkthrough"]
+__all__ = ["CORRECT", "NOT_YET", "RESULT", "SKIPPED", "Walkthrough", "is_broken"]
 
 _BROKEN = ("did not go as planned", "was not checked", "was not run", "differs from the chapter's")
 SKIPPED = "→ Skipped:"
 CORRECT, NOT_YET = "✓ Correct.", "… Not yet"
 RESULT = re.compile(r"Result: (.*?)(?:\.$| — (?:as|not what) you pred)", re.MULTILINE)
+
+
+def is_broken(text: str) -> bool:
+    """Return whether a cell's output has the tutor's report of a failed step."""
+    return any(report in text for report in _BROKEN)
 
 
 def _fill(step: Step, typed: str) -> str:
@@ -131,7 +136,7 @@ class Walkthrough:
         return self.kernel.run(source, cell_id)
 
     def is_broken(self, shown: Shown) -> bool:
-        return any(text in shown.text for text in _BROKEN)
+        return is_broken(shown.text)
 
     def complain(self, problem: str, shown: Shown, step: Step | None = None) -> None:
         subject = f"{describe_step(step)} ({step.id}): " if step else ""

@@ -1,0 +1,52 @@
+# The manual's part of the site's menu. It follows the course. about.md is the README.
+- Students:
+    - About labkit: about.md
+    - docs/students.md
+    - docs/practice.md
+    - notebooks/project.md
+    - notebooks/landscape.md
+    - notebooks/leaving-the-lab.md
+    - notebooks/glossary.md
+    - docs/tutorial.md
+- Instructors:
+    - docs/teaching.md
+    - docs/courses.md
+    - docs/reviewing.md
+    - docs/gradebook.md
+    - docs/grading.md
+    - docs/other-graders.md
+    - docs/exams.md
+    - docs/assistants.md
+    - docs/writing-exercises.md
+    - docs/chapters.md
+    - docs/accessibility.md
+- Reference:
+    - docs/magics.md
+    - docs/views.md
+    - docs/lesson-labs.md
+    - docs/networking.md
+    - docs/swarm.md
+    - docs/kubernetes.md
+    - docs/upstream-kubernetes.md
+    - docs/fault-injection.md
+    - docs/other-clients.md
+    - docs/other-engines.md
+    - docs/python-api.md
+    - docs/differences.md
+    - docs/figures.md
+- Administrators:
+    - docs/installing.md
+    - docs/upgrading.md
+    - docs/machines.md
+    - docs/jupyterhub.md
+    - docs/container-image.md
+    - docs/own-kernel.md
+    - docs/images.md
+    - docs/configuration.md
+    - docs/security.md
+    - docs/troubleshooting.md
+- Contributors:
+    - CONTRIBUTING.md
+    - docs/architecture.md
+    - docs/testing.md
+    - SECURITY.md

@@ -1,0 +1,126 @@
+"""Building a course's site: running its chapters, and writing the result to a directory."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import tempfile
+import time
+from collections.abc import Callable, Container, Iterator
+from contextlib import contextmanager
+from html import escape
+from pathlib import Path
+
+from labkit.authoring.course.publish import write_preview
+from labkit.authoring.site.course import CoursePages
+from labkit.authoring.site.pages import HOME, Menu, Pages
+from labkit.authoring.site.recorder import record_notebook
+from labkit.authoring.site.run import keep_run
+from labkit.base.errors import CommandError, Conflict, LabkitError
+from labkit.base.stored_file import replace_file
+from labkit.base.text_files import read_settings, read_text
+from labkit.base.written_files import WrittenFiles, content_hash
+from labkit.coursefiles.course_config import Course, load_course
+from labkit.coursefiles.course_directory import SOURCE
+from labkit.coursefiles.notebook_file import read_document
+from labkit.kubeapi.programs import installed_programs
+from labkit.outline.index import Chapter, chapters_of, lesson_of
+
+__all__ = ["SiteBuild", "build_course_site", "site_build"]
+
+_RECORD = ".labkit-site.json"
+"""In the site's directory: the hash of each file that a build wrote, and may therefore replace."""
+
+
+class SiteBuild:
+    """One build, from the students' edition of a course. `runs` keeps the chapters' runs."""
+
+    def __init__(
+        self, course: Course, scratch: Path, runs: Path, say: Callable[[str], None]
+    ) -> None:
+        self._scratch, self._say = scratch, say
+        self._copy = write_preview(course, scratch / "course").folder
+        self.course = load_course(self._copy / SOURCE)
+        self.runs = runs
+        self.pages = Pages(scratch / "pages")
+        self.problems: list[str] = []
+
+    def run_chapters(self, numbers: Container[str]) -> None:
+        """Run these chapters. One that fails is a problem, and does not stop the others."""
+        for chapter in chapters_of(self.course):
+            if chapter.number not in numbers:
+                continue
+            if _lacks_upstream(chapter):
+                self._say(
+                    f"{chapter.notebook.stem}: not run; it needs `labkit tools install kubernetes`"
+                )
+            else:
+                self.run(chapter.notebook)
+
+    def run(self, notebook: Path) -> None:
+        """Run a notebook, and keep its run."""
+        started = time.monotonic()
+        try:
+            run = record_notebook(read_document(notebook), self._copy / "notebooks")
+        except LabkitError as error:
+            self.problems.append(f"cannot run {notebook.name}: {error}")
+            self._say(f"{notebook.stem}: failed")
+            return
+        keep_run(run, notebook, self.runs)
+        self._say(f"{notebook.stem}: ran in {time.monotonic() - started:.0f} s")
+
+    def write(self, title: str, menu: Menu, out: Path) -> None:
+        """Convert the pages, and bring `out` up to date. Raises Conflict for a user's file."""
+        site = self._scratch / "site"
+        self.problems += self.pages.convert(title, menu, site)
+        paths = sorted(path for path in site.rglob("*") if path.is_file())
+        files = {path.relative_to(site).as_posix(): path for path in paths}
+        record = out / _RECORD
+        old = read_settings(record.read_bytes(), str(record)) if record.exists() else {}
+        written = WrittenFiles(out, old.items())
+        for name, path in files.items():
+            if not written.is_replaceable(name) and not written.holds(name, path.read_bytes()):
+                raise Conflict(
+                    f"cannot write the site: {out / name} is not as labkit wrote it",
+                    hint="move that file or its directory away; the chapters' runs are kept",
+                )
+        for name in old.keys() - files.keys():
+            written.remove(name)
+        for name, path in files.items():
+            written.copy(name, path)
+        hashes = {name: content_hash(path.read_bytes()) for name, path in files.items()}
+        replace_file(record, json.dumps(hashes, indent=1) + "\n", mode=0o644)
+
+
+def _lacks_upstream(chapter: Chapter) -> bool:
+    parts = lesson_of(chapter).parts
+    return bool(parts) and "upstream" in parts[0].needs.split() and not installed_programs()
+
+
+@contextmanager
+def site_build(course: Course, runs: Path, say: Callable[[str], None]) -> Iterator[SiteBuild]:
+    """Provide a build, whose intermediate files are removed afterwards. Raises LabkitError."""
+    with tempfile.TemporaryDirectory(prefix="labkit-site-", ignore_cleanup_errors=True) as scratch:
+        try:
+            yield SiteBuild(course, Path(scratch), runs, say)
+        except OSError as error:
+            hint = "check that the directory is writable, and that its disk has room"
+            raise CommandError(f"cannot build the site: {error}", hint=hint) from None
+
+
+def build_course_site(
+    course: Course, out: Path, numbers: Container[str], url: str, say: Callable[[str], None]
+) -> list[str]:
+    """Write an instructor's site, for a course that is published at `url`. Return the problems."""
+    with site_build(course, course.root / ".labkit/site-runs", say) as build:
+        build.run_chapters(numbers)
+        setup = "Install labkit as your instructor describes, and run this"
+        setup += ":" if url else ", with the course's address in place of `URL`:"
+        setup += f"\n\n```sh\nlabkit lab {shlex.quote(url or 'URL')}\n```"
+        pages = CoursePages(build.pages, build.course, build.runs, setup)
+        menu = pages.add()
+        welcome = read_text(build.course.page) if build.course.page else ""
+        home = [f"# {escape(course.title)}", welcome, "## Chapters", pages.contents()]
+        build.pages.add_page(HOME, "\n\n".join(home))
+        build.write(course.title, [{"Home": HOME}, *menu], out)
+    return build.problems

@@ -1,0 +1,169 @@
+"""A chapter's cells as Markdown, with the outputs and the views of its run."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from html import escape
+from typing import Any
+
+from labkit.authoring.site.figures import Figures
+from labkit.authoring.site.outputs import output_html
+from labkit.authoring.site.pages import Pages
+from labkit.authoring.site.recorder import WIDGET
+from labkit.authoring.site.run import Run
+from labkit.coursefiles.markup import source_of
+from labkit.coursefiles.pictures import source_with_pictures
+from labkit.outline.lesson import Lesson, Step
+from labkit.outline.question import question_before
+from labkit.tutor.predictions import Outcome
+from labkit.tutor.why_question import why_html
+from labkit.views.common.style import as_code
+
+__all__ = ["RUN_IT", "Cell", "ChapterText", "code_block"]
+
+Cell = Mapping[str, Any]
+RUN_IT = "run-it-for-real"
+"""The anchor of a page's last section."""
+_TRY_IN_LAB = (
+    f'<p class="aside">A recording cannot do what this text invites you to try. '
+    f'For that, <a href="#{RUN_IT}">run the chapter for real</a>.</p>'
+)
+_NOTEBOOK_ONLY = re.compile(
+    r"^\*\*(?:Other engines|How to work)\.\*\* .+?(?:\n\n|\Z)", re.MULTILINE | re.DOTALL
+)
+_LATER_HEADING = re.compile(r"\n(?=#{2,} )")
+_PREDICTION_NOTES = {
+    "open": "Predict first, and then see what happened.",
+    "chosen": "Now see what happened, below.",
+}
+
+
+def code_block(source: str) -> str:
+    """Return a cell's source as a block of Markdown."""
+    fence = "`" * max([3, *(len(run) + 1 for run in re.findall("`+", source))])
+    return f"{fence}ipython\n{source}\n{fence}"
+
+
+def _tags(cell: Cell) -> Sequence[str]:
+    tags: Sequence[str] = cell.get("metadata", {}).get("tags", ())
+    return tags
+
+
+def _question_html(fallback: str, **traits: object) -> str:
+    """Return a question for site.js, which draws the lab's widget with these traits."""
+    return f'<div class="question" data-question="{escape(json.dumps(traits))}">{fallback}</div>'
+
+
+class ChapterText:
+    """The writer of one chapter's cells. Without a run, they have no outputs."""
+
+    def __init__(self, pages: Pages, lesson: Lesson, run: Run | None) -> None:
+        self._embed = pages.embed
+        self._lesson = lesson
+        self._run = run or Run("")
+        self._figures = Figures(pages, self._run, lesson.number, "notebooks", lesson.steps)
+        self._steps = {step.id: step for step in lesson.steps}
+        self._asked = {step.question_id: step for step in lesson.steps if step.question}
+        self._parts = {part.id: part for part in lesson.parts}
+
+    def markdown(self, cells: Sequence[Cell]) -> str:
+        """Return these cells. What answers a question or fills a gap is folded away."""
+        blocks: list[str] = []
+        is_folded = False
+        for cell in cells:
+            if is_folded and not self._is_answer(cell):
+                blocks.append(self._embed("</details>"))
+                is_folded = False
+            step = self._steps.get(cell.get("id", ""))
+            if step is None:
+                blocks += self._other_cell(cell)
+            else:
+                blocks += self._step(step)
+                is_folded = bool(self._fold_title(step))
+        if is_folded:
+            blocks.append(self._embed("</details>"))
+        return "\n\n".join(blocks)
+
+    def _is_answer(self, cell: Cell) -> bool:
+        """Return whether a cell may name the result of the step above it."""
+        is_why = cell.get("id") in self._lesson.whys
+        return is_why or "explanation" in _tags(cell) or source_of(cell).startswith("%%outcome")
+
+    def _other_cell(self, cell: Cell) -> list[str]:
+        cell_id = cell.get("id", "")
+        if cell["cell_type"] == "markdown":
+            text = _NOTEBOOK_ONLY.sub("", source_with_pictures(cell))
+            if "try-in-lab" not in _tags(cell):
+                return [text]
+            invitation, *next_section = _LATER_HEADING.split(text, maxsplit=1)
+            return [invitation, self._embed(_TRY_IN_LAB), *next_section]
+        if cell["cell_type"] != "code" or "parameters" in _tags(cell) or cell_id in self._parts:
+            return []
+        if why := self._lesson.whys.get(cell_id):
+            traits = {"question": why.question, "choices": why.choices, "verdicts": why.verdicts}
+            return [self._embed(_question_html(why_html(why), **traits))]
+        if step := self._asked.get(cell_id):
+            return [self._embed(self._prediction(step))]
+        if source_of(cell).startswith("%%outcome"):
+            return self._outputs(cell_id)
+        return [code_block(source_of(cell)), *self._outputs(cell_id)]
+
+    def _prediction(self, step: Step) -> str:
+        _, question, choices = question_before(self._lesson, step)
+        items = "".join(f"<li>{as_code(choice)}</li>" for choice in choices)
+        fallback = f"<p><strong>Predict:</strong> {as_code(question)}</p><ul>{items}</ul>"
+        return _question_html(
+            fallback, id=step.id, question=question, choices=choices, notes=_PREDICTION_NOTES
+        )
+
+    def _fold_title(self, step: Step) -> str:
+        if step.gap:
+            return "Think of your answer, then show ours"
+        if step.question or (step.actions and step.id in self._figures.after_cell):
+            return "Show what happened"
+        return ""
+
+    def _step(self, step: Step) -> list[str]:
+        figure = self._figures.after_cell.get(step.id, "")
+        blocks = [code_block(step.shown)]
+        if step.actions and figure:  # it opens before the action, so it gives nothing away
+            blocks.append(self._embed(f'<div class="action">{figure}</div>'))
+        if title := self._fold_title(step):
+            blocks.append(self._embed(f'<details class="answer"><summary>{title}</summary>'))
+        if step.gap:
+            blocks.append(code_block(step.source))
+        blocks += self._outputs(step.id)
+        if figure and not step.actions:
+            blocks.append(self._embed(figure))
+        if step.question and (verdicts := self._verdicts(step)):
+            blocks.append(self._embed(verdicts))
+        return blocks
+
+    def _outputs(self, cell_id: str) -> list[str]:
+        blocks = []
+        for output in self._run.outputs.get(cell_id, []):
+            widget = output.get("data", {}).get(WIDGET, {}).get("model_id", "")
+            if not _outcome_in(output):
+                blocks.append(self._figures.of_widget.get(widget) or output_html(output))
+        return [self._embed(html) for html in blocks if html]
+
+    def _verdicts(self, step: Step) -> str:
+        """Return the lab's verdict on each possible prediction. site.js shows the reader's."""
+        outputs = self._run.outputs.get(step.id, []) + self._run.outputs.get(step.outcome_id, [])
+        happened = next(filter(None, map(_outcome_in, outputs)), "")
+        if not happened:
+            usual = f"The usual result is: {as_code(step.expected)}."
+            return f'<p class="aside">{usual}</p>' if step.expected else ""
+        verdicts = [f'<div data-choice="">{Outcome(None, happened)._repr_html_()}</div>']
+        for choice in question_before(self._lesson, step).choices:
+            verdict = Outcome(choice, happened)._repr_html_()
+            verdicts.append(f'<div data-choice="{escape(choice)}" hidden>{verdict}</div>')
+        attributes = f'data-verdicts="{escape(step.id)}" role="status" data-search-exclude'
+        return f"<div {attributes}>{''.join(verdicts)}</div>"
+
+
+def _outcome_in(output: Mapping[str, Any]) -> str:
+    """Return the choice that came true, if this output is the tutor's verdict on a prediction."""
+    return str(output.get("metadata", {}).get("labkit", {}).get("outcome", ""))

@@ -1,0 +1,174 @@
+"""The pages of a course: its chapters, its default route, its exercises and its other files."""
+
+from __future__ import annotations
+
+import posixpath
+from dataclasses import replace
+from html import escape
+from pathlib import Path
+from urllib.parse import quote
+
+from labkit.authoring.site.chapter import RUN_IT, Cell, ChapterText, code_block
+from labkit.authoring.site.pages import Menu, Pages
+from labkit.authoring.site.route import cells_of_parts
+from labkit.authoring.site.run import Run, kept_run
+from labkit.base.text_files import read_text
+from labkit.coursefiles.course_config import Course
+from labkit.coursefiles.links import AGENTS, links_in, supporting_files
+from labkit.coursefiles.markup import is_on_route, read_marks, source_of
+from labkit.coursefiles.notebook_file import read_document
+from labkit.coursefiles.pictures import source_with_pictures
+from labkit.outline.index import Chapter, exercise_title, lesson_of
+from labkit.outline.navigation import Navigation
+
+__all__ = ["CoursePages"]
+
+_RECORDED = (
+    "**This page is a recording** of a real run, on {date}. You can answer its questions, and step "
+    "through its views. Where the text asks you to run or change something, the page shows what "
+    "happened then. To do it yourself, [run it for real](#{anchor})."
+)
+_NOT_RUN = (
+    "**This chapter was not run for this site**, so it has no outputs and no views. "
+    "To see them, [run it for real](#{anchor})."
+)
+_EXERCISE = (
+    "**This page has only the exercise's text.** To solve it and have it checked, "
+    "[run it for real](#{anchor})."
+)
+_NOT_SEARCHED = "---\nsearch: {exclude: true}\n---"
+
+
+class CoursePages:
+    """The writer of a published course's pages, which therefore have nothing private.
+
+    `setup` is Markdown that says how to open the course. `{root}` in it leads to the site's root.
+    """
+
+    def __init__(self, pages: Pages, course: Course, runs: Path, setup: str) -> None:
+        self._pages, self._course, self._runs, self._setup = pages, course, runs, setup
+        whole = {name: route for name, route in course.routes.items() if not route.parts}
+        self._navigation = Navigation(replace(course, routes=whole))
+        self._chapters = self._navigation.chapters
+        # A route of parts gets pages of its own, because a reader should not have to skip.
+        routes = [route for route in course.routes.values() if route.is_default and route.parts]
+        self._route = routes[0] if routes else None
+        self._on_route = list(self._route.chapters) if self._route else []
+
+    def add(self) -> Menu:
+        """Add all pages, and return their menu."""
+        for name, path in supporting_files(self._course).items():
+            if name.endswith(".md") and name != AGENTS:
+                self._pages.add_page(name, read_text(path))
+            elif name != AGENTS:
+                self._pages.add_file(name, path)
+        for chapter in self._chapters.values():
+            self._add_chapter(chapter)
+        for folder in self._course.exercises.values():
+            self._add_exercise(folder)
+        sections = []
+        for title, links in self._sections().items():
+            sections.append({escape(title): [{escape(text): page} for text, page in links]})
+        menu: Menu = [{"Course": sections}]
+        if self._route and self._on_route:
+            route_pages = [self._route_page(number) for number in self._on_route]
+            menu.insert(0, {escape(self._route.title): route_pages})
+        return menu
+
+    def contents(self) -> str:
+        """Return the course's contents as Markdown, for a page in the site's root."""
+        lines = []
+        for title, links in self._sections().items():
+            lines += [f"### {escape(title)}", ""]
+            lines += [f"- [{escape(text)}]({quote(page)})" for text, page in links]
+            lines.append("")
+        return "\n".join(lines)
+
+    def _sections(self) -> dict[str, list[tuple[str, str]]]:
+        """Return the titles and pages of each section's chapters, and of exercises without one."""
+        sections: dict[str, list[tuple[str, str]]] = {}
+        chapters = self._chapters.values()
+        after_chapters = {chapter.exercise for chapter in chapters}
+        for section in self._course.sections:
+            links = [(c.title, _page_of(c)) for c in chapters if c.notebook in section.chapters]
+            others = [folder for folder in section.exercises if folder not in after_chapters]
+            links += [(exercise_title(folder), _exercise_page(folder)) for folder in others]
+            if links:
+                sections.setdefault(section.title, []).extend(links)
+        return sections
+
+    def _add_chapter(self, chapter: Chapter) -> None:
+        run = kept_run(chapter.notebook, self._runs)
+        text = ChapterText(self._pages, lesson_of(chapter), run)
+        document = read_marks(read_document(chapter.notebook))
+        whole = self._navigation.without_other_routes(document)
+        cells = self._navigation.add_to(chapter.number, whole)["cells"]
+        body = _with_notice(text.markdown(cells), _notice(run))
+        ending = self._ending(f"choose *{escape(chapter.title)}*", "..")
+        self._pages.add_page(_page_of(chapter), f"{body}\n\n{ending}")
+        if chapter.number in self._on_route:
+            body = self._route_text(chapter, text, document["cells"])
+            page = [_NOT_SEARCHED, _with_notice(body, _notice(run)), ending]
+            self._pages.add_page(self._route_page(chapter.number), "\n\n".join(page))
+
+    def _route_page(self, number: str) -> str:
+        return f"notebooks/route-{self._chapters[number].notebook.stem}.md"
+
+    def _route_text(self, chapter: Chapter, text: ChapterText, cells: list[Cell]) -> str:
+        assert self._route is not None
+        cells = [cell for cell in cells if is_on_route(cell, self._route.name)]
+        blocks = []
+        if parts := self._route.parts.get(chapter.number):
+            cells = cells_of_parts(cells, lesson_of(chapter), parts)
+            taken = " and ".join(f"part {number}" for number in parts)
+            blocks.append(f"# {escape(chapter.title)}")
+            blocks.append(f"This is {taken} of [the chapter]({quote(chapter.notebook.name)}).")
+        blocks += [text.markdown(cells), "## Next"]
+        following = self._on_route[self._on_route.index(chapter.number) + 1 :]
+        if following:
+            title = escape(self._chapters[following[0]].title)
+            page = posixpath.basename(self._route_page(following[0]))
+            blocks.append(f"Continue with [{title}]({quote(page)}).")
+        else:
+            blocks.append("Choose another chapter on the [first page](../start.md).")
+        return "\n\n".join(blocks)
+
+    def _add_exercise(self, folder: Path) -> None:
+        notebook, page = folder / f"{folder.name}.ipynb", _exercise_page(folder)
+        blocks = []
+        for cell in read_document(notebook)["cells"]:
+            if cell["cell_type"] == "markdown":
+                blocks.append(source_with_pictures(cell))
+            elif cell["cell_type"] == "code":
+                blocks.append(code_block(source_of(cell)))
+        body = _with_notice("\n\n".join(blocks), _EXERCISE.format(anchor=RUN_IT))
+        ending = self._ending(f"choose *{escape(exercise_title(folder))}*", "../..")
+        self._pages.add_page(page, f"{body}\n\n{ending}")
+        for name in links_in(page, notebook):
+            path = self._course.root / name
+            if path.is_file() and folder in path.parents and path.suffix != ".ipynb":
+                self._pages.add_file(name, path)
+
+    def _ending(self, choice: str, root: str) -> str:
+        setup = self._setup.replace("{root}", root)
+        return (
+            f"## Run it for real\n\n{setup}\n\nJupyterLab opens. In its course panel, {choice}. "
+            "There, every cell runs on real containers, and the lab checks your answers."
+        )
+
+
+def _page_of(chapter: Chapter) -> str:
+    return f"notebooks/{chapter.notebook.stem}.md"
+
+
+def _exercise_page(folder: Path) -> str:
+    return f"exercises/{folder.name}/{folder.name}.md"
+
+
+def _notice(run: Run | None) -> str:
+    return (_RECORDED if run else _NOT_RUN).format(date=run and run.date, anchor=RUN_IT)
+
+
+def _with_notice(markdown: str, notice: str) -> str:
+    title, _, rest = markdown.lstrip().partition("\n")
+    return f"{title}\n\n{notice}\n{{ .notice }}\n\n{rest}"

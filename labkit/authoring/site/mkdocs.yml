@@ -1,0 +1,22 @@
+# pages.py adds the name, the menu and the directories.
+use_directory_urls: false
+validation:
+  anchors: warn
+
+theme:
+  name: material
+  font: false  # The site loads nothing from other hosts, so it works in a room without internet.
+  icon: {logo: material/flask-outline}
+  features: [content.code.copy, navigation.footer, navigation.tabs, search.highlight, toc.integrate]
+  palette:
+    - {media: "(prefers-color-scheme: light)", scheme: default, primary: custom, accent: custom}
+    - {media: "(prefers-color-scheme: dark)", scheme: slate, primary: custom, accent: custom}
+extra_css: [assets/outputs.css, assets/site.css]
+extra_javascript: [assets/site.js]
+markdown_extensions:
+  - admonition
+  - attr_list
+  - md_in_html
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - toc: {permalink: true}

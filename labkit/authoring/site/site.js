@@ -1,0 +1,49 @@
+// Makes a chapter's page work: its questions, and the frames of its recorded views (views/common/page.js).
+
+import { render } from "../../views/prediction/prediction.js";
+
+const all = (selector) => /** @type {HTMLElement[]} */ ([...document.querySelectorAll(selector)]);
+
+// Shows the verdict on a prediction, which is folded away with the experiment's output.
+function showVerdict(id, chosen) {
+  for (const verdicts of all("[data-verdicts]").filter(({ dataset }) => dataset.verdicts === id))
+    for (const verdict of /** @type {HTMLElement[]} */ ([...verdicts.children]))
+      verdict.hidden = verdict.dataset.choice !== chosen;
+}
+
+// Draws a question with the lab's own widget. Its answer is kept nowhere.
+function drawQuestion(el) {
+  const traits = JSON.parse(el.dataset.question);
+  let redraw = () => {};
+  const model = {
+    get: (trait) => traits[trait],
+    set: (trait, value) => Object.assign(traits, { [trait]: value }),
+    save_changes() {
+      redraw();
+      showVerdict(traits.id, traits.chosen);
+    },
+    on(event, listener) {
+      if (event === "change:chosen") redraw = listener;
+    },
+    off() {},
+  };
+  el.replaceChildren();
+  render({ model, el });
+}
+
+// An action's recording and the result below it go together, whichever the reader asks for.
+function linkToResult(action) {
+  const result = action.nextElementSibling;
+  const { contentWindow } = action.querySelector("iframe");
+  result.addEventListener("toggle", () => contentWindow.postMessage({ play: result.open }, "*"));
+  addEventListener("message", ({ source, data }) => {
+    if (source === contentWindow && data.hasPlayed) result.open = true;
+  });
+}
+
+addEventListener("message", ({ source, data }) => {
+  for (const frame of /** @type {HTMLIFrameElement[]} */ (all("iframe.view")))
+    if (frame.contentWindow === source && data.height > 0) frame.style.height = `${data.height + 1}px`;
+});
+all("[data-question]").forEach(drawQuestion);
+all(".action").forEach(linkToResult);

@@ -1,0 +1,121 @@
+"""An instructor's chapter is run for the site, and its page works without a kernel."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.browser.audit import audit
+
+COURSE = 'id = "cs"\ntitle = "CS"\n[[weeks]]\nchapters = ["30-first"]\n'
+CELLS = """\
+%%why
+Why `last`?
+- [x] one value per name
+  It was replaced.
+- chance
+  It never varies.
+
+%docker run -d --name web -p 80 busybox sh -c 'echo Hello > index.html; exec httpd -f'
+%lab until Hello -- docker exec web wget -qO- 127.0.0.1
+%lab open web:80
+
+%swarm up --managers 3 --workers 0 --clock fast
+%lab until --count 2 ' follower ' -- labkit raft
+
+%lab view raft now --dock
+
+#| action: chaos kill leader
+%lab chaos kill leader
+%lab until ' leader ' -- labkit raft
+
+%lab view layers web"""
+
+
+def labkit(folder: Path, line: str) -> None:
+    subprocess.run([sys.executable, "-m", "labkit.cli", *line.split()], cwd=folder, check=True)
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("site")
+    course = folder / "cs"
+    labkit(folder, "course new cs")
+    labkit(course, "course add chapter 30-first")
+    (course / "course.toml").write_text(COURSE)
+    notebook = course / "notebooks/30-first.ipynb"
+    document = json.loads(notebook.read_text())
+    code = {"cell_type": "code", "metadata": {}, "outputs": [], "execution_count": None}
+    sources = CELLS.split("\n\n")
+    added = [{**code, "id": f"added-{n}", "source": source} for n, source in enumerate(sources)]
+    document["cells"][5:5] = added  # below the template's explanation
+    notebook.write_text(json.dumps(document))
+    labkit(course, "course site ../site")
+    return folder / "site"
+
+
+@pytest.fixture(params=[1366, 390])
+def page(request: pytest.FixtureRequest, site: Path, browser: Any) -> Iterator[Any]:
+    page = browser.new_page(viewport={"width": request.param, "height": 650})
+    page.set_default_timeout(60_000)
+    problems: list[str] = []
+    page.on("pageerror", lambda error: problems.append(str(error)))
+    page.on("request", lambda sent: sent.url.startswith("http") and problems.append(sent.url))
+    page.goto((site / "notebooks/30-first.html").as_uri())
+    yield page
+    assert page.evaluate("document.documentElement.scrollWidth") <= request.param
+    page.close()
+    assert problems == []
+
+
+def view(page: Any, index: int) -> Any:
+    element = page.locator("iframe.view").nth(index)
+    element.scroll_into_view_if_needed()
+    return element.content_frame
+
+
+def test_questions_are_answered_by_keyboard_before_the_output_appears(page: Any) -> None:
+    result = page.locator("details.answer").first
+    page.get_by_role("radio", name="the first").press("Space")
+    expect(result.locator(".output").first).to_be_hidden()
+    page.keyboard.press("Tab")  # the cell's button that copies it
+    page.keyboard.press("Tab")
+    page.keyboard.press("Enter")
+    expect(result.locator(".output").first).to_have_text("last")
+    verdict = result.locator("[data-choice]:visible")
+    expect(verdict).to_contain_text("not what you predicted (the first)")
+    page.get_by_role("radio", name="the last").press("Space")
+    expect(verdict).to_contain_text("as you predicted")
+    page.get_by_role("radio", name="chance").press("Space")
+    expect(result.get_by_text("Not this one. It never varies.")).to_be_visible()
+    assert audit(page.locator("article")) == []
+
+
+def test_the_views_own_button_plays_the_recorded_action(page: Any) -> None:
+    frame, result = view(page, 1), page.locator(".action + details")
+    expect(frame.locator("#recording")).to_contain_text("A recording of: labkit chaos kill leader")
+    expect(result).not_to_have_attribute("open", "")
+    expect(frame.locator(".lka-rows button")).to_have_text(["Switch off"])
+    frame.locator(".lka-rows button").press("Enter")
+    expect(frame.locator(".lk-change")).to_contain_text("won term", timeout=60_000)
+    expect(result).to_have_attribute("open", "")
+    frame.get_by_role("button", name="Replay the last election").press("Enter")
+    expect(frame.locator(".lkr-sentence")).to_be_visible()
+
+
+def test_a_view_is_stepped_through_and_a_link_shows_its_page(page: Any) -> None:
+    expect(page.locator("iframe.opened").content_frame.locator("body")).to_have_text("Hello")
+    frame = view(page, 2)
+    frame.get_by_role("button", name="Read", exact=True).press("Enter")
+    caption = frame.locator(".lks-say")
+    before = caption.text_content()
+    frame.locator("[data-key=back]").press("Enter")
+    expect(caption).not_to_have_text(before)
+    expect(frame.locator(".lk-needs-kernel:visible")).to_have_count(0)
