@@ -26,6 +26,8 @@ __all__ = ["WIDGET", "record_notebook", "without_colours"]
 
 WIDGET = "application/vnd.jupyter.widget-view+json"
 _TIMEOUT_S = 400
+# For a phone and a laptop. A chapter's text describes a docked view as a narrow pane shows it.
+_WIDTHS, _DOCK_WIDTHS = (360, 940), (360, 680)
 _SETTLE_S = 1.0
 _MAX_SETTLE_ROUNDS = 6
 _IDLE_MOTION_S = 5.0
@@ -155,7 +157,8 @@ class _Recorder:
 
     def _snapshot(self, widget: str) -> JsonDict | None:
         """Return a view's snapshot, or None if the widget is no view or cannot give one."""
-        self._send(widget, {"type": "snapshot"})
+        widths = _DOCK_WIDTHS if widget == self._docked else _WIDTHS
+        self._send(widget, {"type": "snapshot", "widths": widths})
         return self._snapshots.pop(widget, None)
 
     def _send(self, widget: str, content: JsonDict) -> None:

@@ -7,7 +7,7 @@ import math
 import threading
 import time
 import weakref
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -82,21 +82,21 @@ class View(anywidget.AnyWidget):
     def _synced_traits(self) -> dict[str, Any]:
         return {key: value for key, value in self.get_state().items() if not key.startswith("_")}
 
-    def snapshot(self) -> dict[str, Any]:
+    def snapshot(self, widths: Sequence[int]) -> dict[str, Any]:
         """Return this moment of the view for a recording, which page.js plays without a kernel.
 
-        `layouts` has the traits for a narrow and a wide pane, or one set for both.
+        `layouts` has the traits for a pane of each of these `widths`, or one set for all.
         `replies` has the messages that answer a browser's request, by the request's type.
         """
         return {
-            "layouts": self._layouts(),
+            "layouts": self._layouts(widths),
             "replies": self._replies(),
             "text": self.static()[1],
             "class": f"{type(self).__module__}:{type(self).__qualname__}",
             "is_live": isinstance(self, LiveView),
         }
 
-    def _layouts(self) -> list[dict[str, Any]]:
+    def _layouts(self, widths: Sequence[int]) -> list[dict[str, Any]]:  # noqa: ARG002
         return [self._synced_traits()]
 
     def _replies(self) -> dict[str, list[dict[str, Any]]]:
@@ -105,7 +105,7 @@ class View(anywidget.AnyWidget):
     def _send_snapshot(self, _: object, content: object, __: object) -> None:
         if isinstance(content, dict) and content.get("type") == "snapshot":
             with suppress(LabkitError):  # what the view showed is gone
-                self.send({"type": "snapshot", "snapshot": self.snapshot()})
+                self.send({"type": "snapshot", "snapshot": self.snapshot(content["widths"])})
 
     def _repr_mimebundle_(self, **kwargs: Any) -> Any:
         """Return the widget's MIME bundle, with a static fallback."""
@@ -226,12 +226,12 @@ class LiveView(View):
         if fresh != self.state:
             self.state = fresh
 
-    def _layouts(self) -> list[dict[str, Any]]:
+    def _layouts(self, widths: Sequence[int]) -> list[dict[str, Any]]:
         if self._pane is None:
             self.refresh()
             return [self._synced_traits()]
         layouts = []
-        for width in (_MIN_WIDTH, _MAX_WIDTH):
+        for width in widths:
             self._pane.width = width
             self.refresh()
             layouts.append(self._synced_traits())
