@@ -79,10 +79,11 @@ $(VENV)/bin/python:
 	@$(PYTHON) -m venv $(VENV) || { rm -rf $(VENV); echo "python3-venv is missing: make setup" >&2; exit 1; }
 
 # One stamp for each extra of pyproject.toml, so that a student's installation stays small.
+# `dev` includes the other two.
 $(VENV)/.lab $(VENV)/.dev $(VENV)/.site: $(VENV)/.%: pyproject.toml $(LOCK) $(INSTALLED)
 	@$(CHECK_PYTHON)
 	@$(PYTHON) -B -m labkit.setup.environment $(VENV) $* $(INSTALL_OPTIONS)
-	@touch $@ $(VENV)/.lab
+	@touch $@ $(VENV)/.lab $(if $(filter dev,$*),$(VENV)/.site)
 
 lock: $(VENV)/bin/python # renew constraints.txt: the newest versions that pyproject.toml allows
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade uv

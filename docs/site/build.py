@@ -7,7 +7,6 @@ the links that work in a checkout work on the site.
 from __future__ import annotations
 
 import argparse
-import re
 import shlex
 import sys
 from functools import partial
@@ -28,11 +27,17 @@ ROOT = HERE.parents[1]
 PAGES = (
     "*.md",
     "docs/*.md",
-    "docs/samples/*.md",
     "notebooks/*.md",
     "labkit/toolbox/sample-apps/shop/README.md",
 )
-ASSETS = ("docs/img/*", "docs/samples/*.png", "notebooks/diagrams/*")
+ASSETS = ("docs/img/*", "notebooks/diagrams/*")
+# MkDocs would make the README the first page, and the samples are stills of these chapters.
+RELINKED = {
+    "](README.md": "](about.md",
+    "](../README.md": "](../about.md",
+    "](docs/samples/docker.md": "](notebooks/04-images-and-layers.md",
+    "](docs/samples/kubernetes.md": "](notebooks/16-deployments.md",
+}
 SETUP = """On Linux, run these commands{placeholder}. \
 [Installing]({{root}}/docs/installing.md) also covers Windows and macOS.
 
@@ -46,10 +51,12 @@ ELECTION_CAPTION = "A recording: a real swarm's leader has crashed, and the othe
 
 
 def add_manual(pages: Pages, url: str) -> None:
-    """Add the manual. The README becomes about.md, because MkDocs would make it the first page."""
+    """Add the manual's pages and pictures."""
     for pattern in PAGES:
         for path in ROOT.glob(pattern):
-            text = re.sub(r"(\]\((?:\.\./)*)README\.md", r"\1about.md", path.read_text("utf-8"))
+            text = path.read_text("utf-8")
+            for link, replacement in RELINKED.items():
+                text = text.replace(link, replacement)
             if url:
                 text = text.replace("git clone URL ", f"git clone {shlex.quote(url)} ")
             name = path.relative_to(ROOT).as_posix()

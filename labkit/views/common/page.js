@@ -93,7 +93,7 @@ class ScenePlayer {
   }
 
   drawButton() {
-    const offer = this.isAtStart ? "▶ Play the recording" : "↻ Play it again";
+    const offer = this.isAtStart ? "▶ Play the recording" : "↻ Replay it";
     this.button.textContent = this.isPlaying ? "Playing…" : offer;
     this.button.setAttribute("aria-disabled", String(this.isPlaying));
   }
@@ -137,5 +137,8 @@ export function showRecording(view, pool) {
   if (!isEmbedded) return;
   // The page around it sizes the frame, and may ask for the scene to be played.
   new ResizeObserver(() => parent.postMessage({ height: document.body.offsetHeight }, "*")).observe(document.body);
-  addEventListener("message", ({ source, data }) => source === parent && data.play && player.isAtStart && player.play());
+  addEventListener(
+    "message",
+    ({ source, data }) => source === parent && data.play && player.isAtStart && player.play(),
+  );
 }
