@@ -93,12 +93,12 @@ class Kernel:
                 f"the cell still runs after {_CELL_TIMEOUT_S} s:\n{source}\nIts output:\n{output}"
             )
         shown.text = "".join(pieces.values())
-        reply = self._reply(request)
+        reply = self.reply_to(request)
         assert reply or interrupt_after_s is not None, "the kernel did not reply"
         shown.payloads = reply.get("payload", [])
         return shown
 
-    def _reply(self, request: str) -> dict[str, Any]:
+    def reply_to(self, request: str) -> dict[str, Any]:
         """Return the content of a finished request's reply, which is empty if there is none.
 
         ipykernel sends no reply if an interrupt arrives after the cell's code, while it flushes the

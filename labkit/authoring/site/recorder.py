@@ -53,16 +53,16 @@ def record_notebook(document: Mapping[str, Any], folder: Path) -> Run:
             for cell in document["cells"]:
                 if cell["cell_type"] == "code":
                     recorder.record_cell(cell)
-            recorder.update_panels()
+            recorder.finish()
     return recorder.run
 
 
 class _Recorder:
-    """The kernel's client. Like a browser, it keeps the docked view live with heartbeats."""
+    """The kernel's client. It follows the docked view through the cells of its part."""
 
     def __init__(self, kernel: Kernel) -> None:
         self.run = Run(time.strftime("%Y-%m-%d"))
-        self._client = kernel.client
+        self._kernel, self._client = kernel, kernel.client
         self._docked = ""
         self._displays: dict[str, JsonDict] = {}
         self._messages: dict[str, list[tuple[float, JsonDict]]] = defaultdict(list)
@@ -100,8 +100,11 @@ class _Recorder:
             moment = Moment(cell_id, snapshot, self._messages.pop(widget, []))
             self.run.views.setdefault(widget, []).append(moment)
 
-    def update_panels(self) -> None:
-        """Give each background job's panel all that the job has printed during later cells."""
+    def finish(self) -> None:
+        """Give each background job's panel what the job has printed since, and leave the views."""
+        if self._docked:  # a view that sends while its kernel exits prints a traceback
+            self._send(self._docked, {"type": "gone", "view": "recorder"})
+            self._wait(_SETTLE_S)
         for widget, moments in self.run.views.items():
             if not moments[0].snapshot["is_live"] and (snapshot := self._snapshot(widget)):
                 moments[0].snapshot.update(snapshot)
@@ -115,7 +118,7 @@ class _Recorder:
         outputs: list[JsonDict] = []
         for kind, content in self._replies_to(request, f"the cell\n{source}\n"):
             self._add_output(outputs, kind, content)
-        reply = self._client.get_shell_msg(timeout=_TIMEOUT_S)["content"]
+        reply = self._kernel.reply_to(request)
         # There is no guide before a chapter's first part.
         if commands := reply.get("user_expressions", {}).get("commands", {}).get("data"):
             self.run.commands[cell_id] = ast.literal_eval(commands["text/plain"])
@@ -142,7 +145,7 @@ class _Recorder:
         for _ in range(_MAX_SETTLE_ROUNDS):
             if snapshot is None or not snapshot["is_live"]:
                 break
-            if widget == self._docked:
+            if widget == self._docked and snapshot["replies"]:  # its news are messages, not traits
                 self._send(widget, {"type": "beat", "view": "recorder"})
             self._wait(_SETTLE_S)
             previous, snapshot = snapshot, self._snapshot(widget) or snapshot
