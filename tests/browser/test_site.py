@@ -5,7 +5,10 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -44,7 +47,8 @@ def labkit(folder: Path, line: str) -> None:
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    """The address of the site on a web server."""
     folder = tmp_path_factory.mktemp("site")
     course = folder / "cs"
     labkit(folder, "course new cs")
@@ -58,17 +62,22 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
     document["cells"][5:5] = added  # below the template's explanation
     notebook.write_text(json.dumps(document))
     labkit(course, "course site ../site")
-    return folder / "site"
+    handler = partial(SimpleHTTPRequestHandler, directory=folder / "site")
+    with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
+        threading.Thread(target=server.serve_forever).start()
+        yield f"http://127.0.0.1:{server.server_port}"
+        server.shutdown()
 
 
 @pytest.fixture(params=[1366, 390])
-def page(request: pytest.FixtureRequest, site: Path, browser: Any) -> Iterator[Any]:
+def page(request: pytest.FixtureRequest, site: str, browser: Any) -> Iterator[Any]:
     page = browser.new_page(viewport={"width": request.param, "height": 650})
     page.set_default_timeout(60_000)
     problems: list[str] = []
     page.on("pageerror", lambda error: problems.append(str(error)))
-    page.on("request", lambda sent: sent.url.startswith("http") and problems.append(sent.url))
-    page.goto((site / "notebooks/30-first.html").as_uri())
+    page.on("request", lambda sent: sent.url.startswith(site) or problems.append(sent.url))
+    page.on("response", lambda response: response.ok or problems.append(response.url))
+    page.goto(f"{site}/notebooks/30-first.html")
     yield page
     assert page.evaluate("document.documentElement.scrollWidth") <= request.param
     page.close()

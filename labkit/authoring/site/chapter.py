@@ -99,8 +99,12 @@ class ChapterText:
                 return [text]
             invitation, *next_section = _LATER_HEADING.split(text, maxsplit=1)
             return [invitation, self._embed(_TRY_IN_LAB), *next_section]
-        if cell["cell_type"] != "code" or "parameters" in _tags(cell) or cell_id in self._parts:
+        if cell["cell_type"] != "code" or "parameters" in _tags(cell):
             return []
+        if part := self._parts.get(cell_id):  # as students see it; its other code prepares the lab
+            return [
+                code_block(f'import labkit; labkit.learn("{self._lesson.number}.{part.number}")')
+            ]
         if why := self._lesson.whys.get(cell_id):
             traits = {"question": why.question, "choices": why.choices, "verdicts": why.verdicts}
             return [self._embed(_question_html(why_html(why), **traits))]

@@ -46,8 +46,8 @@ class Figures:
             for before, moment in pairwise(moments):
                 step = steps_by_id.get(moment.cell)
                 if moment.cell == before.cell:  # the view, left to itself
-                    messages = _with_delays(moment.messages)
-                    scenes[0] = Scene(moment.snapshot, caption, before.snapshot, messages, True)
+                    start, messages = before.snapshot, _with_delays(moment.messages)
+                    scenes[0] = Scene(moment.snapshot, caption, start, messages, waits=True)
                 elif scene := _scene(before, moment, step, run.commands.get(moment.cell, [])):
                     self.after_cell[moment.cell] = _frame(address, len(scenes), scene)
                     scenes.append(scene)

@@ -43,11 +43,11 @@ class Run:
 
 
 def has_changed(before: JsonDict, after: JsonDict) -> bool:
-    """Return whether two snapshots of a view differ in more than its gauges or its clock.
-
-    A gauge is only in the traits, and the Raft view's clock is only in the text.
-    """
-    return bool(before["text"] != after["text"] and before["layouts"] != after["layouts"])
+    """Return whether a view shows something new, apart from gauges, clocks and the host's load."""
+    old, new = before["layouts"][-1]["state"], after["layouts"][-1]["state"]
+    if "change" in new:  # the view itself says what has changed
+        return bool(new["change"] != old.get("change"))
+    return bool(before["text"] != after["text"])
 
 
 def _code_digest(notebook: Path) -> str:

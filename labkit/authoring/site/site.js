@@ -41,9 +41,12 @@ function linkToResult(action) {
   });
 }
 
+const views = /** @type {HTMLIFrameElement[]} */ (all("iframe.view"));
 addEventListener("message", ({ source, data }) => {
-  for (const frame of /** @type {HTMLIFrameElement[]} */ (all("iframe.view")))
+  for (const frame of views)
     if (frame.contentWindow === source && data.height > 0) frame.style.height = `${data.height + 1}px`;
 });
+// A frame may have reported its height before this script was loaded. Any message makes it repeat that.
+for (const frame of views) frame.contentWindow?.postMessage({}, "*");
 all("[data-question]").forEach(drawQuestion);
 all(".action").forEach(linkToResult);

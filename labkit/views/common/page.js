@@ -136,9 +136,12 @@ export function showRecording(view, pool) {
   matchMedia(`(min-width: ${WIDE_PX}px)`).addEventListener("change", () => player.load());
   if (!isEmbedded) return;
   // The page around it sizes the frame, and may ask for the scene to be played.
-  new ResizeObserver(() => parent.postMessage({ height: document.body.offsetHeight }, "*")).observe(document.body);
-  addEventListener(
-    "message",
-    ({ source, data }) => source === parent && data.play && player.isAtStart && player.play(),
-  );
+  const reportHeight = () => parent.postMessage({ height: document.body.offsetHeight }, "*");
+  new ResizeObserver(reportHeight).observe(document.body);
+  reportHeight(); // a browser delays the observer while the frame is out of sight
+  addEventListener("message", ({ source, data }) => {
+    if (source !== parent) return;
+    reportHeight();
+    if (data.play && player.isAtStart) player.play();
+  });
 }
