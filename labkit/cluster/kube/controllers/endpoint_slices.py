@@ -188,7 +188,9 @@ def slice_writes(
     writes, kept = [], set()
     for current, content in _distribute(entries, reusable):
         if current is None:
-            writes.append(Write(next(new_keys), {"metadata": metadata, **content}, NEW))
+            # A deletion in the foreground would never see its owner without slices.
+            if "deletionTimestamp" not in owner.value["metadata"]:
+                writes.append(Write(next(new_keys), {"metadata": metadata, **content}, NEW))
             continue
         kept.add(current.key)
         value = {**current.value, **content, "metadata": current.value["metadata"] | metadata}

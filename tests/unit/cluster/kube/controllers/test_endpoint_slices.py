@@ -59,6 +59,18 @@ async def test_a_slice_has_a_generated_name_and_lives_as_long_as_its_service(pla
     assert plane.view.get(ENDPOINTS) is None
 
 
+async def test_a_service_that_is_deleted_in_the_foreground_gets_no_new_slice(plane):
+    await plane.create(WEB, SELECTING)
+    await commit(plane, pod(2))
+    [owned] = slice_objects_of(plane.view, "default/web")
+    await plane.patch(WEB, "metadata: {finalizers: [example.test/hold]}")
+    await plane.delete(WEB)
+    await plane.delete(owned.key)
+    await plane.settle()
+    assert plane.view.get(WEB) is not None
+    assert slices_of(plane.view, "default/web") == []
+
+
 async def test_a_named_port_resolves_for_each_pod(plane):
     await plane.create(WEB, SELECTING)
     await commit(plane, pod(2), pod(3, 9090), pod(4))
