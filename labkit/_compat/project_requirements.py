@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, fields, replace
 from functools import cache
 from typing import Any
 
 from labkit._compat.requirements import Requirement as BaseRequirement
 from labkit._compat.requirements import report_of
+from labkit.judging.availability import expect_no_failures
 from labkit.judging.checklist import evaluate_all
-from labkit.judging.checks import Check, Verdict, expect
+from labkit.judging.checks import CannotJudge, Check, Verdict, expect
+from labkit.judging.state.commands import recording
 from labkit.practice.project.image_checks import is_not_root
 from labkit.practice.project.milestones import Milestone
-from labkit.practice.project.trial import Trial
+from labkit.practice.project.trial import Trial, require
 
 __all__ = ["Requirement"]
 
@@ -86,3 +90,29 @@ def goals_of(milestone: Milestone) -> list[Requirement]:
 
 requirements = property(requirements_of)
 goals = property(goals_of)
+
+
+def expect_no_failure(results: list[str], hint: str) -> Verdict:
+    """Judge the results of `Trial.record_traffic`."""
+    if not results:
+        raise CannotJudge("the check's visitor sent no request")
+    return expect_no_failures(results.count("answered"), results.count("failed"), hint=hint)
+
+
+@contextmanager
+def record_traffic(self: Trial) -> Iterator[list[str]]:
+    """Request the page continually. After the block, the list has each request's result."""
+    with recording():
+        self.page()
+    results: list[str] = []
+    with self.record_requests(self.url) as requests:
+        yield results
+    results += [result for _, result in requests]
+
+
+@contextmanager
+def traffic(self: Trial) -> Iterator[None]:
+    """Request the page continually during the block. Raises Unmet if any request failed."""
+    with record_traffic(self) as results:
+        yield
+    require(set(results) == {"answered"}, f"{results.count('failed')} of {len(results)} failed")

@@ -18,7 +18,7 @@ from labkit.judging.state.reachability import other_sources
 from labkit.practice.project.image_checks import expect_page
 from labkit.practice.project.kubernetes import ChartTrial, KubeTrial, containers_in, values_of
 from labkit.practice.project.processes import server_processes
-from labkit.practice.project.service_checks import REDIS_PING, expect_no_failure
+from labkit.practice.project.service_checks import REDIS_PING, expect_no_loss
 from labkit.practice.project.trial import PORT, START_S, require
 
 __all__ = [
@@ -135,7 +135,7 @@ def expect_drained(requests: list[tuple[int, str]]) -> Verdict:
 @check(title="No request fails during a rollout")
 def rolls_out(trial: KubeTrial) -> Verdict:
     trial.kubectl(_ROLLOUT)
-    with trial.record_traffic() as results:
+    with trial.measure("deployment/web", trial.namespace) as load:
         trial.kubectl("rollout restart deployment/web")
         trial.kubectl(_ROLLOUT)
         with recording():
@@ -143,7 +143,7 @@ def rolls_out(trial: KubeTrial) -> Verdict:
     hint = "An old Pod must serve until a new one is ready, and then finish its requests."
     if not any(values_of(trial.workloads["web"], "readinessProbe")):
         hint = "A Pod without a readiness probe gets requests before it listens."
-    return expect_no_failure(results, hint)
+    return expect_no_loss(load, hint)
 
 
 @check(title="A release that cannot reach Redis gets no requests")
@@ -167,12 +167,12 @@ def holds_back_bad_release(trial: KubeTrial) -> Verdict:
     old = {pod["metadata"]["name"] for pod in trial.pods("web")}
     probe: dict[str, Any] = next(values_of(trial.pods("web"), "readinessProbe"), {})
     probe_s = probe.get("initialDelaySeconds", 0) + probe.get("periodSeconds", 0) + 2
-    with trial.record_traffic() as results:
+    with trial.measure("deployment/web", trial.namespace) as load:
         trial.kubectl("set env deployment/web REDIS_HOST=127.0.0.1")
         eventually(has_started, START_S)
         became_ready = eventually(is_ready, min(probe_s, START_S)).passed
     if not became_ready:
-        return expect_no_failure(results, "The old Pods must serve until a new one is ready.")
+        return expect_no_loss(load, "The old Pods must serve until a new one is ready.")
     hint = "A readiness probe must request /healthz: an open port proves too little."
     if "/healthz" in str(probe):
         hint = "The application's /healthz must fail unless it reaches the Redis in REDIS_HOST."

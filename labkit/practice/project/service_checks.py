@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator
+from dataclasses import replace
 
+from labkit.base.types import JsonDict
 from labkit.judging.availability import expect_no_failures
 from labkit.judging.checks import CannotJudge, Verdict, check, eventually, expect
 from labkit.practice.project.compose import ComposeTrial, StackTrial
@@ -14,7 +16,7 @@ from labkit.practice.project.trial import PORT, START_S, Trial
 
 __all__ = [
     "REDIS_PING",
-    "expect_no_failure",
+    "expect_no_loss",
     "has_compose_file",
     "has_stack_file",
     "is_redis_private",
@@ -168,13 +170,17 @@ def updates_stack(trial: StackTrial) -> Verdict:
     hint = "Another task must serve while one stops, and that one must finish its requests."
     if not trial.running("web")[0].details["Config"].get("Healthcheck"):
         hint = "Swarm sends requests to a new task at once, unless it has a health check."
-    with trial.record_traffic() as results:
+    with trial.measure(f"{trial.name}_web") as load:
         trial.update("web")
-    return expect_no_failure(results, hint)
+    return expect_no_loss(load, hint)
 
 
-def expect_no_failure(results: list[str], hint: str) -> Verdict:
-    """Judge the results of `Trial.record_traffic`."""
-    if not results:
-        raise CannotJudge("the check's visitor sent no request")
-    return expect_no_failures(results.count("answered"), results.count("failed"), hint=hint)
+def expect_no_loss(load: JsonDict, hint: str) -> Verdict:
+    """Judge the result of `Trial.measure`. A failure names its cause, if the record shows one."""
+    causes = [cause["cause"] for cause in load["causes"]]
+    if load["problem"] or set(causes) == {"machine"}:
+        reason = load["problem"] or "requests timed out while the machine was overloaded"
+        raise CannotJudge(reason, hint="check again")
+    verdict = expect_no_failures(load["answered"], load["failed"], hint=hint)
+    sentences = [cause["sentence"] for cause in load["causes"] if cause["cause"] != "unknown"]
+    return replace(verdict, found="\n".join([verdict.found, *sentences]))

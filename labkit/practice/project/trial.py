@@ -8,13 +8,17 @@ import re
 import shlex
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from functools import cached_property, partial
 from pathlib import Path
 from urllib.parse import urlencode
 
 from labkit.base.paths import LabPaths
+from labkit.base.polling import wait_until
+from labkit.base.types import JsonDict
+from labkit.client import LabClient
 from labkit.grader_mode import is_grading
 from labkit.judging.availability import REQUESTS, expect_available
 from labkit.judging.checks import CannotJudge, Missing, Verdict, eventually, expect
@@ -28,6 +32,7 @@ from labkit.practice.project.builds import base_images, download_failure
 from labkit.practice.project.second_lab import SecondLab
 from labkit.sandbox.plan import LAB_HOME
 from labkit.sandbox.temporary_lab import lab_environment
+from labkit.targets.running_load import RunningLoad
 
 __all__ = ["PORT", "START_S", "TIMED_OUT", "Trial", "Unmet", "is_lab_disposable", "require", "tail"]
 
@@ -38,6 +43,7 @@ TIMED_OUT = 124
 """The status of a command that was ended, as with timeout(1)."""
 _COMMAND_S = 240.0
 _MAX_REFUSALS = 30
+_PAUSE_S, _REQUEST_S, _LOAD_S = 0.05, 10.0, 600.0
 _TRAFFIC = """rm -f /tmp/stop /tmp/done
 (sent=0; until [ -e /tmp/stop ] && [ $sent -ge {minimum} ]; do
     sent=$((sent + 1)); second=$(date +%s)
@@ -355,26 +361,40 @@ class Trial:
         return after
 
     @contextmanager
-    def traffic(self) -> Iterator[None]:
-        """Request the page continually during the block. Raises Unmet if any request failed."""
-        with self.record_traffic() as results:
-            yield
-        require(set(results) == {"answered"}, f"{results.count('failed')} of {len(results)} failed")
+    def measure(self, service: str, namespace: str = "default") -> Iterator[JsonDict]:
+        """Run `labkit load` on a service during the block, and until enough requests were sent.
 
-    @contextmanager
-    def record_traffic(self) -> Iterator[list[str]]:
-        """Request the page continually. After the block, the list has each request's result."""
+        The dictionary then has its result. About one request is in flight at a time, so that a
+        server with one thread does not fail for the load itself.
+        """
         with recording():
             self.page()
-        results: list[str] = []
-        with self.record_requests(self.url) as requests:
-            yield results
-        results += [result for _, result in requests]
+            started = time.monotonic()
+            self.request()
+        rate = 1 / (time.monotonic() - started + _PAUSE_S)
+        body = {"service": service, "namespace": namespace, "rate": rate, "timeout": _REQUEST_S}
+        result: JsonDict = {}
+        with closing(LabClient(f"unix://{self.paths.lab_socket}", timeout_s=None)) as lab:
+            identifier = lab.json("POST", "/v1/loads", {**body, "seconds": _LOAD_S})["id"]
+            load = RunningLoad(lab, identifier, self.notify)
+
+            def has_enough() -> bool:
+                so_far = lab.json("GET", load.path)
+                is_decided = so_far["failed"] or so_far["answered"] >= REQUESTS
+                return bool(is_decided or not so_far["running"])
+
+            try:
+                load.wait_for_requests()
+                yield result
+                wait_until(has_enough, _LOAD_S, every_s=0.2)
+            finally:
+                result.update(lab.json("POST", f"{load.path}/stop"))
 
     @contextmanager
     def record_requests(self, url: str) -> Iterator[list[tuple[int, str]]]:
         """Request `url` during the block, and until enough were sent or one has failed.
 
+        Unlike `measure`, it can address one Pod, also after that has left its Service.
         The list then has the Unix time at which each was sent, and `answered` or `failed`.
         """
         requests: list[tuple[int, str]] = []
