@@ -8,6 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.differential import recording
+from tests.differential.survival import RECORDED, play
+
 from .conftest import private_lab
 from .survival import (
     CASES,
@@ -47,6 +50,19 @@ def test_exactly_the_weakness_is_named(lab, name):
     assert avoidable_causes(result) == {case.cause} - {""}
     assert result["verdict"] == ("failed" if case.cause else "passed")
     assert state_of(lab) == before
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_what_fails_on_a_real_cluster_fails_here_and_the_verdict_is_the_same(lab, name):
+    """Late requests imitate kube-proxy's worst case, so one more disturbance may fail here."""
+    labkit(lab, "kube", "start", "--nodes", "2")
+    real = recording.read(RECORDED)[name]
+    ours = play(CASES[name], {**lab.env, "KUBECONFIG": str(lab.paths.kubeconfig)})
+    print(f"{name}\n  real: {real}\n  here: {ours}")
+    assert ours["verdict"] == real["verdict"]
+    assert {key for key in real if real[key] == "failed"} <= {
+        key for key in ours if ours[key] == "failed"
+    }
 
 
 def test_a_load_outlasts_a_command_that_only_starts_a_rollout(lab):
