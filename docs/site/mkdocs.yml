@@ -50,6 +50,7 @@ nav:
       - docs/exams.md
       - docs/assistants.md
       - docs/writing-exercises.md
+      - docs/incidents.md
       - docs/chapters.md
       - docs/accessibility.md
   - Administrators:

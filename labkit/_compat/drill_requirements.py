@@ -9,7 +9,7 @@ from labkit.judging.checks import Check, Verdict, expect
 from labkit.judging.state.world import Container, World
 from labkit.practice.drills.catalog import docker
 from labkit.practice.drills.drill import Drill
-from labkit.practice.drills.model import App, Disturbance, Goal
+from labkit.practice.drills.model import App, BuildTask, Disturbance, Fault, Goal
 from labkit.practice.drills.runner import Runner
 
 __all__ = [
@@ -92,3 +92,18 @@ def examine(self: Runner) -> Report:
 def judge_goal(self: Goal, app: App) -> str:
     """Return what is wrong, or ""."""
     return _problem(self.verdict(app))
+
+
+def _is_task(self: Fault) -> bool:
+    """Return whether it has no cause, which is how earlier releases declared a build-it task."""
+    return not self.cause
+
+
+is_task = property(_is_task)
+
+
+def field_of_fault(self: BuildTask, name: str) -> object:
+    """Return a field that a build-it task had while it was a Fault without a cause."""
+    if name.startswith("_"):
+        raise AttributeError(name)
+    return getattr(Fault(self.name, self.chapter, self.breaks, "", self.hint, alone=True), name)

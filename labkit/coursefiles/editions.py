@@ -5,19 +5,21 @@
     exercises/earlier-editions/EDITION.zip    such copies in one file, as labkit ships its own
     exercises/earlier-editions.json           each notebook that was handed out
 
-A correction makes a new handout, which the same checks judge. New tasks make a new edition.
+A correction makes a new handout, which the same checks judge. New tasks, or another list of an
+incident's variants, make a new edition.
 """
 
 from __future__ import annotations
 
 import json
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.coursefiles.edition_archive import ORIGIN_LINK, packed_exercises, read_packed, unpacked
+from labkit.coursefiles.incident_files import parse_variant_lists
 from labkit.coursefiles.notebook_file import Notebook, parse_notebook, read_notebook
 
 __all__ = [
@@ -46,6 +48,8 @@ class Handout:
     solution: Notebook
     files: dict[str, str]
     edition: str
+    variants: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    """The variants that it listed, by incident."""
 
 
 class Editions:
@@ -136,7 +140,8 @@ def read_handouts(root: Path, exercise: str = "") -> list[Handout]:
             for entry in entries if exercise in ("", name) else ():
                 notebook, solution = _parse(entry["notebook"]), _parse(entry["solution"])
                 files, edition = entry.get("files", {}), str(entry.get("edition", ""))
-                handouts.append(Handout(name, notebook, solution, files, edition))
+                variants = parse_variant_lists(entry.get("variants", {}), name)
+                handouts.append(Handout(name, notebook, solution, files, edition, variants))
     except (OSError, ValueError, LookupError, TypeError, AttributeError, LabkitError) as error:
         raise InvalidParameter(
             f"cannot read {path}: {error}",

@@ -14,7 +14,9 @@ _LEFTOVER = re.compile(
     r"__pycache__|\.(git|ipynb_checkpoints|DS_Store|_.*|#.*|.*\.sw[op])"
     r"|.*(~|\.bak|\.orig)|#.*#|.*-Copy\d+(\..*)?"
 )
-_PRIVATE = re.compile(r"__.*|\.git.*|.*\.ipynb|(?i:checks.*\.py.*|(.*[^a-z])?solution.*)")
+_PRIVATE = re.compile(
+    r"__.*|\.git.*|.*\.ipynb|incidents\.py|(?i:checks.*\.py.*|(.*[^a-z])?solution.*)"
+)
 
 
 def given_entries(folder: Path, listed: Sequence[str] | None) -> list[Path]:

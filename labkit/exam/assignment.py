@@ -26,11 +26,11 @@ from labkit.grading.submissions.written import written_questions
 from labkit.judging.checks import Verdict
 from labkit.judging.exercise import Exercise
 from labkit.judging.state.world import World
-from labkit.kubeapi.gateway_api import GATEWAY_GROUP
 from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.catalog.kube_requirements import INGRESS
 from labkit.practice.drills.catalog.starters import STARTER
 from labkit.practice.drills.drill import topic_of_fault
+from labkit.practice.drills.model import BuildTask
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.session import say
 from labkit.progress.store import TOPICS
@@ -95,11 +95,11 @@ def judge_task(world: World, kinds: Sequence[str]) -> list[Verdict]:
 
 def _why_unfit(kind: str) -> str:
     scenario, fault = FAULTS[kind]
-    if fault.breaks is INGRESS or GATEWAY_GROUP in fault.extra + scenario.prepare:
+    if fault.breaks is INGRESS or "gateway" in fault.needs:
         return _NO_PROXY
     if scenario.name == STARTER:
         return "it is a first drill, for practice"
-    if fault.needs_memory_limit:
+    if "memory" in fault.needs:
         return "not every lab enforces memory limits"
     return _UNFIT.get(kind, "")
 
@@ -107,10 +107,11 @@ def _why_unfit(kind: str) -> str:
 def _kinds(task: str) -> list[str]:
     """Return the kinds of drill that an argument stands for, or none if it is an exercise."""
     fit = {name: fault for name, (_, fault) in FAULTS.items() if not _why_unfit(name)}
+    to_build = [name for name, fault in fit.items() if isinstance(fault, BuildTask)]
     if task in DOMAINS:
-        return [name for name, fault in fit.items() if fault.domain == task and fault.is_task]
+        return [name for name in to_build if fit[name].domain == task]
     if task in TOPICS:
-        return [name for name in fit if topic_of_fault(name) == task and not fit[name].is_task]
+        return [name for name in fit if topic_of_fault(name) == task and name not in to_build]
     names = [name if name in FAULTS else f"kube-{name}" for name in task.split(",")]
     if not FAULTS.keys() >= set(names):
         return []

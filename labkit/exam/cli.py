@@ -28,9 +28,10 @@ from labkit.practice.drills import session
 from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.location import announce, in_lab_of
+from labkit.practice.drills.model import BuildTask, Fault
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.session import open_runner, program, say
-from labkit.practice.drills.solution import replay, show_solution, solve
+from labkit.practice.drills.solution import replay, run_diagnosis, show_solution, solve
 from labkit.progress.store import load_state, save_state
 
 if TYPE_CHECKING:
@@ -165,10 +166,8 @@ def choose_tasks(seed: int) -> list[Drill]:
     random = Random(f"exam {seed}")  # noqa: S311 - must be repeatable
     names = []
     for domain, (_, _, count) in DOMAINS.items():
-        for is_task, size in ((True, _BUILD_TASKS), (False, count - _BUILD_TASKS)):
-            deck = [
-                f.name for _, f in FAULTS.values() if (f.domain, f.is_task) == (domain, is_task)
-            ]
+        for kind, size in ((BuildTask, _BUILD_TASKS), (Fault, count - _BUILD_TASKS)):
+            deck = [f.name for _, f in FAULTS.values() if f.domain == domain and type(f) is kind]
             dealer.shuffle(deck)
             names += [deck[(position * size + index) % len(deck)] for index in range(size)]
     random.shuffle(names)
@@ -180,11 +179,15 @@ def choose_tasks(seed: int) -> list[Drill]:
     return list(by_namespace.values())
 
 
+def _kind_of(task: Drill) -> Fault | BuildTask:
+    return FAULTS[task.names[0]][1]
+
+
 def score(results: Sequence[tuple[Drill, float]]) -> dict[str, tuple[int, float]]:
     """Return the number of solved tasks and the percentage points of each domain."""
     points = {}
     for domain, (_, weight, count) in DOMAINS.items():
-        shares = [share for drill, share in results if drill.faults[0].domain == domain]
+        shares = [share for drill, share in results if _kind_of(drill).domain == domain]
         points[domain] = shares.count(1), weight * sum(shares) / count
     return points
 
@@ -271,7 +274,7 @@ def _ensure_built(call: Call, drill: Drill, number: int, state: PracticeState) -
         save_state(STATE_NAME, {**state, "building": [*others, number]})
         with session.removed_on_failure(runner):
             runner.build()
-            state["diagnoses"][str(number)] = runner.run(drill.faults[0].diagnose, check=False)
+            state["diagnoses"][str(number)] = run_diagnosis(runner)
             state["observations"][str(number)] = runner.observation
     state["building"] = others
     state["results"].setdefault(str(number), False)
@@ -317,7 +320,7 @@ def status(call: Call) -> None:
     tasks, state = _current(call)
     rows: list[tuple[str, ...]] = []
     for number, drill in tasks.items():
-        title, weight, count = DOMAINS[drill.faults[0].domain]
+        title, weight, count = DOMAINS[_kind_of(drill).domain]
         progress = "visited" if str(number) in state["results"] else ""
         if str(number) in state["not_judged"]:
             progress = "not judged"
@@ -383,7 +386,7 @@ def finish(call: Call) -> None:
         say(call, "Each missed task is solved on a copy; its output has the original's names.", "")
     left_out = 0.0
     for number, drill in tasks.items():
-        _, weight, count = DOMAINS[drill.faults[0].domain]
+        _, weight, count = DOMAINS[_kind_of(drill).domain]
         if problem := state["not_judged"].get(str(number)):
             say(call, f"Task {number} ({drill.names[0]}): could not be judged: {problem}")
             left_out += weight / count
@@ -395,7 +398,7 @@ def finish(call: Call) -> None:
         say(call, f"Task {number} ({drill.names[0]}): {outcome}")
         if is_missed:
             _debrief(call, drill, str(number), state)
-        elif chapter := session.chapter_title(drill.faults[0].chapter):
+        elif chapter := session.chapter_title(_kind_of(drill).chapter):
             say(call, f"    Taught in chapter {chapter}.")
     points = score([(drill, shares[number]) for number, drill in tasks.items()])
     rows: list[tuple[str, ...]] = [

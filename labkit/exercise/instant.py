@@ -93,8 +93,8 @@ def check(
         if stage is None and (request_check := getattr(_shell(), "request_check", None)):
             request_check()
         return Report(exercise or os.environ.get("LABKIT_EXERCISE", ""), (), stage=stage)
-    folder = _find_edition(exercise)
-    world = local_world(folder.name, seed=seed)
+    folder = find_edition(exercise)
+    world = local_world(folder.name, seed=seed, folder=folder)
     report = with_kept_points(run_checks(folder, world, stage=stage))
     missing_images = sorted(set(failed_pulls) - image_ids(world, failed_pulls).keys())
     if missing_images and not report.passed:
@@ -130,7 +130,7 @@ def _debriefs(report: Report) -> tuple[str, ...]:
 
 def levels_of(exercise: str | None = None) -> list[int]:
     """Return the numbers of the levels that an exercise's visible checks name."""
-    checks = _visible_checks(_find_edition(exercise))
+    checks = _visible_checks(find_edition(exercise))
     return sorted({definition.level for definition in checks if definition.level is not None})
 
 
@@ -158,12 +158,15 @@ def _without_verdicts(report: Report, missing_images: Sequence[str]) -> Report:
     return replace(report, results=tuple(results))
 
 
-def _find_edition(exercise: str | None) -> Path:
-    """Return the directory of the calling notebook's edition, unless `exercise` is a directory."""
-    folder = find_exercise(exercise)
+def find_edition(exercise: str | None = None, directory: Path | None = None) -> Path:
+    """Return the directory of the calling notebook's edition, unless `exercise` is a directory.
+
+    The notebook is in `directory`, by default the working directory. Raises LabkitError.
+    """
+    folder = find_exercise(exercise, directory)
     if exercise and "/" in exercise:
         return folder
-    return edition_folder(folder, Path(notebook_file(folder.name, _shell())))
+    return edition_folder(folder, (directory or Path()) / notebook_file(folder.name, _shell()))
 
 
 def _image_names(folder: Path) -> list[str]:
@@ -216,7 +219,7 @@ def run_checks(
     return replace(run_all(folder.name, chosen, world), stage=stage)
 
 
-def local_world(exercise: str, *, seed: int | None = None) -> World:
+def local_world(exercise: str, *, seed: int | None = None, folder: Path | None = None) -> World:
     """Return the World of the selected engine and cluster, by default the lab's.
 
     A DOCKER_HOST that points to one of the lab's nodes still counts as this lab.
@@ -235,19 +238,20 @@ def local_world(exercise: str, *, seed: int | None = None) -> World:
         seed=_notebook_seed() if seed is None else seed,
         controller=_notebook_function,
         directory=_notebook_directory(),
+        exercise=folder,
     )
 
 
 def hints_for(exercise: str | None = None) -> dict[str, tuple[str, ...]]:
     """Return the hints of each visible check that has any, by title."""
-    folder = _find_edition(exercise)
+    folder = find_edition(exercise)
     checks = (definition for definition in _visible_checks(folder) if definition.has_hints)
     return {definition.title: _hints_of(definition, folder) for definition in checks}
 
 
 def _hints_of(definition: Check, folder: Path) -> tuple[str, ...]:
     if definition.hints_for:
-        return tuple(definition.hints_for(local_world(folder.name)))
+        return tuple(definition.hints_for(local_world(folder.name, folder=folder)))
     return definition.hints
 
 
@@ -265,11 +269,11 @@ def next_hint(
     """
     if is_grading():
         return None
-    folder = _find_edition(exercise)
+    folder = find_edition(exercise)
     hints = hints_for(str(folder))
     checks = [each for each in _visible_checks(folder, stage) if level in (None, each.level)]
     if check is None:
-        title = _first_unmet_title(checks, local_world(folder.name))
+        title = _first_unmet_title(checks, local_world(folder.name, folder=folder))
     else:
         titles = (definition.title for definition in checks if definition.has_hints)
         title = next((name for name in titles if check.lower() in name.lower()), None)

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
 from labkit.coursecopy.copy_seed import stored_seed
+from labkit.coursefiles.incident_files import INCIDENTS_FILE
 from labkit.coursefiles.notebook_file import Attachment, read_file
 from labkit.grading.submissions.receipt import PROGRESS_FILE, RECEIPT_FILE, Receipt
 from labkit.grading.submissions.uploads import MAX_ATTACHED_BYTES, MAX_ATTACHMENTS
@@ -22,7 +23,15 @@ from labkit.lesson_labs.incident_records import recorded_variants
 
 __all__ = ["Work", "collect_work", "secret_in", "with_variants"]
 
-_NOT_WORK = {"checks.py", "exercise.toml", PLANTED, HANDOUT, RECEIPT_FILE, PROGRESS_FILE}
+_NOT_WORK = {
+    "checks.py",
+    "exercise.toml",
+    INCIDENTS_FILE,
+    PLANTED,
+    HANDOUT,
+    RECEIPT_FILE,
+    PROGRESS_FILE,
+}
 _CACHES = {"__pycache__", "__MACOSX", ".ipynb_checkpoints", ".DS_Store", ".git"}
 _CREDENTIAL_FILES = re.compile(r".*\.(p12|pfx|jks)|\.(netrc|git-credentials|pypirc)", re.IGNORECASE)
 _SECRETS = {

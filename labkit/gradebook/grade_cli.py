@@ -69,7 +69,6 @@ from labkit.grading.runner import Cancelled, Grader, open_grader
 from labkit.grading.self_check import format_duration, run_self_check
 from labkit.grading.submissions.discovery import Submission, find_submissions
 from labkit.judging.exercise import Exercise
-from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.incident import drill_of
 from labkit.sandbox.factory import offers_user_ids
 
@@ -631,14 +630,15 @@ class _GradingRun:
         variants = self._grader.variants_for(submission) if submission.notebook else {}
         incidents, notes, shown = [], [], []
         for name, recorded in variants.items():
-            if name not in INCIDENTS:  # a mistake in the exercise, which its checks report
+            try:
+                drill = drill_of(name, seed, recorded, exercise.folder)
+            except LabkitError:  # a mistake in the exercise, which its checks report
                 continue
             checks = [check.name for check in exercise.checks if check.cell in cells[name]]
-            [variant] = drill_of(name, seed, recorded).names
-            incidents.append(GradedIncident(name=name, variant=variant, checks=checks))
+            incidents.append(GradedIncident(name=name, variant=drill.names[0], checks=checks))
             if answer_text(result.written):
-                notes.append(marker_notes(name, seed, recorded))
-                shown += shown_texts(name, seed, recorded)
+                notes.append(marker_notes(drill))
+                shown += shown_texts(name, drill)
         return replace(
             result,
             incidents=incidents,

@@ -11,9 +11,8 @@ from labkit.base.listing import abbreviate
 from labkit.coursefiles.incident_question import ANSWER_ID
 from labkit.grading.reports.result import Result
 from labkit.grading.submissions.written import WrittenAnswer
-from labkit.lesson_labs.incident_records import Variant
 from labkit.practice.drills.drill import Drill
-from labkit.practice.drills.incident import debrief, drill_of, find_incident, hint_texts
+from labkit.practice.drills.incident import debrief, hint_texts
 from labkit.practice.drills.incident_solution import model_explanation
 
 __all__ = ["answer_text", "marker_notes", "quoted_share", "shown_texts", "with_answer_doubts"]
@@ -23,26 +22,26 @@ _MOSTLY = 0.6
 _MAX_NAMED = 10
 
 
-def marker_notes(name: str, seed: int, recorded: Variant) -> str:
+def marker_notes(own: Drill) -> str:
     """Return a student's variant, and the other causes that they might rule out, as plain text."""
-    own = drill_of(name, seed, recorded)
-    explanation = re.sub(r"\*\*|\n```", "", model_explanation(name, seed, recorded))
-    others = [drill for drill in _all_variants(name, own) if drill != own]
-    causes = "\n".join(f"- {drill.fill(drill.faults[0].cause)}" for drill in others)
+    explanation = re.sub(r"\*\*|\n```", "", model_explanation(own))
+    others = [drill for drill in _all_variants(own) if drill != own]
+    causes = "\n".join(f"- {drill.fill(drill.variant.cause)}" for drill in others)
     return f"Variant: {own.names[0]}\n\n{explanation}\n\nThe other variants' causes:\n{causes}"
 
 
-def shown_texts(name: str, seed: int, recorded: Variant) -> list[str]:
+def shown_texts(name: str, own: Drill) -> list[str]:
     """Return the debriefs and the hints of an incident. A classmate may pass on another's."""
     texts = []
-    for drill in _all_variants(name, drill_of(name, seed, recorded)):
+    for drill in _all_variants(own):
         texts += [debrief(name, drill), *hint_texts(name, drill)]
         texts += hint_texts(name, drill, for_evidence=True)
     return texts
 
 
-def _all_variants(name: str, own: Drill) -> list[Drill]:
-    return [replace(own, names=(kind,)) for kind in find_incident(name).kinds]
+def _all_variants(own: Drill) -> list[Drill]:
+    assert own.incident is not None
+    return [replace(own, names=(name,)) for name in own.incident.variants]
 
 
 def answer_text(answers: Sequence[WrittenAnswer]) -> str:

@@ -87,7 +87,7 @@ _ANSWERS = {
 def _students(exercise: str) -> dict[str, tuple[dict[str, str], str]]:
     incident, first_levels, late, copied = _ANSWERS[exercise]
     drill = drill_of(incident, 0)  # the handout's seed
-    partly_right = first_levels | {"incident-evidence": "\n".join(evidence_cells(incident, drill))}
+    partly_right = first_levels | {"incident-evidence": "\n".join(evidence_cells(drill))}
     right = partly_right | {"incident-repair": "\n".join(repair_cells(drill))}
     return {
         "sample-right": (right, _ON_TIME),

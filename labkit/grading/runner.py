@@ -73,7 +73,7 @@ from labkit.judging.exercise import Exercise, Limits
 from labkit.judging.report import Report, first_code_line, run_all
 from labkit.judging.state.images import image_ids
 from labkit.judging.state.inventory import take_inventory
-from labkit.lesson_labs.incident_records import Variant
+from labkit.lesson_labs.incident_records import VariantRecord
 from labkit.recording.cell_source import HEADING
 from labkit.recording.exported_manifests import portable_file
 from labkit.recording.recorded_ids import RecordedIds
@@ -125,7 +125,7 @@ class Grader:
     after_cell: Callable[[Shell, str], None] | None = None
     pauses: Mapping[str, float] = field(default_factory=dict)
     """The seconds to wait before typed commands, by their ID."""
-    variants: Mapping[str, Variant] = field(default_factory=dict)
+    variants: Mapping[str, VariantRecord] = field(default_factory=dict)
     """The variants to build and to judge, by incident. Without one, the seed selects it."""
     _maximum: float = field(init=False, default=0.0)
 
@@ -283,9 +283,9 @@ class Grader:
         seed = notebook_seed(notebook) if notebook else None
         return default_seed(self.exercise.notebook) if seed is None else seed
 
-    def variants_for(self, submission: Submission) -> dict[str, Variant]:
+    def variants_for(self, submission: Submission) -> dict[str, VariantRecord]:
         """Return the record of each incident's variant. Work without one is taken for 0.8.0's."""
-        unrecorded = Variant(self.seed_for(submission.notebook))
+        unrecorded = VariantRecord(self.seed_for(submission.notebook))
         names = incident_names(self.exercise.for_notebook(submission.notebook).notebook)
         return {name: submission.variants.get(name, unrecorded) for name in names}
 
@@ -382,7 +382,8 @@ class Grader:
         if self.cancelled():
             raise Cancelled
         evidence, start = Evidence(), time.monotonic()
-        files = (*map(portable_file, files), *reply_files(notebook), *variant_files(self.variants))
+        incident_files = variant_files(self.exercise.folder, self.variants)
+        files = (*map(portable_file, files), *reply_files(notebook), *incident_files)
         try:
             lab = self.factory.open(
                 self.exercise, limits=self.limits, attachments=files, cancelled=self.cancelled
@@ -487,7 +488,7 @@ class Grader:
         images = image_ids(lab.world(), exercise.images)
 
         def evaluate(checks: Sequence[Check]) -> Report:
-            world = lab.world(seed=seed, variants=self.variants)
+            world = lab.world(seed=seed, variants=self.variants, exercise=exercise.folder)
             return replace(run_all(exercise.name, checks, world), images=images)
 
         observer = LabObserver(*lab.clients(_OBSERVE_TIMEOUT_S))

@@ -18,6 +18,8 @@ exercise.toml:
     memory = "1g"
     pids = 512
     disk = "256m"
+    [variants]                   # of each incident, those among which a seed selects
+    volumes = ["volumes-owner", "volumes-mount-point"]
 """
 
 from __future__ import annotations
@@ -78,6 +80,7 @@ _KEYS: dict[str, tuple[Any, str]] = {
     "files": _NAMES,
     "editable": _NAMES,
     "files_only": (bool, "true or false, without quotes"),
+    "variants": (dict, "a table, [variants]"),
 }
 
 
@@ -308,8 +311,11 @@ class Exercise:
     @cached_property
     def earlier_editions(self) -> dict[str, Exercise]:
         """The editions that this one has replaced, each with its own checks, by name."""
-        names = () if self.edition else self._family.earlier
-        return {name: Exercise.load(self._family.folder(name)) for name in names}
+        editions = {}
+        for name in () if self.edition else self._family.earlier:
+            earlier = Exercise.load(self._family.folder(name))
+            editions[name] = replace(earlier, question_points=self.question_points)
+        return editions
 
     def for_notebook(self, submitted: Notebook | None) -> Exercise:
         """Return the edition of the exercise by which a notebook is judged."""
@@ -323,7 +329,7 @@ class Exercise:
 
     def was_asked(self, submitted: Notebook) -> bool:
         """Return whether a student got the question on the incident. It may have come later."""
-        handouts = [handout.notebook for handout in self._handouts]
+        handouts = [handout.notebook for handout in self.handouts]
         return has_question(submitted) or all(map(has_question, handouts))
 
     def editions(self, submitted: Notebook) -> list[Notebook]:
@@ -413,7 +419,7 @@ class Exercise:
         return Editions(self.folder)
 
     @cached_property
-    def _handouts(self) -> list[Handout]:
+    def handouts(self) -> list[Handout]:
         """Return the recorded handouts of this edition."""
         handouts = [handout for root in self._roots for handout in read_handouts(root, self.name)]
         return [handout for handout in handouts if self._family.of_handout(handout) == self.edition]
@@ -422,14 +428,14 @@ class Exercise:
     def _earlier_files(self) -> dict[str, list[str]]:
         """Return the digests of each supporting file in earlier handouts."""
         digests: dict[str, list[str]] = {}
-        for handout in self._handouts:
+        for handout in self.handouts:
             for path, digest in handout.files.items():
                 digests.setdefault(path, []).append(digest)
         return digests
 
     @cached_property
     def _notebooks(self) -> list[Notebook]:
-        editions = [self.notebook, *(handout.notebook for handout in self._handouts)]
+        editions = [self.notebook, *(handout.notebook for handout in self.handouts)]
         original = read_notebook(self.notebook_path)
         if original.cells != self.notebook.cells:
             # The solution is a copy of the original, so its given cells may have hidden tests.
@@ -470,7 +476,7 @@ class Exercise:
     @cached_property
     def solutions(self) -> list[tuple[str, ...]]:
         """Return the answer cells of each edition's solution, the current one last."""
-        solutions = [handout.solution for handout in self._handouts]
+        solutions = [handout.solution for handout in self.handouts]
         with suppress(InvalidParameter):  # the self-check reports a missing solution
             solutions.append(read_notebook(self.solution_path))
         earlier = [code for edition in self.earlier_editions.values() for code in edition.solutions]

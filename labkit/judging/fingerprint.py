@@ -7,6 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
+from labkit.coursefiles.incident_files import VARIANTS_TABLE
 from labkit.coursefiles.notebook_file import read_notebook
 
 
@@ -16,6 +17,9 @@ def graded_content(path: Path) -> bytes:
         if _is_own(path, "solution.ipynb", f"{path.parent.name}.ipynb"):
             cells = read_notebook(path).code
             return ascii([(c.source, c.grade_id, c.solution, c.tags) for c in cells]).encode()
+    if _is_own(path, "exercise.toml"):
+        # Lists change only with the notebook's edition. Marks from before there were any stay.
+        return VARIANTS_TABLE.sub("", path.read_bytes().decode("latin-1")).encode("latin-1")
     if not _is_own(path, "checks.py"):
         return path.read_bytes()
     tree = _parse_checks(path)

@@ -12,6 +12,7 @@ _CALL = re.compile(
     rf"\blabkit\W+(?:{_PACKAGES}|gradebook\.|coursefiles/builtin)"
     r"|\bfrom labkit import [\w, (]{0,200}?\b(?:practice|grading|gradebook|exam)\b"
     r"|\b(?:lab|labkit)\W{1,5}(?:drill\W{1,5}solution|project\W{1,5}(?:solution|catch-up))\b"
+    r"|\blabkit\W{1,5}exercise\W{1,5}variants\b"
 )
 _MAX_QUOTE = 80
 

@@ -11,7 +11,7 @@ from labkit.base.stored_file import replace_file
 
 __all__ = [
     "IncidentRecord",
-    "Variant",
+    "VariantRecord",
     "built_incidents",
     "read_incident",
     "recorded_variants",
@@ -22,7 +22,7 @@ __all__ = [
 
 
 @dataclass(frozen=True)
-class Variant:
+class VariantRecord:
     """The variant of an incident that a student's `seed` selected when it was first built."""
 
     seed: int
@@ -51,10 +51,12 @@ class IncidentRecord:
     """Whether Explain has said where to look."""
     variant_name: str = ""
     values_seed: int = 0
+    folder: str = ""
+    """The directory of the edition that lists its variants, if one does."""
 
     @property
-    def variant(self) -> Variant:
-        return Variant(self.seed, self.variant_name, self.values_seed)
+    def variant(self) -> VariantRecord:
+        return VariantRecord(self.seed, self.variant_name, self.values_seed)
 
     def is_named_in(self, *texts: str) -> bool:
         return any(subject in text for subject in self.subjects for text in texts)
@@ -78,7 +80,7 @@ def save_incident(record: IncidentRecord) -> None:
     replace_file(_directory() / f"{record.name}.json", json.dumps(asdict(record)))
 
 
-def recorded_variants() -> dict[str, Variant]:
+def recorded_variants() -> dict[str, VariantRecord]:
     """Return the variant of each incident in the lab, by the incident's name."""
     return {record.name: record.variant for record in _records()}
 

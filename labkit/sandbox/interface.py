@@ -20,7 +20,7 @@ from labkit.judging.exercise import Exercise, Limits
 from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
 from labkit.judging.state.controller_proxy import remote_controller
 from labkit.judging.state.world import World
-from labkit.lesson_labs.incident_records import Variant
+from labkit.lesson_labs.incident_records import VariantRecord
 from labkit.sandbox.session import CellOutcome
 
 
@@ -102,7 +102,13 @@ class BaseLab(ABC):
             BoundedHttpClient(partial(connect_unix, lab), timeout_s=timeout_s),
         )
 
-    def world(self, *, seed: int = 0, variants: Mapping[str, Variant] | None = None) -> World:
+    def world(
+        self,
+        *,
+        seed: int = 0,
+        variants: Mapping[str, VariantRecord] | None = None,
+        exercise: Path | None = None,
+    ) -> World:
         """Return the lab as checks see it, with the student's recorded answers."""
         return World(
             *self.clients(),
@@ -113,6 +119,7 @@ class BaseLab(ABC):
             ),
             directory=self.directory,
             variants=variants or {},
+            exercise=exercise,
         )
 
     def pull(self, reference: str, *, deadline_s: float) -> str:

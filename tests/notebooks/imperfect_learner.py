@@ -270,7 +270,7 @@ class Route:
         """Start a drill in the playground, take a hint, and give up."""
         seed = self.seed  # a user's lab may have no cgroups
         while any(
-            fault.needs_memory_limit or fault.needs_freezer
+            {"memory", "freezer"}.intersection(fault.needs)
             for fault in choose_drill(seed, topic, 0).faults
         ):
             seed += 1

@@ -2,22 +2,22 @@
 
     python -m tests.notebooks.incidents [NN...]
 
-rewrites the Markdown cell `NAME-variants` of each solution from the drills' catalogue.
+rewrites the Markdown cell `NAME-variants` of each solution, after a correction of a variant.
 """
 
+import functools
 import itertools
 import json
 import re
 import sys
 from pathlib import Path
 
-from labkit.practice.drills.catalog import INCIDENTS
-from labkit.practice.drills.incident import drill_of
-from labkit.practice.drills.incident_solution import (
-    evidence_cells,
-    model_explanation,
-    repair_cells,
-)
+from labkit.authoring.exercise import new_edition
+from labkit.coursefiles.incident_files import read_variant_lists
+from labkit.coursefiles.notebook_file import serialize
+from labkit.judging.exercise import Exercise
+from labkit.practice.drills.incident_solution import evidence_cells, repair_cells
+from labkit.practice.drills.variants import find_offer
 
 ROOT = Path(__file__).resolve().parents[2]
 EXERCISES = sorted((ROOT / "exercises").glob("[0-9]*"))
@@ -38,9 +38,20 @@ def incidents_of(folder):
     return LINE.findall("\n".join(map(source, read_solution(folder)["cells"])))
 
 
+@functools.cache
+def offer_of(name):
+    """Return an incident as the present edition of its exercise offers it."""
+    [folder] = [folder for folder in EXERCISES if name in read_variant_lists(folder)]
+    return find_offer(name, folder)
+
+
+def drill_of(name, seed):
+    return offer_of(name).drill(seed)
+
+
 def seeds_of_variants(names):
     """Return seeds such that the nth selects the nth variant of each of these incidents."""
-    kinds = {name: INCIDENTS[name].kinds for name in names}
+    kinds = {name: offer_of(name).names for name in names}
 
     def selects(seed, number):
         wanted = {name: kinds[name][number % len(kinds[name])] for name in names}
@@ -58,7 +69,7 @@ def concrete_cells(text, seed):
     if solver is None:
         return [text]
     drill = drill_of(solver[2], seed)
-    return repair_cells(drill) if solver[1] == "repair" else evidence_cells(solver[2], drill)
+    return repair_cells(drill) if solver[1] == "repair" else evidence_cells(drill)
 
 
 def concrete_solution(folder, seed, *, answers_of=None):
@@ -85,35 +96,11 @@ def concrete_solution(folder, seed, *, answers_of=None):
     return {**document, "cells": cells}
 
 
-def worked_variants(name):
-    """Return the Markdown that shows the diagnosis and the repair of each variant."""
-    sections = [
-        (
-            "The two cells above run the commands for this notebook's seed. "
-            "These are the commands of each variant, with the names and values of one seed."
-        )
-    ]
-    for kind, seed in zip(INCIDENTS[name].kinds, seeds_of_variants([name]), strict=True):
-        sections += [f"### {kind} (seed {seed})", model_explanation(name, seed)]
-    return "\n\n".join(sections)
-
-
 def with_worked_variants(folder):
-    """Return a solution's document, with the worked variants below each incident's repair."""
-    document, cells = read_solution(folder), []
-    for cell in document["cells"]:
-        if not cell["id"].endswith("-variants"):
-            cells.append(cell)
-        solver = SOLVER.search(source(cell)) if cell["cell_type"] == "code" else None
-        if solver and solver[1] == "repair":
-            lines = worked_variants(solver[2]).splitlines(keepends=True)
-            cell_id = f"{solver[2]}-variants"
-            cells.append({"cell_type": "markdown", "id": cell_id, "metadata": {}, "source": lines})
-    return {**document, "cells": cells}
+    return new_edition.with_worked_variants(Exercise.load(folder))
 
 
 if __name__ == "__main__":
     for exercise in EXERCISES:
         if exercise.name[:2] in sys.argv[1:] or not sys.argv[1:]:
-            text = json.dumps(with_worked_variants(exercise), indent=1, ensure_ascii=False)
-            (exercise / "solution.ipynb").write_text(f"{text}\n")
+            (exercise / "solution.ipynb").write_text(serialize(with_worked_variants(exercise)))

@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.namespaces, pytest.mark.slow]
 
 
 def seed_with(kinds):
-    names = [name for name, incident in INCIDENTS.items() if set(incident.kinds) & set(kinds)]
+    names = [name for name, incident in INCIDENTS.items() if set(incident.variants) & set(kinds)]
     for seed in itertools.count(COPY_SEED):
         drills = [drill_of(name, seed) for name in names]
         if {drill.names[0] for drill in drills} == set(kinds):

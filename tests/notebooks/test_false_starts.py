@@ -12,8 +12,10 @@ from pathlib import Path
 import nbformat
 import pytest
 
+from labkit.authoring.exercise.new_edition import variants_table
 from labkit.authoring.exercise.release import release_exercise
 from labkit.base.polling import wait_until
+from labkit.coursefiles.incident_files import VARIANTS_TABLE
 from labkit.judging.exercise import Exercise
 from labkit.kubeapi.programs import installed_programs
 from labkit.practice.drills import session
@@ -59,7 +61,8 @@ def write_exercise(name, seed, parent):
     folder.mkdir()
     settings = (real / "exercise.toml").read_text()
     settings = re.sub(r"(?ms)^(setup|files|editable|names) = \[.*?\]$", "", settings)
-    (folder / "exercise.toml").write_text(settings)
+    table = variants_table({name: list(incidents.offer_of(name).names)})
+    (folder / "exercise.toml").write_text(VARIANTS_TABLE.sub("", settings) + table)
     (folder / "checks.py").write_text(CHECKS.format(name=name))
     cells = [
         cell("parameters", f"seed = {seed}"),
@@ -72,7 +75,7 @@ def write_exercise(name, seed, parent):
     nbformat.write(nbformat.v4.new_notebook(cells=cells), folder / f"{folder.name}.ipynb")
     cells[3].source = (
         "from labkit.practice.drills.incident_solution import find_evidence, repair\n"
-        f"answer({evidence_key(name)!r}, find_evidence({name!r}, seed))"
+        f"answer({evidence_key(drill_of(name, seed))!r}, find_evidence({name!r}, seed))"
     )
     cells[4].source = f"repair({name!r}, seed)"
     nbformat.write(nbformat.v4.new_notebook(cells=cells), folder / "solution.ipynb")
@@ -93,7 +96,7 @@ def run_below(student, above, sources):
 def test_every_incident_has_a_false_start():
     assert FALSE_STARTS.keys() == INCIDENTS.keys()
     for name, false_start in FALSE_STARTS.items():
-        assert false_start["variant"] in INCIDENTS[name].kinds
+        assert false_start["variant"] in INCIDENTS[name].variants
 
 
 @pytest.mark.slow
@@ -105,7 +108,7 @@ def test_a_false_start_costs_nothing(name, own_lab, tmp_path, monkeypatch):  # n
     variant, script = FALSE_STARTS[name]["variant"], FALSE_STARTS[name]["script"]
     seed = next(n for n in itertools.count(1) if drill_of(name, n).names == (variant,))
     drill, origin = drill_of(name, seed), ORIGINS[name]
-    if "--upstream" in drill.prepare and not installed_programs():
+    if "upstream-kubernetes" in drill.needs and not installed_programs():
         pytest.skip("needs the upstream Kubernetes programs")
     source = write_exercise(name, seed, tmp_path)
     need_images(own_lab, source)
@@ -114,7 +117,7 @@ def test_a_false_start_costs_nothing(name, own_lab, tmp_path, monkeypatch):  # n
     with closing(TerminalStudent(folder / f"{folder.name}.ipynb", is_real=False)) as student:
         for cell_id in ("parameters", "setup", "incident"):
             student.run(cell_id)
-        student.run("evidence", f"answer({evidence_key(name)!r}, {evidence_of(drill).answer!r})")
+        student.run("evidence", f"answer({evidence_key(drill)!r}, {evidence_of(drill).answer!r})")
         # A script that waits, or that names the files of this lab, can run only in cells.
         if origin == "terminal" and not re.search(r"labkit until|<files>|<kubeconfig>", script):
             student.type(drill.fill(session.from_outside(script)))

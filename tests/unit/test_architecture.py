@@ -156,6 +156,8 @@ ALLOWED: dict[str, tuple[str, ...]] = {
         "labkit.host.image.builder.dockerfile",
         "labkit.host.image.builder.plan",
     ),
+    # Instructors get a copy of it, so it uses only the public API.
+    "labkit.authoring.exercise.example_incidents": ("labkit.checks", "labkit.incidents"),
     # The trace that a student investigates is a run of the cluster's own Raft.
     "labkit.practice.drills.catalog.incidents.consensus": (
         "labkit.cluster.raft_simulation",

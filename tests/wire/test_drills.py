@@ -79,7 +79,7 @@ def labkit(lab: Lab, cwd: Path, line: str) -> subprocess.CompletedProcess[str]:
 def inventory(runner: Runner) -> list[str]:
     listing = "docker ps -aq\ndocker images -aq\ndocker volume ls -q\n"
     listing += "docker network ls --format {{.Name}}\ndocker info -f {{.Swarm.LocalNodeState}}"
-    if runner.drill.scenario.name == "kubernetes":
+    if runner.drill.scenario.platform == "kubernetes":
         listing = "kubectl get namespaces,crds,nodes,storageclasses -o name"
     # The first swarm's gateway bridge stays, as with Docker, and so do the cluster's add-ons.
     names = set(runner.run(listing).split()) - {"docker_gwbridge", "namespace/ingress-nginx"}

@@ -47,7 +47,7 @@ def build(stack, names, parent):
         runner = stack.enter_context(closing(Runner(drill_with(name), parent)))
         _, fault = FAULTS[name]
         lacks_helm = fault.repair.startswith("helm ") and not find_program("helm")
-        if not (lacks_helm or runner.missing_feature(fault)):
+        if not (lacks_helm or runner.missing_feature(fault.needs)):
             runner.ensure_unused()
             runner.build()
             runners[name] = runner

@@ -10,18 +10,19 @@ from labkit.client import LabClient
 from labkit.kubeapi.programs import installed_programs
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.catalog import INCIDENTS
-from labkit.practice.drills.incident import drill_of, evidence_of
+from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.runner import Runner
-from tests.notebooks.incidents import seeds_of_variants
+from labkit.practice.drills.variants import Offer
 
 from .test_drills import in_lab, lab  # noqa: F401  # fixtures
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.busybox, pytest.mark.slow]
 
+# Those that only an earlier edition lists are still graded.
 VARIANTS = [
-    pytest.param(name, seed, id=kind)
-    for name, incident in INCIDENTS.items()
-    for kind, seed in zip(incident.kinds, seeds_of_variants([name]), strict=True)
+    pytest.param(Offer(incident, tuple(incident.variants)), name, id=name)
+    for incident in INCIDENTS.values()
+    for name in incident.variants
 ]
 
 
@@ -30,7 +31,7 @@ def own_control_plane(runner):
     """A cluster outlives its drill, and cannot change its kind of control plane."""
 
     def delete_cluster():  # a drill's own commands may not do that
-        if "--upstream" in runner.drill.prepare:
+        if "upstream-kubernetes" in runner.drill.needs:
             with contextlib.closing(LabClient(timeout_s=None)) as client:
                 if client.json("GET", "/v1/kube")["state"] != "absent":
                     client.json("DELETE", "/v1/kube")
@@ -43,11 +44,11 @@ def own_control_plane(runner):
 
 
 @pytest.mark.timeout(400)
-@pytest.mark.parametrize(("name", "seed"), VARIANTS)
-def test_a_variant_shows_its_evidence_and_is_repaired(name, seed, tmp_path):
+@pytest.mark.parametrize(("offer", "name"), VARIANTS)
+def test_a_variant_shows_its_evidence_and_is_repaired(offer, name, tmp_path):
     """This is also how `drill --like` builds it: without the exercise's other cells."""
-    drill = drill_of(name, seed)
-    if "--upstream" in drill.prepare and not installed_programs():
+    drill = offer.drill(offer.seed_of(name))
+    if "upstream-kubernetes" in drill.needs and not installed_programs():
         pytest.skip("needs the upstream Kubernetes programs")
     evidence = evidence_of(drill)
     answer = re.compile(rf"(?:(?<!\w)|(?=/)){re.escape(evidence.answer)}(?!\w)")

@@ -51,7 +51,7 @@ OUTSIDE = {
 
 def build(stack, variant, parent):
     drill = drill_of(*INCIDENT_AND_SEED[variant])
-    if "--upstream" in drill.prepare and not installed_programs():
+    if "upstream-kubernetes" in drill.needs and not installed_programs():
         pytest.skip("needs the upstream Kubernetes programs")
     runner = stack.enter_context(closing(Runner(drill, parent)))
     runner.ensure_unused()

@@ -89,7 +89,7 @@ def assert_is_accepted(runner):
 @pytest.mark.parametrize("case", CASES)
 def test_only_a_real_repair_earns_the_mark(case, tmp_path):
     drill = drill_of(*INCIDENT_AND_SEED[case.variant])
-    if "--upstream" in drill.prepare and not installed_programs():
+    if "upstream-kubernetes" in drill.needs and not installed_programs():
         pytest.skip("needs the upstream Kubernetes programs")
     with contextlib.closing(Runner(drill, tmp_path)) as runner, own_control_plane(runner):
         runner.ensure_unused()

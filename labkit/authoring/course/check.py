@@ -15,6 +15,7 @@ from typing import Any
 from labkit.authoring.course.images import undeclared_images
 from labkit.authoring.course.publish import locked_images
 from labkit.authoring.course.released_ids import lost_ids
+from labkit.authoring.exercise.incident_mistakes import incident_mistakes
 from labkit.authoring.exercise.release import release_exercise
 from labkit.authoring.exercise.solution_files import describe_unwatched, solution_leftovers
 from labkit.authoring.exercise.validation import structural_mistakes
@@ -191,6 +192,9 @@ def _check_steps(lesson: Lesson) -> Iterator[str]:
 def _check_exercise(course: Course, folder: Path) -> Iterator[str]:
     exercise = Exercise.load(folder)
     yield from _check_lock(course, exercise.images)
+    if mistakes := list(incident_mistakes(exercise)):
+        yield from mistakes
+        return
     if unwatched := describe_unwatched(exercise):
         yield f"{_WARNING}{unwatched}"
     if exercise.listed_files is None and exercise.files:

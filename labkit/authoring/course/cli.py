@@ -19,6 +19,7 @@ from labkit.authoring.course.publish import (
     write_preview,
 )
 from labkit.authoring.course.workshop import TIMETABLE, create_workshop
+from labkit.authoring.exercise.template import TEMPLATE_FLAGS
 from labkit.authoring.lecture.edition import write_lecture
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.sanitize import for_terminal
@@ -88,10 +89,11 @@ TABLE = Tree(
         ),
         Command(
             "add",
-            "chapter|exercise NAME",
+            "[OPTIONS] chapter|exercise NAME",
             "Add a chapter or an exercise from a working template",
             "cli:add",
             operands=(2, 2),
+            flags=TEMPLATE_FLAGS,
         ),
         Command(
             "edit",
@@ -252,9 +254,15 @@ def _kind(call: Call) -> str:
 
 def add(call: Call) -> None:
     """Run `labkit course add`."""
-    create = scaffold.add_chapter if _kind(call) == "chapter" else scaffold.add_exercise
-    course = _own_course()
-    _say(call, *map(os.path.relpath, create(course, call.args[1])))
+    kind, course, name = _kind(call), _own_course(), call.args[1]
+    incident, borrowed = call.flags["incident"], call.flags["borrow"]
+    if kind == "exercise":
+        files = scaffold.add_exercise(course, name, incident=incident, borrowed=borrowed)
+    elif incident or borrowed:
+        raise InvalidParameter("a chapter has no incident", hint="labkit course add exercise …")
+    else:
+        files = scaffold.add_chapter(course, name)
+    _say(call, *map(os.path.relpath, files))
     if len(load_course(course.root).sections) > len(course.sections):
         _say(call, f"It is a draft at the end of {COURSE_FILE}, until you date it or move it.")
     else:

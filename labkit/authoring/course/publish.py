@@ -34,6 +34,7 @@ from labkit.coursefiles.course_copy import MARK, STATE
 from labkit.coursefiles.course_directory import COURSE_FILE, SOURCE, builtin_course
 from labkit.coursefiles.editions import EDITIONS_DIRECTORY
 from labkit.coursefiles.image_lock import LOCK_NAME, LockedImage, format_lock, read_lock
+from labkit.coursefiles.incident_files import INCIDENTS_FILE
 from labkit.coursefiles.links import (
     links_in,
     notebooks_of,
@@ -259,6 +260,7 @@ def _write_exercise(course: Course, folder: Path, root: Path, week: str) -> dict
         exercise.notebook_path.name: f"an exercise of {week}",
         "checks.py": "the exercise's visible checks and their hints",
         "exercise.toml": "the exercise's settings",
+        INCIDENTS_FILE: "builds the exercise's incidents; it has their causes and repairs",
     }
     reasons = {}
     for name in files_in(release_exercise(exercise, root / "exercises")):

@@ -198,14 +198,16 @@ def add_chapter(course: Course, name: str) -> list[Path]:
     return [path, checks]
 
 
-def add_exercise(course: Course, name: str) -> list[Path]:
+def add_exercise(
+    course: Course, name: str, *, incident: str = "", borrowed: str = ""
+) -> list[Path]:
     """Write a small working exercise, make it part of the course, and return its files."""
     if name in course.exercises or "/" in name:
         raise Conflict(
             f"cannot add the exercise {name}: the name is taken, or is a path",
             hint="choose another, or change the existing one: labkit course edit exercise NAME",
         )
-    files = create_exercise(course.root / "exercises" / name)
+    files = create_exercise(course.root / "exercises" / name, incident=incident, borrowed=borrowed)
     drafts = [week for week in load_course(course.root).sections if week.is_draft]
     if not any(course.root / "exercises" / name in week.exercises for week in drafts):
         _append_entry(course, "exercises", name)

@@ -8,22 +8,24 @@ from shlex import quote
 
 from labkit.authoring.exercise.editions import record_edition
 from labkit.authoring.exercise.exam_release import release_exam
+from labkit.authoring.exercise.new_edition import begin_edition
 from labkit.authoring.exercise.release import release_exercise
 from labkit.authoring.exercise.solution_files import describe_unwatched
-from labkit.authoring.exercise.template import create_exercise
+from labkit.authoring.exercise.template import TEMPLATE_FLAGS, create_exercise
 from labkit.authoring.exercise.validation import validate_exercise
 from labkit.base.errors import InvalidParameter
 from labkit.base.sanitize import for_terminal
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.subcommand_dispatch import run_subcommand
 from labkit.coursefiles.course_directory import builtin_course
+from labkit.coursefiles.incident_files import read_variant_lists
 from labkit.coursefiles.schedule import course_of
 from labkit.exam.definition import Exam, is_exam
 from labkit.gradebook.lms.roster import read_roster
 from labkit.grading.runner import open_grader
 from labkit.judging.exercise import Exercise
 
-__all__ = ["TABLE", "main", "new", "release", "validate"]
+__all__ = ["TABLE", "edition", "main", "new", "release", "validate"]
 
 TABLE = Tree(
     program="labkit exercise",
@@ -31,18 +33,41 @@ TABLE = Tree(
     commands=(
         Command(
             "new",
-            "DIR",
+            "[OPTIONS] DIR",
             "Create an exercise from a template that already validates",
             "cli:new",
             operands=(1, 1),
+            flags=TEMPLATE_FLAGS,
         ),
         Command(
             "validate",
             "DIR",
-            "Grade the solution, the untouched notebook and the planted solutions\n\nThe exit "
-            "code is 1 if any of them gets other points than it should.",
+            "Grade the solution, the untouched notebook and the planted solutions\n\nEach variant "
+            "of an incident is also built and repaired. The exit code is 1 if anything fails, or "
+            "gets other points than it should.",
             "cli:validate",
             operands=(1, 1),
+        ),
+        Command(
+            "variants",
+            "[OPTIONS] EXERCISE",
+            "Show the variants of an exercise's incidents, with their solutions\n\nEXERCISE is a "
+            "directory, or the name or number of one in the course. It is not changed.",
+            "variants_command:variants",
+            operands=(1, 1),
+            flags="--start string | Build this variant as a drill, in place of the current one",
+        ),
+        Command(
+            "edition",
+            "[OPTIONS] DIR NAME",
+            "Keep an exercise as the earlier edition NAME, and begin a new one\n\nStudents who "
+            "have the earlier one keep its checks and its variants.",
+            "cli:edition",
+            operands=(2, 2),
+            flags="""
+--add strings    | Variants that the new edition also offers
+--retire strings | Variants that it no longer offers
+""",
         ),
         Command(
             "release",
@@ -71,7 +96,8 @@ def main(argv: Sequence[str]) -> int:
 
 def new(call: Call) -> None:
     """Run `labkit exercise new`."""
-    for path in create_exercise(Path(call.args[0])):
+    incident, borrowed = call.flags["incident"], call.flags["borrow"]
+    for path in create_exercise(Path(call.args[0]), incident=incident, borrowed=borrowed):
         call.surface.out(f"{path}\n")
     call.surface.out(f"next: labkit exercise validate {quote(call.args[0])}\n")
 
@@ -98,6 +124,18 @@ def _validate(call: Call, exercise: Exercise) -> int:
             for line in "\n".join(finding.details).splitlines():
                 call.surface.out(f"    {for_terminal(line)}\n")
     return 0 if is_valid else 1
+
+
+def edition(call: Call) -> None:
+    """Run `labkit exercise edition`."""
+    exercise, name = Exercise.load(Path(call.args[0])), call.args[1]
+    place = begin_edition(exercise, name, call.flags["add"] or (), call.flags["retire"] or ())
+    call.surface.out(
+        f"{place}: the edition {name}, which judges the notebooks that students have\n"
+    )
+    for incident, names in read_variant_lists(exercise.folder).items():
+        call.surface.out(f"{incident} now has: {', '.join(names)}\n")
+    call.surface.out(f"next: labkit exercise validate {quote(call.args[0])}\n")
 
 
 def release(call: Call) -> None:

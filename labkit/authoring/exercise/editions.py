@@ -10,12 +10,13 @@ from typing import Any
 from labkit.base.stored_file import locked, replace_file
 from labkit.base.text_files import read_settings
 from labkit.coursefiles.editions import Editions, read_handouts
+from labkit.coursefiles.incident_files import read_variant_lists
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import parse_notebook, read_document
 from labkit.coursefiles.private_content import is_for_instructors, public_document
 from labkit.judging.exercise import EDITIONS_FILE, Exercise, lines_digest
 
-__all__ = ["handed_out_editions", "public_editions", "record_edition"]
+__all__ = ["handed_out_editions", "label_handouts", "public_editions", "record_edition"]
 
 
 def record_edition(exercise: Exercise, directory: Path) -> None:
@@ -26,6 +27,19 @@ def record_edition(exercise: Exercise, directory: Path) -> None:
         if edition not in editions:
             editions.append(edition)
             replace_file(directory / EDITIONS_FILE, json.dumps(record, indent=1) + "\n")
+
+
+def label_handouts(exercise: Exercise, edition: str) -> None:
+    """Record which handouts belong to an edition that has just become an earlier one."""
+    directory, editions = exercise.folder.parent, Editions(exercise.folder)
+    if not read_handouts(directory, exercise.name):
+        return
+    with locked(directory / EDITIONS_FILE):
+        record, handouts = _read(directory), read_handouts(directory, exercise.name)
+        for entry, handout in zip(record[exercise.name], handouts, strict=True):
+            if editions.of_handout(handout) in ("", edition):
+                entry["edition"] = edition
+        replace_file(directory / EDITIONS_FILE, json.dumps(record, indent=1) + "\n")
 
 
 def handed_out_editions(exercise: Exercise, directory: Path) -> list[Exercise]:
@@ -68,7 +82,10 @@ def _edition(exercise: Exercise) -> dict[str, Any]:
         files[path.relative_to(exercise.folder).as_posix()] = lines_digest(path.read_bytes())
     has_solution = exercise.solution_path.exists()
     solution = _cells(read_document(exercise.solution_path) if has_solution else {})
-    return {"notebook": _cells(exercise.notebook.document), "solution": solution, "files": files}
+    entry = {"notebook": _cells(exercise.notebook.document), "solution": solution, "files": files}
+    if lists := read_variant_lists(exercise.folder):
+        entry["variants"] = {incident: list(names) for incident, names in lists.items()}
+    return entry
 
 
 def _cells(document: dict[str, Any]) -> dict[str, Any]:

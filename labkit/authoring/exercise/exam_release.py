@@ -8,6 +8,7 @@ from pathlib import Path
 
 from labkit.authoring.exercise.release import release_exercise
 from labkit.base.errors import Conflict, InvalidParameter
+from labkit.coursefiles.incident_files import CARRIED, INCIDENTS_FILE, carried_files
 from labkit.exam.definition import EXAM_FILE, UNOPENED, Exam
 from labkit.judging.exercise import HANDOUT
 
@@ -29,6 +30,9 @@ def release_exam(exam: Exam, out: Path) -> Path:
             if not task.kinds:
                 folder = release_exercise(exercise, handout / UNOPENED)
                 shutil.rmtree(folder / HANDOUT)
-                for name in ("checks.py", "exercise.toml"):
+                for name, data in carried_files(folder).items():
+                    (folder / CARRIED).mkdir(exist_ok=True)
+                    (folder / name).write_bytes(data)
+                for name in ("checks.py", "exercise.toml", INCIDENTS_FILE):
                     (folder / name).unlink(missing_ok=True)
         return handout.rename(target)

@@ -10,11 +10,13 @@ from copy import deepcopy
 from pathlib import Path
 
 from labkit.authoring.exercise.hidden_checks import without_checks
+from labkit.authoring.exercise.incident_mistakes import incident_mistakes
 from labkit.authoring.exercise.solution_files import ADVICE, solution_leftovers
 from labkit.authoring.toml_text import toml_lines
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.text_files import read_text
 from labkit.coursefiles.given_files import given_entries, is_leftover
+from labkit.coursefiles.incident_files import INCIDENTS_FILE, read_variant_lists
 from labkit.coursefiles.links import links_in
 from labkit.coursefiles.notebook_file import (
     Cell,
@@ -123,6 +125,8 @@ def _refuse_unfit(exercise: Exercise, target: Path, *, has_seeds: bool) -> None:
             f"{prefix}: {exercise.notebook_path.name} holds the answer to {grade_id!r}",
             hint='remove it; if the cell is meant to be given, set "solution" to false',
         )
+    for mistake in incident_mistakes(exercise):
+        raise InvalidParameter(f"{prefix}: {mistake}")
     for pattern in exercise.listed_files or ():
         if not given_entries(exercise.folder, [pattern]):
             raise InvalidParameter(
@@ -165,6 +169,10 @@ def _write_handout(exercise: Exercise, folder: Path) -> None:
     if settings.exists():
         text = toml_lines(**tomllib.loads(read_text(settings)))
         (folder / settings.name).write_text(text, encoding="utf-8")
+    incidents = exercise.folder / INCIDENTS_FILE
+    if incidents.is_file() and read_variant_lists(exercise.folder):
+        public = without_checks(read_text(incidents).encode(), (), ())
+        (folder / INCIDENTS_FILE).write_text(public, encoding="utf-8")
     _write_notebook(exercise, folder, None)
     hidden = [check.name for check in exercise.checks if check.hidden]
     visible = [check.name for check in exercise.checks if not check.hidden]

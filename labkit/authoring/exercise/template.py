@@ -5,12 +5,19 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+from labkit.authoring.exercise.incident_template import borrowed_incident_files, own_incident_files
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
 
 __all__ = [
+    "TEMPLATE_FLAGS",
     "create_exercise",
 ]
+
+TEMPLATE_FLAGS = """
+--borrow string   | Give the exercise the incident of this name from labkit's course
+--incident string | Give the exercise a new incident of this name, with two variants
+"""
 
 _SETTINGS = """\
 title = "{name}"
@@ -65,9 +72,14 @@ _ANSWER = 'answer("pid", 1)'
 _BLANK = "# YOUR CODE HERE"
 
 
-def create_exercise(folder: Path) -> list[Path]:
-    """Write the template into a new directory and return its files. Raises LabkitError."""
+def create_exercise(folder: Path, *, incident: str = "", borrowed: str = "") -> list[Path]:
+    """Write a template into a new directory and return its files. Raises LabkitError.
+
+    The exercise has a new `incident`, or labkit's incident `borrowed`, or else two plain levels.
+    """
     name = folder.name
+    if incident and borrowed:
+        raise InvalidParameter("--incident and --borrow cannot be combined", hint="give one")
     if not re.fullmatch(r"\w[\w.-]*", name) or name == "solution":
         raise InvalidParameter(
             f"cannot create the exercise {name!r}: its notebook could not have that name",
@@ -75,7 +87,18 @@ def create_exercise(folder: Path) -> list[Path]:
         )
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
         raise Conflict(f"cannot create the exercise: {folder} exists", hint="choose another name")
-    files = {
+    if incident:
+        files = own_incident_files(name, incident)
+    else:
+        files = borrowed_incident_files(name, borrowed) if borrowed else _plain_files(name)
+    for path, text in files.items():
+        (folder / path).parent.mkdir(parents=True, exist_ok=True)
+        (folder / path).write_text(text, encoding="utf-8")
+    return [folder / path for path in files]
+
+
+def _plain_files(name: str) -> dict[str, str]:
+    return {
         f"{name}.ipynb": _notebook(name, _BLANK, _BLANK),
         "solution.ipynb": _notebook(name, _RUN, _ANSWER),
         "checks.py": _CHECKS,
@@ -83,10 +106,6 @@ def create_exercise(folder: Path) -> list[Path]:
         "planted/wrong-ticket.ipynb": _notebook(name, _RUN.format(ticket=7), _ANSWER),
         "planted/points.toml": _POINTS,
     }
-    for path, text in files.items():
-        (folder / path).parent.mkdir(parents=True, exist_ok=True)
-        (folder / path).write_text(text, encoding="utf-8")
-    return [folder / path for path in files]
 
 
 def _notebook(name: str, first_answer: str, second_answer: str) -> str:

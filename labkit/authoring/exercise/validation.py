@@ -9,23 +9,29 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from labkit.authoring.exercise.incident_mistakes import incident_mistakes, offers_of
 from labkit.authoring.exercise.solution_files import ADVICE, WriteWatcher, solution_leftovers
 from labkit.base.errors import InvalidParameter, Unavailable
 from labkit.base.text_files import read_text
 from labkit.coursefiles.notebook_file import Notebook, public_notebook, read_notebook
 from labkit.coursefiles.seed_cell import DRAWN_SEEDS
 from labkit.grading.needs import unmet_needs
+from labkit.grading.replay.saved_outputs import output_text
 from labkit.grading.runner import Grader, default_seed
 from labkit.grading.self_check import describe_losses, prepare_images
 from labkit.grading.submissions.given_cells import notebook_seed, restore_given_cells
+from labkit.grading.submissions.variants import variant_files
 from labkit.grading.submissions.written import written_questions, written_solutions
 from labkit.judging.checks import replaced_checks, total_weight
 from labkit.judging.exercise import PLANTED, Exercise
 from labkit.judging.report import format_points
+from labkit.practice.drills.incident_trial import PROVEN, prove
+from labkit.practice.drills.variants import Offer
 
 __all__ = ["Finding", "structural_mistakes", "validate_exercise"]
 
 _TOLERANCE = 0.005  # points are printed, and copied by authors, with two decimals
+_TRIAL_S = 120  # a variant that fails is waited for
 _SEED_OFFSET = DRAWN_SEEDS.start + 4711  # an exercise must cope with a seed of that size
 
 
@@ -45,6 +51,8 @@ def validate_exercise(grader: Grader, say: Callable[[str], None]) -> Iterator[Fi
     planted = [(path, _read(path), points) for path, points in _planted(exercise).items()]
     mistakes = list(structural_mistakes(exercise, solution))
     yield from (Finding(False, text) for text in mistakes)
+    if any(incident_mistakes(exercise)):
+        return  # every run would only repeat them
     for number, question in enumerate(written_questions(exercise.notebook), 1):
         label = f"written question {number}"
         yield Finding(True, f"{label}: {format_points(question.points)} more, marked by you")
@@ -66,6 +74,16 @@ def validate_exercise(grader: Grader, say: Callable[[str], None]) -> Iterator[Fi
         )
     if problems := prepare_images(exercise, grader.factory, say):
         raise Unavailable(f"cannot validate {exercise.name}: {problems[0]}", hint="labkit doctor")
+    trials = []
+    for offer in offers_of(exercise):
+        unlisted = [name for name in offer.incident.variants if name not in offer.names]
+        if unlisted and offer.incident.file:
+            say(f"note: exercise.toml does not list {', '.join(unlisted)}, so nobody gets that")
+        for name in offer.names:
+            trials.append(_try_variant(grader, offer, name))
+            yield trials[-1]
+    if not all(finding.is_ok for finding in trials):
+        return  # the solution would fail for the same reason, and say less
     watcher = WriteWatcher(exercise)
     yield _run(
         replace(grader, after_cell=watcher), "reference solution", solution, exercise.max_score
@@ -85,6 +103,27 @@ def validate_exercise(grader: Grader, say: Callable[[str], None]) -> Iterator[Fi
             advice = f"if you changed the checks, update {PLANTED}/points.toml"
             finding = replace(finding, details=(*finding.details, advice))
         yield finding
+
+
+def _try_variant(grader: Grader, offer: Offer, name: str) -> Finding:
+    """Prove a variant in a sandbox of its own, without the exercise's other cells."""
+    exercise, limits, label = grader.exercise, grader.limits, f"variant {name}"
+    files = variant_files(exercise.folder, {})
+    lab = grader.factory.open(exercise, limits=limits, attachments=files)
+    try:
+        lab.wait_ready()
+        arguments = (offer.incident.name, offer.seed_of(name), limits.cell_s * lab.time_factor)
+        source = f"from {prove.__module__} import prove\nprove{arguments!r}"
+        outcome = lab.session.run(source, (limits.total_s + _TRIAL_S) * lab.time_factor)
+    finally:
+        lab.close()
+    lines = output_text(outcome.outputs).strip().splitlines()
+    if lines[-1:] == [PROVEN]:
+        return Finding(True, f"{label}: shows its symptom, fails unrepaired, passes repaired")
+    if outcome.is_interrupted or outcome.ending:
+        return Finding(False, f"{label}: it exceeded a limit in exercise.toml", tuple(lines))
+    lines += [f"{out['ename']}: {out['evalue']}" for out in outcome.outputs if "ename" in out]
+    return Finding(False, f"{label}: {''.join(lines[:1])}", tuple(lines[1:]))
 
 
 def _run(grader: Grader, label: str, notebook: Notebook, expected: float) -> Finding:
@@ -118,6 +157,7 @@ def structural_mistakes(exercise: Exercise, solution: Notebook) -> Iterator[str]
     for grade_id, count in Counter(cell.grade_id for cell in notebook.cells).items():
         if grade_id and count > 1:
             yield f"{count} cells of {name} have the grade_id {grade_id!r}; a copy needs its own"
+    yield from incident_mistakes(exercise)
     for check in replaced_checks(exercise.folder):
         yield f"checks.py defines {check.name} twice, so {check.title!r} never runs; rename one"
     for check in exercise.checks:

@@ -19,7 +19,7 @@ from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.receipt import Receipt
 from labkit.judging.exercise import Exercise
 from labkit.judging.similarity import is_distinctive
-from labkit.lesson_labs.incident_records import Variant
+from labkit.lesson_labs.incident_records import VariantRecord
 
 __all__ = ["DUPLICATES", "CandidateFile", "Submission", "choose_submission"]
 
@@ -73,7 +73,7 @@ class Submission:
     receipt: Receipt | None = None
     progress: bytes = field(default=b"", repr=False)
     """The untrusted progress file that came with the notebook. No mark depends on it."""
-    variants: dict[str, Variant] = field(default_factory=dict)
+    variants: dict[str, VariantRecord] = field(default_factory=dict)
     """The untrusted record of the student's variants, by incident."""
 
     def is_blank(self, exercise: Exercise) -> bool:

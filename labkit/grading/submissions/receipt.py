@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 from labkit.base.errors import InvalidParameter
 from labkit.base.version import __version__
 from labkit.grading.submissions.variants import parse_variants
-from labkit.lesson_labs.incident_records import Variant
+from labkit.lesson_labs.incident_records import VariantRecord
 
 __all__ = ["MAX_RECORD_BYTES", "PROGRESS_FILE", "RECEIPT_FILE", "Receipt"]
 
@@ -35,7 +35,7 @@ class Receipt:
     """The points of each check in the student's own lab, by name. 0.8.0 added them."""
     hints: dict[str, int] | None = field(default=None, repr=False, compare=False)
     """The number of hints that the student has read, by check. They cost no points."""
-    variants: dict[str, Variant] = field(default_factory=dict, repr=False, compare=False)
+    variants: dict[str, VariantRecord] = field(default_factory=dict, repr=False, compare=False)
     """The variant of each incident in the student's lab. 0.8.0 did not record them."""
     drawn_seed: int | None = field(default=None, repr=False, compare=False)
     """The seed that the student's copy of the course drew, if it drew one."""

@@ -14,8 +14,9 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
+from labkit.coursefiles.incident_files import carried_files
 from labkit.coursefiles.notebook_file import Attachment, Notebook, output_records
-from labkit.lesson_labs.incident_records import Variant
+from labkit.lesson_labs.incident_records import VariantRecord
 from labkit.sandbox.plan import STUDENT_HOME
 
 __all__ = [
@@ -30,12 +31,12 @@ _FILE = ".labkit-variants.json"
 _MAX_NAME = 100
 
 
-def encode_variants(variants: Mapping[str, Variant]) -> dict[str, Any]:
+def encode_variants(variants: Mapping[str, VariantRecord]) -> dict[str, Any]:
     """Return variants as JSON, by the name of their incident."""
     return {incident: asdict(variant) for incident, variant in variants.items()}
 
 
-def parse_variants(entries: Any) -> dict[str, Variant]:
+def parse_variants(entries: Any) -> dict[str, VariantRecord]:
     """Parse an untrusted result of `encode_variants`. Raises InvalidParameter."""
     damaged = InvalidParameter("the record of the incidents' variants is damaged")
     if not isinstance(entries, dict):
@@ -49,24 +50,27 @@ def parse_variants(entries: Any) -> dict[str, Variant]:
             raise damaged
         if len(name) > _MAX_NAME or not name.isprintable():
             raise damaged
-        variants[incident] = Variant(seed, name, values_seed)
+        variants[incident] = VariantRecord(seed, name, values_seed)
     return variants
 
 
-def saved_variants(notebook: Notebook) -> dict[str, Variant]:
+def saved_variants(notebook: Notebook) -> dict[str, VariantRecord]:
     """Return the variants that a notebook's outputs record. Raises InvalidParameter."""
-    variants: dict[str, Variant] = {}
+    variants: dict[str, VariantRecord] = {}
     for record in output_records(notebook):
         variants |= parse_variants(record.get("variants", {}))
     return variants
 
 
-def variant_files(variants: Mapping[str, Variant]) -> list[Attachment]:
-    """Return the file that takes variants into the sandbox, if there are any."""
-    return [Attachment(_FILE, json.dumps(encode_variants(variants)).encode())] if variants else []
+def variant_files(folder: Path, variants: Mapping[str, VariantRecord]) -> list[Attachment]:
+    """Return the files that take an exercise's incidents and the variants into the sandbox."""
+    files = carried_files(folder)
+    if variants:
+        files[_FILE] = json.dumps(encode_variants(variants)).encode()
+    return [Attachment(path, data) for path, data in files.items()]
 
 
-def replayed_variants() -> dict[str, Variant]:
+def replayed_variants() -> dict[str, VariantRecord]:
     """In the sandbox, return the variants that the grader judges. Raises InvalidParameter."""
     path = Path(STUDENT_HOME, os.environ.get("LABKIT_EXERCISE", ""), _FILE)
     return parse_variants(json.loads(path.read_bytes())) if path.exists() else {}

@@ -22,7 +22,7 @@ from labkit.judging.state.errors import UNANSWERED, Missing, NotGradableHere
 from labkit.judging.state.lab_view import LabView
 from labkit.judging.state.program import Program
 from labkit.judging.state.waiting import note_change
-from labkit.lesson_labs.incident_records import Variant
+from labkit.lesson_labs.incident_records import VariantRecord
 
 __all__ = ["Container", "ExecResult", "World"]
 
@@ -43,7 +43,8 @@ class World(LabView):
     `docker` and `lab` are the two APIs; a lab on a real Docker Engine has no `lab`, and checks
     that need it end as not gradable here. `directory` has the student's files, as the lab sees
     them; by default it is the working directory. The grader gives the `variants` of the incidents,
-    by name; without them, the selected lab's own records apply.
+    by name; without them, the selected lab's own records apply. `exercise` is the directory of the
+    edition that is judged, if it is known.
     """
 
     def __init__(
@@ -55,7 +56,8 @@ class World(LabView):
         seed: int = 0,
         controller: Callable[[str], Reconcile] | None = None,
         directory: Path = Path(),
-        variants: Mapping[str, Variant] | None = None,
+        variants: Mapping[str, VariantRecord] | None = None,
+        exercise: Path | None = None,
     ) -> None:
         super().__init__(docker, lab)
         self._answers = dict(answers or {})
@@ -63,6 +65,7 @@ class World(LabView):
         self._directory = directory
         self.seed = seed
         self.variants = variants
+        self.exercise = exercise
 
     @property
     def disturber(self) -> Disturber:
@@ -88,6 +91,7 @@ class World(LabView):
             controller=self._controller,
             directory=self._directory,
             variants=self.variants,
+            exercise=self.exercise,
         )
 
     def is_nowhere(self, text: str) -> bool:

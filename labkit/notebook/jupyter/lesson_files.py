@@ -15,7 +15,6 @@ from labkit.coursecopy.start_page import PROJECT
 from labkit.lesson_labs.incident_records import built_incidents
 from labkit.notebook.jupyter.lesson_terminals import PROJECT_TERMINAL, terminal_name
 from labkit.practice.drills import session
-from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.location import drill_notebooks
 from labkit.progress.store import load_state
 from labkit.tutor.journal import Journal, journal_path
@@ -58,9 +57,8 @@ def describe_workspace(folder: Path, lesson: Path, lab_name: str) -> JsonDict:
 
 def _drill_directory() -> Path | None:
     state = load_state("drill", seed=int, names=list, parent=str)
-    if not session.is_known(state.get("names", ())):
-        return None
-    return Path(state["parent"], Drill(state["seed"], tuple(state["names"])).values["directory"])
+    drill = session.stored_drill(state)
+    return Path(state["parent"], drill.values["directory"]) if drill else None
 
 
 def _is_root_filesystem(directory: Path) -> bool:

@@ -6,11 +6,13 @@ import sys
 from contextlib import closing
 from pathlib import Path
 
-from labkit.base.errors import LabkitError
+from labkit.base.errors import LabkitError, NotFound
 from labkit.base.paths import LabPaths
+from labkit.base.types import JsonDict
 from labkit.client import inherited
 from labkit.lesson_labs.drill_records import read_records
 from labkit.practice.drills.drill import Drill
+from labkit.practice.drills.incident_file import load_incidents
 from labkit.practice.drills.runner import Runner
 
 
@@ -18,14 +20,26 @@ def main() -> None:
     """Print a sentence for each drill of the selected lab whose fault was put back."""
     inherited.set_aside(needs_lab=True)
     for record in read_records(LabPaths.from_environment()):
-        names, parent = tuple(record["names"]), Path(record["parent"])
-        drill = Drill(record["seed"], names, record["suffix"], record["shows_all_files"], parent)
+        if not (record["carriers"] or "complete_in" in record):
+            continue
+        parent = Path(record["parent"])
         try:
+            drill = _drill_of(record, parent)
             with closing(Runner(drill, parent)) as runner:
                 if sentence := runner.restore_faults():
                     print(sentence)
         except (LabkitError, OSError) as error:
             sys.exit(str(error))
+
+
+def _drill_of(record: JsonDict, parent: Path) -> Drill:
+    names, incident = tuple(record["names"]), None
+    if "file" in record:
+        incident = load_incidents(Path(record["file"])).get(record["incident"])
+        if incident is None or names[0] not in incident.variants:
+            raise NotFound(f"{record['file']} no longer has the incident; run its cell again")
+    seed, suffix = record["seed"], record["suffix"]
+    return Drill(seed, names, suffix, record["shows_all_files"], parent, incident)
 
 
 if __name__ == "__main__":

@@ -10,7 +10,7 @@ from typing import Any
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.commands.grammar.tree import Call
 from labkit.coursefiles.notebook_file import serialize
-from labkit.judging.checks import Verdict, expect
+from labkit.judging.checks import CannotJudge, Verdict, expect
 from labkit.judging.state.world import World
 from labkit.practice.drills.drill import MAX_FAULTS, Drill, choose_drill, verdict_of
 from labkit.practice.drills.session import say
@@ -69,18 +69,14 @@ def judge_drill(world: World, drill: Drill, *, is_earlier_work: bool = False) ->
     What would earn points is disturbed as by `drill check`, and must hold afterwards too.
     If it `is_earlier_work`, and only goals that were added since fail, the verdicts name them.
     """
-    verdicts = dict(zip(drill.requirements, drill.verdicts(world), strict=True))
     broken = [fault.breaks for fault in drill.faults]
-    met = [requirement for requirement, verdict in verdicts.items() if verdict.passed]
-    added = {goal for goal in verdicts if goal.added_after and is_earlier_work}
-    if set(broken) & set(met) and set(verdicts) - set(broken) - added <= set(met):
-        for disturbance in drill.disturbances:
-            results = drill.evaluate_after(world, disturbance, met).results
-            for requirement, later in zip(met, results, strict=True):
-                verdict = verdict_of(later)
-                if later.outcome == "unmet":
-                    problem = f"no longer true: {verdict.expected}\n{verdict.found}"
-                    verdicts[requirement] = expect(False, expected=disturbance.title, found=problem)
+    added = {goal for goal in drill.requirements if goal.added_after and is_earlier_work}
+    judgement = drill.judge_all(world, optional={*broken, *added})
+    verdicts = {goal: verdict_of(result) for goal, result in judgement.goals.items()}
+    verdicts |= judgement.lost
+    for disturbance in judgement.disturbances:
+        if disturbance.outcome == "not judged":
+            raise CannotJudge(f"cannot judge “{disturbance.check.title}”: {disturbance.problem}")
     violated = [v for other, v in verdicts.items() if other not in broken and not v.passed]
     unmet = [goal for goal, verdict in verdicts.items() if not verdict.passed]
     titles = tuple(drill.fill(goal.title) for goal in unmet) if added.issuperset(unmet) else ()

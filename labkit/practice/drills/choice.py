@@ -7,22 +7,26 @@ from contextlib import suppress
 from pathlib import Path
 from random import Random
 
-from labkit.base.errors import Conflict, LabkitError
+from labkit.base.errors import Conflict, InvalidParameter, LabkitError
 from labkit.base.paths import LabPaths
 from labkit.coursecopy.copy_seed import stored_seed
 from labkit.coursecopy.start_page import entries
 from labkit.coursefiles.course_copy import copy_around, last_copy
+from labkit.coursefiles.editions import edition_folder
 from labkit.coursefiles.files import course_files
 from labkit.coursefiles.notebook_file import read_notebook
+from labkit.grading.exercise_lookup import find_exercise
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.grading.submissions.variants import saved_variants
 from labkit.lesson_labs.incident_records import read_incident
 from labkit.lesson_labs.labs import all_labs
-from labkit.practice.drills.catalog import FAULTS, INCIDENTS
+from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.catalog.starters import STARTER
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
-from labkit.practice.drills.incident import REPAIRED_VARIANTS, drill_of, find_incident
+from labkit.practice.drills.incident import REPAIRED_VARIANTS, drill_of
+from labkit.practice.drills.model import Fault
 from labkit.practice.drills.session import DRILL_KEY
+from labkit.practice.drills.variants import find_offer
 from labkit.progress.review import cards
 from labkit.progress.store import load_state
 
@@ -59,7 +63,7 @@ def suitable_drill(
     seed: int, topic: str, possible: Collection[str], finished: set[str], solved: set[str]
 ) -> Drill | None:
     """Return a drill of the `possible` kinds, or None if the topic has none of them."""
-    names = [name for name in possible if not FAULTS[name][1].is_task]
+    names = [name for name in possible if isinstance(FAULTS[name][1], Fault)]
     names = [name for name in names if topic in ("", topic_of_fault(name))]
     taught = [name for name in names if chapters_needed(name) <= finished]
     starters = {name for name in names if FAULTS[name][0].name == STARTER}
@@ -91,25 +95,20 @@ def other_variant(name: str, seed: int, *, is_repeatable: bool) -> Drill:
 
     It is never the learner's own while that is unrepaired, because a drill shows its solution.
     """
-    own = unrepaired_variants(name)
-    kinds = [kind for kind in find_incident(name).kinds if kind not in own]
+    offer, own = find_offer(name), unrepaired_variants(name)
+    kinds = [kind for kind in offer.incident.variants if kind not in own]
     if not kinds:
         raise Conflict(
             f"every variant of the incident {name} is in an exercise of yours",
             hint="repair one of them, and press Check",
         )
-    usual = Random(seed).choice(find_incident(name).kinds)  # noqa: S311 - no secret
+    usual = Random(seed).choice(offer.names)  # noqa: S311 - no secret
     if is_repeatable and usual in kinds:  # a seed keeps its drill wherever it can
         return Drill(seed, (usual,))
     seen = {card.key.removeprefix(DRILL_KEY) for card in cards(course_files())}
     seen |= set(load_state(REPAIRED_VARIANTS).values())
     unseen = [] if is_repeatable else [kind for kind in kinds if kind not in seen]
     return Drill(seed, (Random(seed).choice(unseen or kinds),))  # noqa: S311 - no secret
-
-
-def incident_of(kind: str) -> str:
-    """Return the name of the incident that has a kind as a variant, or ""."""
-    return next((name for name, incident in INCIDENTS.items() if kind in incident.kinds), "")
 
 
 def unrepaired_variants(name: str) -> set[str]:
@@ -134,7 +133,14 @@ def _drills_in_notebooks(name: str) -> list[Drill]:
             if f"drill incident {name} ".encode() in path.read_bytes():
                 notebook = read_notebook(path)
                 recorded = saved_variants(notebook).get(name)
-                drills.append(drill_of(name, notebook_seed(notebook) or 0, recorded))
+                seed, folder = notebook_seed(notebook) or 0, _edition_of(path)
+                drills.append(drill_of(name, seed, recorded, folder))
     if copy and not drills:  # the exercise may be published later
         drills.append(drill_of(name, stored_seed(copy) or 0))
     return drills
+
+
+def _edition_of(notebook: Path) -> Path | None:
+    with suppress(InvalidParameter):  # it is no exercise's
+        return edition_folder(find_exercise(None, notebook.absolute().parent), notebook)
+    return None

@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, Forbidden, InvalidParameter, LabkitError, NotFound
@@ -22,12 +23,14 @@ from labkit.coursefiles.files import course_files
 from labkit.diagnosis.practice import set_unsolved_drill
 from labkit.judging.checks import NotGradableHere
 from labkit.practice.drills import choice, session
-from labkit.practice.drills.catalog import FAULTS, KINDS
+from labkit.practice.drills.catalog import FAULTS, INCIDENT_OF
 from labkit.practice.drills.catalog.starters import STARTER
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
 from labkit.practice.drills.incident import describe_loss
 from labkit.practice.drills.location import announce, in_lab_of
+from labkit.practice.drills.model import BuildTask
 from labkit.practice.drills.runner import Runner
+from labkit.practice.drills.scene import Scene
 from labkit.practice.drills.session import open_runner, program, say
 from labkit.practice.drills.solution import command, lesson, replay
 from labkit.progress.review import cards, due_cards
@@ -39,6 +42,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "TABLE",
+    "begin",
     "check",
     "hint",
     "list_kinds",
@@ -133,14 +137,14 @@ def run_in_terminal(argv: Sequence[str]) -> int:
 
 def _stored() -> dict[str, Any]:
     state = load_state(_STATE, seed=int, names=list, parent=str, hints=int)
-    return state if session.is_known(state.get("names", ())) else {}
+    return state if session.stored_drill(state) else {}
 
 
 def _current(call: Call) -> tuple[Drill, dict[str, Any]]:
-    if not (state := _stored()):
+    state = _stored()
+    if (drill := session.stored_drill(state)) is None:
         raise NotFound("no drill is in progress", hint=f"{program(call)} drill")
-    names = tuple(state["names"])
-    return Drill(state["seed"], names, shows_all_files=not state.get("in_state")), state
+    return drill, state
 
 
 def _requested(call: Call) -> Drill:
@@ -165,23 +169,23 @@ def _requested(call: Call) -> Drill:
         if not (name := next(filter(_may_be_reviewed, due), "")):
             raise NotFound("no drill is due for review", hint=f"{program(call)} review")
         return Drill(seed, (name,))
-    if flags["kind"] not in KINDS:
+    if not session.is_known([flags["kind"]]):
         raise InvalidParameter(
             f"there is no kind {flags['kind']!r}", hint=f"{program(call)} drill list TOPIC"
         )
     # Refusing only the learner's own variant would tell them which one it is.
-    if (incident := choice.incident_of(flags["kind"])) and choice.unrepaired_variants(incident):
+    if (incident := INCIDENT_OF.get(flags["kind"])) and choice.unrepaired_variants(incident.name):
         raise Forbidden(
-            f"you can choose a variant of the incident {incident} once you have repaired yours",
-            hint=f"{program(call)} drill --like {incident}",
+            f"you can choose a variant of {incident.name} once you have repaired your own",
+            hint=f"{program(call)} drill --like {incident.name}",
         )
     return Drill(seed, (flags["kind"],))
 
 
 def _may_be_reviewed(kind: str) -> bool:
-    if incident := choice.incident_of(kind):
-        return kind not in choice.unrepaired_variants(incident)
-    return kind in KINDS
+    if incident := INCIDENT_OF.get(kind):
+        return kind not in choice.unrepaired_variants(incident.name)
+    return kind in FAULTS
 
 
 def _buildable(call: Call) -> Drill:
@@ -190,7 +194,7 @@ def _buildable(call: Call) -> Drill:
     if any(map(call.flags.given, ("seed", "kind", "like", "review"))):
         return drill
     with open_runner(call, drill, str(session.working_directory())) as runner:
-        possible = [name for name in FAULTS if not runner.missing_feature(FAULTS[name][1])]
+        possible = [name for name in FAULTS if not runner.missing_feature(FAULTS[name][1].needs)]
         if any(map(call.flags.given, ("faults", "build", "assigned"))):
             while not set(drill.names) <= set(possible):
                 drill = _requested(call)
@@ -211,13 +215,17 @@ def _buildable(call: Call) -> Drill:
 def start(call: Call) -> None:
     """Run `drill start`."""
     drill = _buildable(call)
+    begin(call, drill, str(session.working_directory()), assigned=call.flags["assigned"])
+
+
+def begin(call: Call, drill: Drill, parent: str, **fields: Any) -> None:
+    """Build a drill in place of the current one, and describe it. `fields` add to its state."""
     with session.build_lock():
         if _stored():
             stop(call)
-        parent = str(session.working_directory())
         state = {"seed": drill.seed, "names": drill.names, "parent": parent, "hints": 0}
         with open_runner(call, drill, parent) as runner:
-            state.update(assigned=call.flags["assigned"], in_state=drill.is_in_state)
+            state.update(fields, suffix=drill.suffix, in_state=drill.is_in_state)
             _build(runner, state)
     _describe(call, drill, {**state, "observation": runner.observation})
     announce(call, _STATE)
@@ -289,10 +297,10 @@ def _notebook_name() -> str:
 
 def _describe(call: Call, drill: Drill, state: dict[str, Any]) -> None:
     count = len(drill.names)
-    size = (
-        "a build-it task" if drill.faults[0].is_task else f"{count} fault{'s' if count > 1 else ''}"
-    )
-    title = f"Drill {drill.seed} ({drill.scenario.name}, {size})"
+    size = "a build-it task" if drill.is_task else f"{count} fault{'s' if count > 1 else ''}"
+    scenario = drill.scenario
+    subject = scenario.platform if isinstance(scenario, Scene) else scenario.name
+    title = f"Drill {drill.seed} ({subject}, {size})"
     text = session.describe(call, drill, state["parent"], str(state.get("observation", "")))
     if program(call) == "labkit":
         outlook = "Next: `labkit drill check`. There are also `hint`, `solution` and `stop`."
@@ -354,7 +362,7 @@ def check(call: Call) -> int:
         session.show_checklist(call, checklist, f"For a hint, {how}.")
         return 1
     # A fault that needed a hint comes back for review. A task's only hint names the manual.
-    revealed = [] if drill.faults[0].is_task else _revealed(drill, state)
+    revealed = [] if drill.is_task else _revealed(drill, state)
     _record_once(drill, state, {name: name not in revealed for name in drill.names}, is_solved=True)
     set_unsolved_drill("")
     remarks = []
@@ -386,11 +394,11 @@ def hint(call: Call) -> None:
     if not faults:
         say(call, f"What was asked for now holds. To judge the rest: {program(call)} drill check")
         return
-    hints = {} if faults[0].is_task else {"first": drill.first_hint}
+    hints = {} if drill.is_task else {"first": drill.first_hint}
     for fault in faults:
         label = f"Fault {drill.faults.index(fault) + 1}: " if len(drill.faults) > 1 else ""
         hints[fault.name] = label + fault.hint
-        if fault.diagnose and not state.get("assigned"):
+        if not isinstance(fault, BuildTask) and not state.get("assigned"):
             line = command(call, drill, state["parent"], fault.diagnose)
             hints[f"{fault.name} diagnosis"] = (
                 f"{label}Look at this:\n{textwrap.indent(line, '    ')}"
@@ -424,6 +432,8 @@ def _remove(call: Call, drill: Drill, state: dict[str, Any]) -> None:
         for sentence in runner.remove():
             say(call, f"The drill {sentence}." if sentence.startswith("kept") else sentence)
     save_state(_STATE, None)
+    if state.get("file"):  # labkit's copy of an instructor's file
+        Path(state["file"]).unlink(missing_ok=True)
 
 
 @in_lab_of(_STATE)
@@ -439,7 +449,9 @@ def stop(call: Call) -> None:
 def list_kinds(call: Call) -> None:
     """Run `drill list`."""
     columns: tuple[str, ...] = ("TOPIC", "FAULTS", "TASKS")
-    counts = Counter((topic_of_fault(name), fault.is_task) for name, (_, fault) in FAULTS.items())
+    counts = Counter(
+        (topic_of_fault(name), isinstance(fault, BuildTask)) for name, (_, fault) in FAULTS.items()
+    )
     rows: list[tuple[str, ...]] = [
         (topic, str(counts[topic, False]), str(counts[topic, True])) for topic in TOPICS
     ]
@@ -450,7 +462,7 @@ def list_kinds(call: Call) -> None:
             )
         columns = ("KIND", "TYPE", "CHAPTER")
         rows = [
-            (name, "task" if fault.is_task else "fault", fault.chapter)
+            (name, "task" if isinstance(fault, BuildTask) else "fault", fault.chapter)
             for name, (_, fault) in FAULTS.items()
             if topic_of_fault(name) == call.args[0]
         ]

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Collection
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import combinations, permutations
 from pathlib import Path
 from random import Random
@@ -22,8 +23,9 @@ from labkit.judging.checks import (
     eventually,
     expect,
 )
+from labkit.judging.state.commands import record_command
 from labkit.judging.state.world import World
-from labkit.practice.drills.catalog import FAULTS, KINDS, NEWER_FAULTS
+from labkit.practice.drills.catalog import FAULTS, INCIDENT_OF, NEWER_FAULTS
 from labkit.practice.drills.catalog.kube_requirements import INGRESS
 from labkit.practice.drills.catalog.shop import (
     COMPANIONS_RUN,
@@ -33,10 +35,29 @@ from labkit.practice.drills.catalog.shop import (
     entry_url,
 )
 from labkit.practice.drills.catalog.starters import STARTER
-from labkit.practice.drills.model import App, Disturbance, Fault, Goal, Scenario, fill
+from labkit.practice.drills.model import (
+    App,
+    BuildTask,
+    Disturbance,
+    Fault,
+    Goal,
+    Need,
+    Scenario,
+    fill,
+)
+from labkit.practice.drills.scene import Incident, Scene, Variant
 from labkit.progress.store import TOPICS
 
-__all__ = ["DEPLOY_SCRIPT", "MAX_FAULTS", "Drill", "choose_drill", "topic_of_fault", "verdict_of"]
+__all__ = [
+    "DEPLOY_SCRIPT",
+    "MAX_FAULTS",
+    "Drill",
+    "Judgement",
+    "Problem",
+    "choose_drill",
+    "topic_of_fault",
+    "verdict_of",
+]
 
 MAX_FAULTS = 3
 _RECONNECT_S = 15.0
@@ -45,6 +66,25 @@ _FIRST_HINT_BY_HAND = (
     "Start with what runs (docker ps -a), then read the logs of each tier in turn. docker inspect "
     "shows how a container was started: read it before you remove one."
 )
+
+
+Problem = Fault | BuildTask | Variant
+
+
+@dataclass(frozen=True)
+class Judgement:
+    """The results of a drill's goals, and then of its disturbances.
+
+    `lost` has the verdict on each goal that was met until a disturbance.
+    """
+
+    goals: dict[Goal, CheckResult]
+    disturbances: list[CheckResult]
+    lost: dict[Goal, Verdict]
+
+    @property
+    def checklist(self) -> Checklist:
+        return Checklist((*self.goals.values(), *self.disturbances))
 
 
 @dataclass(frozen=True)
@@ -62,23 +102,63 @@ class Drill:
     shows_all_files: bool = False
     parent: Path | None = None
     """Where the directory of its files is, if not in the usual place."""
+    declared_in: Incident | None = None
+    """The incident that has its variant. Without it, labkit's catalog has the names."""
 
     @property
-    def scenario(self) -> Scenario:
-        return KINDS[self.names[0]][0]
-
-    @property
-    def faults(self) -> list[Fault]:
-        return [KINDS[name][1] for name in self.names]
+    def incident(self) -> Incident | None:
+        """The incident of which this is a variant, if any."""
+        return self.declared_in or INCIDENT_OF.get(self.names[0])
 
     @property
     def is_incident(self) -> bool:
-        return any(fault.evidence for fault in self.faults)
+        return self.incident is not None
+
+    @property
+    def scenario(self) -> Scenario | Scene:
+        return (self.incident.variants if self.incident else FAULTS)[self.names[0]][0]
+
+    @property
+    def shop(self) -> Scenario | None:
+        """The scenario, if it is the shop with its tiers and companions."""
+        scenario = self.scenario
+        return scenario if isinstance(scenario, Scenario) and scenario.url else None
+
+    @property
+    def scene(self) -> Scene | None:
+        """The scenario, if it is an incident's."""
+        return self.scenario if isinstance(self.scenario, Scene) else None
+
+    @property
+    def faults(self) -> list[Problem]:
+        kinds = self.incident.variants if self.incident else FAULTS
+        return [kinds[name][1] for name in self.names]
+
+    @property
+    def injected(self) -> list[Fault | Variant]:
+        """The faults with a cause to find, which a build-it task has not."""
+        return [fault for fault in self.faults if not isinstance(fault, BuildTask)]
+
+    @property
+    def is_task(self) -> bool:
+        return not self.injected
+
+    @property
+    def variant(self) -> Variant:
+        """The only fault of an incident."""
+        [variant] = self.faults
+        assert isinstance(variant, Variant)
+        return variant
+
+    @property
+    def needs(self) -> set[Need]:
+        return {need for fault in self.faults for need in (*self.scenario.needs, *fault.needs)}
 
     @property
     def is_in_state(self) -> bool:
         """Whether the faults are only in the running state."""
-        return not self.shows_all_files and any(fault.in_state for fault in self.faults)
+        in_state = (isinstance(fault, Fault) and fault.in_state for fault in self.faults)
+        return not self.shows_all_files and any(in_state)
 
     @property
     def is_by_hand(self) -> bool:
@@ -92,7 +172,7 @@ class Drill:
 
     @property
     def disturbances(self) -> list[Disturbance]:
-        own = (fault.disturbance for fault in self.faults)
+        own = (fault.disturbance for fault in self.faults if not isinstance(fault, Variant))
         return list(filter(None, (self.scenario.disturbance, *own)))
 
     @cached_property
@@ -104,7 +184,7 @@ class Drill:
         app = values["app"]
         values = {name: text.replace(app, app + self.suffix) for name, text in values.items()}
         values["directory"] = f"drill-{values['app']}"
-        if not self.scenario.url:
+        if not self.shop:
             for companion in companions_of(values):
                 del values[companion.role]
             paths = LabPaths.from_environment()
@@ -123,7 +203,9 @@ class Drill:
     def requirements(self) -> list[Goal]:
         added = (extra for fault in self.faults for extra in (fault.breaks, *fault.keeps))
         companions = [COMPANIONS_RUN] if companions_of(self.values) else []
-        return list(dict.fromkeys([*self.scenario.requirements, *companions, *added]))
+        scenario = self.scenario
+        standing = scenario.goals if isinstance(scenario, Scene) else scenario.requirements
+        return list(dict.fromkeys([*standing, *companions, *added]))
 
     @property
     def description(self) -> str:
@@ -133,25 +215,26 @@ class Drill:
     @property
     def prepare(self) -> str:
         """The script that creates everything except the two tiers."""
-        scripts = [self.scenario.prepare]
+        if (shop := self.shop) is None:
+            return self.scenario.prepare
+        scripts = [shop.prepare]
         for companion in companions_of(self.values):
             fields = {
                 "name": f"<{companion.role}>",
                 "network": companion.network,
-                "command": fill(companion.command, {"url": self.scenario.url}),
+                "command": fill(companion.command, {"url": shop.url}),
             }
-            scripts.append(fill(self.scenario.companion, fields))
+            scripts.append(fill(shop.companion, fields))
             if companion.listens:
-                scripts.append(fill(self.scenario.companion_service, fields))
+                scripts.append(fill(shop.companion_service, fields))
         return "\n".join(scripts)
 
     @property
     def visit(self) -> str:
         """The command that requests the shop's page as a visitor."""
-        if not self.scenario.url:
+        if (shop := self.shop) is None:
             return self.scenario.visit
-        url = entry_url(self.scenario.url, self.values)
-        return f"{self.scenario.visit} timeout 3 wget -qO- {url}"
+        return f"{shop.visit} timeout 3 wget -qO- {entry_url(shop.url, self.values)}"
 
     def fill(self, text: str) -> str:
         """Return `text` with this drill's values."""
@@ -163,10 +246,12 @@ class Drill:
         if extra := "".join(fault.extra for fault in self.faults):
             files[next(iter(files))] += extra
         for fault in self.faults:
-            edit = fault.edit if broken else fault.healthy
+            edit = fault.edits(broken=broken)
             for old, new in zip(edit[::2], edit[1::2], strict=True):
                 if sum(text.count(old) for text in files.values()) != 1:
-                    raise Conflict(f"{fault.name}: {old!r} does not occur exactly once")
+                    raise Conflict(
+                        f"{fault.name}: {old!r} does not occur exactly once in the files"
+                    )
                 files = {name: text.replace(old, new) for name, text in files.items()}
         return {self.fill(name): self.fill(text) for name, text in files.items()}
 
@@ -198,6 +283,49 @@ class Drill:
             return self.evaluate(world, goals, _RECONNECT_S)
         finally:
             disturbance.undo(app)
+
+    def judge_all(
+        self, world: World, *, wait_s: float = 0.0, optional: Collection[Goal] = ()
+    ) -> Judgement:
+        """Judge every goal. Then cause each disturbance, and judge those that were met again.
+
+        A disturbance is skipped unless a fault is repaired and only `optional` goals are unmet.
+        """
+        goals, broken = self.requirements, {fault.breaks for fault in self.faults}
+        results = self.evaluate(world, goals, wait_s).results
+        judgement = Judgement(dict(zip(goals, results, strict=True)), [], {})
+        met = [goal for goal in goals if judgement.goals[goal].outcome == "met"]
+        is_decided = True
+        for disturbance in self.disturbances:
+            met = [goal for goal in met if goal not in judgement.lost]
+            survives = partial(self._survives, disturbance, met, judgement.lost)
+            check = Check("survives", survives, disturbance.title)
+            result = CheckResult(check, "skipped", 0.0)
+            if is_decided and broken & set(met) and set(goals) <= {*met, *optional}:
+                result = evaluate(check, world)
+                is_decided = result.outcome != "not judged"
+                if result.outcome == "unmet" and judgement.lost.keys().isdisjoint(met):
+                    # The disturbance itself has missed something, such as a container.
+                    judgement.lost.update(dict.fromkeys(met, verdict_of(result)))
+            judgement.disturbances.append(result)
+        return judgement
+
+    def _survives(
+        self, disturbance: Disturbance, goals: list[Goal], lost: dict[Goal, Verdict], world: World
+    ) -> Verdict | bool:
+        """Return whether goals hold after a disturbance, and add those that do not to `lost`."""
+        checklist = self.evaluate_after(world, disturbance, goals)
+        for goal, result in zip(goals, checklist.results, strict=True):
+            if result.outcome == "unmet":
+                found = f"no longer true: {result.check.title}\n{verdict_of(result).found}"
+                lost[goal] = expect(False, expected=disturbance.title, found=found)
+        if unmet := checklist.first_unmet:
+            for command in unmet.commands:
+                record_command(command.command, command.status, command.output)
+            return next(lost[goal] for goal in goals if goal in lost)
+        if checklist.first_not_judged:
+            raise CannotJudge(checklist.first_not_judged.problem)
+        return True
 
     def judge(self, requirement: Goal, world: World) -> Verdict:
         """Return the verdict on one requirement. Raises CannotJudge."""
@@ -250,7 +378,9 @@ def verdict_of(result: CheckResult) -> Verdict:
 
 def topic_of_fault(name: str) -> str:
     """Return the topic under which a fault is offered and counted."""
-    scenario, fault = KINDS[name]
+    if name in INCIDENT_OF:
+        return INCIDENT_OF[name].topic
+    scenario, fault = FAULTS[name]
     return scenario.name if scenario.name in TOPICS else fault.topic
 
 
@@ -266,16 +396,16 @@ def choose_drill(
     if not 0 <= count <= (1 if build else MAX_FAULTS):
         raise InvalidParameter(f"a drill has 1 to {MAX_FAULTS} faults, or one build-it task")
     random = Random(f"faults {seed}")  # noqa: S311 - must be repeatable
-    names = [name for name, (_, fault) in FAULTS.items() if fault.is_task == build]
+    names = [name for name, (_, fault) in FAULTS.items() if isinstance(fault, BuildTask) == build]
     names = [name for name in names if FAULTS[name][0].name != STARTER]  # a seed keeps its drill
     if assigned:
         # A seed must select the same drill in every release, so no kind is ever added here.
         names = [name for name in names if name not in NEWER_FAULTS and FAULTS[name][0].url]
         # The ingress and gateway controllers need nginx, and the grader has only busybox.
         names = [name for name in names if FAULTS[name][1].breaks is not INGRESS]
-        names = [name for name in names if "kind: Gateway" not in FAULTS[name][1].extra]
+        names = [name for name in names if "gateway" not in FAULTS[name][1].needs]
         # Not every student's lab enforces memory limits.
-        names = [name for name in names if not FAULTS[name][1].needs_memory_limit]
+        names = [name for name in names if "memory" not in FAULTS[name][1].needs]
     topics = sorted({topic_of_fault(name) for name in names})
     topic = topic or random.choice(topics)
     names = sorted(name for name in names if topic_of_fault(name) == topic)
@@ -286,7 +416,8 @@ def choose_drill(
     random.shuffle(names)
     count = count or (1 if build else random.choice((1, 1, 1, 2, 2, 3)))
     if count > 1:
-        names = [name for name in names if not FAULTS[name][1].alone]
+        alone = {f.name for _, f in FAULTS.values() if isinstance(f, Fault) and f.alone}
+        names = [name for name in names if name not in alone]
     drills = (Drill(seed, chosen, "", assigned) for chosen in combinations(names, count))
     drill = next(filter(_is_consistent, drills))
     # An outage comes first in reports and hints, because it hides the other faults.
@@ -297,9 +428,10 @@ def choose_drill(
 def _is_consistent(drill: Drill) -> bool:
     """Return whether no fault of a drill edits the same text as another, or cancels it."""
     # Deploying the repair of a file would undo a fault in the running state.
-    if drill.is_in_state and not all(fault.in_state for fault in drill.faults):
+    faults = [fault for fault in drill.faults if isinstance(fault, Fault)]
+    if drill.is_in_state and not all(fault.in_state for fault in faults):
         return False
-    for fault, other in permutations(drill.faults, 2):
+    for fault, other in permutations(faults, 2):
         overlaps = any(old in text for old in fault.edit[::2] for text in other.edit[::2])
         if overlaps or other.name in fault.cancels or (fault.extra and other.extra):
             return False

@@ -12,24 +12,24 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from labkit.base.errors import NotFound
 from labkit.coursefiles.course_panel import START_AGAIN
 from labkit.judging.checks import CannotJudge, Missing, NotGradableHere, Verdict, expect
 from labkit.judging.state.commands import recording
 from labkit.judging.state.world import World
 from labkit.lesson_labs.incident_records import (
-    Variant,
+    VariantRecord,
     read_incident,
     recorded_variants,
     save_incident,
 )
 from labkit.practice.drills import session
 from labkit.practice.drills.assignment import judge_drill
-from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.drill import Drill
-from labkit.practice.drills.model import App, Evidence, Incident
+from labkit.practice.drills.incident_exercise import exercise_with
+from labkit.practice.drills.model import App
 from labkit.practice.drills.runner import Runner
-from labkit.practice.drills.variants import doubt_about, resolve_variant
+from labkit.practice.drills.scene import Evidence
+from labkit.practice.drills.variants import Offer, find_offer
 from labkit.progress.store import load_state, save_state
 from labkit.recording.incident_restarts import restart_line
 
@@ -42,7 +42,6 @@ __all__ = [
     "drill_of",
     "evidence_key",
     "evidence_of",
-    "find_incident",
     "hint_texts",
     "hints",
     "judge_evidence",
@@ -60,35 +59,29 @@ _EVIDENCE_IS_GONE = (
 _QUOTES = "\"'`“”‘’"
 
 
-def find_incident(name: str) -> Incident:
-    """Return an incident. Raises NotFound."""
-    if name not in INCIDENTS:
-        raise NotFound(f"there is no incident {name!r}", hint=f"one of: {', '.join(INCIDENTS)}")
-    return INCIDENTS[name]
+def drill_of(
+    name: str, seed: int, recorded: VariantRecord | None = None, folder: Path | None = None
+) -> Drill:
+    """Return the `recorded` variant, or else the seed's, of an incident. Raises LabkitError.
 
-
-def drill_of(name: str, seed: int, recorded: Variant | None = None) -> Drill:
-    """Return the `recorded` variant of an incident, or else the seed's. Raises NotFound."""
-    incident = find_incident(name)
-    variant = resolve_variant(incident, seed, recorded)
-    return Drill(variant.values_seed, (variant.name,), incident.suffix)
+    Without the `folder` of an exercise, the seed selects what it did in 0.8.0.
+    """
+    return find_offer(name, folder).drill(seed, recorded)
 
 
 def own_drill(name: str, seed: int) -> Drill:
-    """Return the variant that the student has in the selected lab. Raises NotFound."""
-    return drill_of(name, seed, recorded_variants().get(name))
+    """Return the variant that the student has in the selected lab. Raises LabkitError."""
+    return drill_of(name, seed, recorded_variants().get(name), exercise_with(name))
 
 
-def evidence_key(name: str) -> str:
+def evidence_key(drill: Drill) -> str:
     """Return the key under which a student records an incident's evidence with `answer`."""
-    return f"evidence {find_incident(name).suffix}".strip()
+    return f"evidence {drill.suffix}".strip()
 
 
 def evidence_of(drill: Drill) -> Evidence:
     """Return a variant's question, answer and command, with the drill's values."""
-    evidence = drill.faults[0].evidence
-    assert evidence is not None
-    return Evidence(*map(drill.fill, evidence))
+    return Evidence(*map(drill.fill, drill.variant.evidence))
 
 
 def judge_repair(world: World, name: str) -> Verdict:
@@ -106,18 +99,18 @@ def judge_repair(world: World, name: str) -> Verdict:
 
 def describe_loss(world: World, drill: Drill) -> str:
     """Return a sentence on what the student has destroyed for good, or ""."""
-    if drill.scenario.loss is None:
+    if drill.scene is None or drill.scene.loss is None:
         return ""
     # Its commands would show where to look, and a lab that it cannot read has lost nothing.
     with recording(), suppress(Missing, CannotJudge):
-        return drill.fill(drill.scenario.loss(App(world, drill.scenario, drill.values)))
+        return drill.fill(drill.scene.loss(App(world, drill.scenario, drill.values)))
     return ""
 
 
 def judge_evidence(world: World, name: str) -> Verdict:
     """Return whether the student has recorded the value that their variant asks for."""
-    evidence = evidence_of(_drill_in(world, name))
-    given = str(world.answer(evidence_key(name)))
+    drill = _drill_in(world, name)
+    evidence, given = evidence_of(drill), str(world.answer(evidence_key(drill)))
     verdict = expect(
         _normal(given) in _accepted(evidence),
         expected=f"the answer to: {evidence.question}",
@@ -132,7 +125,7 @@ def hints(name: str, *, for_evidence: bool = False) -> Callable[[World], Sequenc
     """Return the `hint` of a check: a function that gives those of the student's variant."""
 
     def hints_of_variant(world: World) -> Sequence[str]:
-        drill = drill_of(name, world.seed, _recorded_in(world, name))
+        drill = _offer_in(world, name).drill(world.seed, _recorded_in(world, name))
         return hint_texts(name, drill, for_evidence=for_evidence)
 
     return hints_of_variant
@@ -140,7 +133,7 @@ def hints(name: str, *, for_evidence: bool = False) -> Callable[[World], Sequenc
 
 def hint_texts(name: str, drill: Drill, *, for_evidence: bool = False) -> Sequence[str]:
     """Return a variant's hints on the repair or on the evidence, from vague to explicit."""
-    [fault] = drill.faults
+    fault = drill.variant
     if for_evidence:
         command = _indented(drill, evidence_of(drill).command)
         if_gone = _EVIDENCE_IS_GONE.format(button=START_AGAIN, line=restart_line(name))
@@ -149,20 +142,24 @@ def hint_texts(name: str, drill: Drill, *, for_evidence: bool = False) -> Sequen
     return drill.first_hint, drill.fill(fault.hint), look
 
 
-def _recorded_in(world: World, name: str) -> Variant | None:
+def _recorded_in(world: World, name: str) -> VariantRecord | None:
     variants = recorded_variants() if world.variants is None else world.variants
     return variants.get(name)
 
 
+def _offer_in(world: World, name: str) -> Offer:
+    return find_offer(name, world.exercise or exercise_with(name))
+
+
 def _doubt(world: World, name: str) -> str:
-    return doubt_about(find_incident(name), world.seed, _recorded_in(world, name))
+    return _offer_in(world, name).doubt_about(world.seed, _recorded_in(world, name))
 
 
 def _drill_in(world: World, name: str) -> Drill:
     if world.target:
         raise NotGradableHere(OTHER_ENGINE)
-    drill = drill_of(name, world.seed, _recorded_in(world, name))
-    if drill.scenario.needs_user_ids:
+    drill = _offer_in(world, name).drill(world.seed, _recorded_in(world, name))
+    if "user-ids" in drill.needs:
         world.require_user_ids()
     return drill
 
@@ -192,15 +189,21 @@ def _conclude(name: str, drill: Drill) -> str:
         save_incident(replace(record, is_solved=True))
         with closing(Runner(drill, Path(record.parent))) as runner:
             runner.relapses.watch([])
-        save_state(REPAIRED_VARIANTS, {**load_state(REPAIRED_VARIANTS), name: drill.names[0]})
+        if _can_be_practised(drill):
+            save_state(REPAIRED_VARIANTS, {**load_state(REPAIRED_VARIANTS), name: drill.names[0]})
     return debrief(name, drill)
 
 
 def debrief(name: str, drill: Drill) -> str:
     """Return what Check tells a student who has repaired this variant."""
-    [fault] = drill.faults
-    return (
-        f"The cause of the incident at {drill.values['app']}: {drill.fill(fault.cause)} "
-        f"To practise on another variant, run `%lab drill --like {name}` in the playground. "
-        f"The shortest way to find yours:\n{_indented(drill, fault.diagnose)}"
-    )
+    fault = drill.variant
+    text = f"The cause of the incident at {drill.values['app']}: {drill.fill(fault.cause)} "
+    if _can_be_practised(drill):
+        command = f"%lab drill --like {name}"
+        text += f"To practise on another variant, run `{command}` in the playground. "
+    return f"{text}The shortest way to find yours:\n{_indented(drill, fault.diagnose)}"
+
+
+def _can_be_practised(drill: Drill) -> bool:
+    """Return whether `--like` has the incident. It would show an instructor's solutions."""
+    return drill.incident is not None and drill.incident.file is None

@@ -22,7 +22,7 @@ from labkit.grading.exercise_lookup import find_exercise
 from labkit.grading.submissions.variants import encode_variants, replayed_variants, saved_variants
 from labkit.lesson_labs.incident_records import (
     IncidentRecord,
-    Variant,
+    VariantRecord,
     read_incident,
     save_incident,
 )
@@ -31,12 +31,12 @@ from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import (
     OTHER_ENGINE,
     START_AGAIN,
-    drill_of,
     evidence_key,
     evidence_of,
-    find_incident,
 )
+from labkit.practice.drills.incident_exercise import exercise_with
 from labkit.practice.drills.runner import Runner
+from labkit.practice.drills.variants import Offer, find_offer
 from labkit.recording.incident_restarts import Restart, note_restart, restart_line
 from labkit.targets.selection import is_lab_selected
 
@@ -46,7 +46,7 @@ __all__ = ["start"]
 def start(call: Call) -> None:
     """Run `drill incident`. A second run shows the report again, and keeps the student's work."""
     [name] = call.args
-    find_incident(name)
+    offer = find_offer(name, exercise_with(name))
     record = read_incident(name)
     if not (record or call.flags.given("seed")):
         raise InvalidParameter(
@@ -54,19 +54,19 @@ def start(call: Call) -> None:
             hint="run the incident's cell in the exercise's notebook",
         )
     seed = record.seed if record and not call.flags.given("seed") else call.flags["seed"]
-    drill = drill_of(name, seed, _earlier_variant(name))
+    drill = offer.drill(seed, _earlier_variant(name))
     if not is_lab_selected():
         session.say(call, f"This level is left out: {OTHER_ENGINE}.")
         return
     parent = _parent(record)
     with session.build_lock(in_lab=True), session.open_runner(call, drill, parent) as runner:
-        is_current = record is not None and record.is_built and record.seed == seed
+        is_current = record is not None and record.is_built and _is_of(record, seed, drill)
         if record and is_current and not call.flags["again"] and not session.is_gone(call, runner):
             session.restore_faults(call, runner, is_solved=record.is_solved)
             outcome = _describe_unchanged(call, record)
         else:
-            outcome = _describe_rebuild(call, record, seed)
-            record = _build(call, runner, name, seed, record)
+            outcome = _describe_rebuild(call, record, seed, drill)
+            record = _build(call, runner, offer, seed, record)
             if drill.scenario.redeploy and runner.has_edited_files():
                 outcome += (
                     f" {runner.directory.name} still has your changes. To get the original files "
@@ -77,14 +77,19 @@ def start(call: Call) -> None:
     report = session.describe(call, drill, parent, record.observation)
     question = (
         f"Evidence: {evidence_of(drill).question} Find it before you repair, and record it with "
-        f'`answer("{evidence_key(name)}", "…")`.'
+        f'`answer("{evidence_key(drill)}", "…")`.'
     )
     session.show_assignment(call, f"Incident at {drill.values['app']}", f"{report}\n\n{question}")
-    variant = Variant(seed, drill.names[0], drill.seed)
+    variant = VariantRecord(seed, drill.names[0], drill.seed)
     call.surface.save_with_output({"variants": encode_variants({name: variant})})
 
 
-def _earlier_variant(name: str) -> Variant | None:
+def _is_of(record: IncidentRecord, seed: int, drill: Drill) -> bool:
+    """Return whether a lab has this variant. A record of 0.8.0 names none."""
+    return record.seed == seed and record.variant_name in ("", *drill.names)
+
+
+def _earlier_variant(name: str) -> VariantRecord | None:
     """Return the variant that the student has had before, in this lab or in one that is gone."""
     with suppress(LabkitError, OSError, ValueError):
         if is_grading():
@@ -116,12 +121,14 @@ def _describe_unchanged(call: Call, record: IncidentRecord) -> str:
     )
 
 
-def _describe_rebuild(call: Call, earlier: IncidentRecord | None, seed: int) -> str:
+def _describe_rebuild(call: Call, earlier: IncidentRecord | None, seed: int, drill: Drill) -> str:
     """Return what a build does to an earlier one, or "" for the first."""
     if earlier is None or not (earlier.is_built or call.flags["again"]):
         return ""
     if earlier.seed != seed:
         return f"The seed was {earlier.seed} and is now {seed}, so this is a new incident."
+    if not _is_of(earlier, seed, drill):
+        return "The exercise no longer has your earlier fault, so this is a new incident."
     if call.flags["again"]:
         return (
             "The incident has started again, with the same fault. Your earlier work on it no "
@@ -131,18 +138,19 @@ def _describe_rebuild(call: Call, earlier: IncidentRecord | None, seed: int) -> 
 
 
 def _build(
-    call: Call, runner: Runner, name: str, seed: int, earlier: IncidentRecord | None
+    call: Call, runner: Runner, offer: Offer, seed: int, earlier: IncidentRecord | None
 ) -> IncidentRecord:
-    drill = runner.drill
+    drill, name = runner.drill, offer.incident.name
     record = IncidentRecord(
         name,
         seed=seed,
         exercise=earlier.exercise if earlier else _exercise_name(),
         parent=str(runner.directory.parent),
-        subjects=[drill.values["app"], *find_incident(name).subjects],
+        subjects=[drill.values["app"], *offer.incident.subjects],
         where_to_look=drill.first_hint,
         variant_name=drill.names[0],
         values_seed=drill.seed,
+        folder=str(offer.folder or ""),
     )
     if call.flags["again"]:
         if earlier:  # if this process is killed, the incident's cell builds it
@@ -151,8 +159,8 @@ def _build(
     if earlier:
         note_restart(_restart_of(name, runner))
     with _files_set_aside(runner.directory):
-        if earlier and not (call.flags["again"] and earlier.seed == seed):
-            _remove(drill_of(name, earlier.seed, earlier.variant), Path(earlier.parent))
+        if earlier and not (call.flags["again"] and _is_of(earlier, seed, drill)):
+            _remove(offer.drill(earlier.seed, earlier.variant), Path(earlier.parent))
         runner.ensure_unused()
         # Saved first, so that the next run cleans up if this process is killed.
         save_incident(record)
@@ -169,7 +177,7 @@ def _restart_of(name: str, runner: Runner) -> Restart:
     return Restart(
         name,
         drill.values["app"],
-        namespaces=drill.namespaces if drill.scenario.name == "kubernetes" else [],
+        namespaces=drill.namespaces if drill.scenario.platform == "kubernetes" else [],
         directory=runner.directory.name if drill.scenario.redeploy else "",
         digests={file: hashlib.sha256(data).hexdigest() for file, data in files.items()},
     )

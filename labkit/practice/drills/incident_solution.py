@@ -13,14 +13,22 @@ import yaml
 
 from labkit.base.errors import LabkitError
 from labkit.base.polling import wait_until
-from labkit.lesson_labs.incident_records import Variant
 from labkit.practice.drills import session
 from labkit.practice.drills.drill import Drill
-from labkit.practice.drills.incident import drill_of, evidence_key, evidence_of, own_drill
-from labkit.practice.drills.runner import Runner, command_lines, replacement_script
+from labkit.practice.drills.incident import evidence_key, evidence_of, own_drill
+from labkit.practice.drills.runner import Runner
+from labkit.practice.drills.scripts import command_lines
+from labkit.practice.drills.variants import Offer
 from labkit.targets.selection import is_lab_selected
 
-__all__ = ["evidence_cells", "find_evidence", "model_explanation", "repair", "repair_cells"]
+__all__ = [
+    "evidence_cells",
+    "find_evidence",
+    "model_explanation",
+    "repair",
+    "repair_cells",
+    "worked_variants",
+]
 
 _SETTLE_S = 60.0
 
@@ -35,7 +43,7 @@ def find_evidence(name: str, seed: int) -> str:
         # After an earlier run, and in a hand-in, the files are already repaired.
         if drill.scenario.redeploy and runner.has_edited_files():
             runner.write(drill.given_files(broken=True))  # edited files go to the trash
-        for script in (drill.fill(drill.faults[0].diagnose), evidence.command):
+        for script in (drill.fill(drill.variant.diagnose), evidence.command):
             output = runner.run(script, check=False)
             _print(script_cells(drill, script), output)
             if evidence.answer in output:
@@ -54,42 +62,49 @@ def repair(name: str, seed: int) -> None:
         wait_until(lambda: drill.is_solved(runner.world), _SETTLE_S, every_s=0.5)
 
 
-def evidence_cells(name: str, drill: Drill) -> list[str]:
+def evidence_cells(drill: Drill) -> list[str]:
     """Return the cells with which a student finds the cause, and records the evidence."""
     evidence = evidence_of(drill)
-    diagnose = drill.fill(drill.faults[0].diagnose)
+    diagnose = drill.fill(drill.variant.diagnose)
     cells = script_cells(drill, diagnose)
     if not set(command_lines(evidence.command)) <= set(command_lines(diagnose)):
         cells += script_cells(drill, evidence.command)
-    return [*cells, f'answer("{evidence_key(name)}", "{evidence.answer}")']
+    return [*cells, f'answer("{evidence_key(drill)}", "{evidence.answer}")']
 
 
 def repair_cells(drill: Drill) -> list[str]:
     """Return the cells with which a student repairs a variant."""
-    [fault] = drill.faults
+    fault = drill.variant
     cells = []
     if drill.scenario.redeploy:
         given = drill.given_files(broken=True)
         for file, text in drill.given_files(broken=False).items():
             if text != given[file]:
                 cells.append(f"%%writefile {drill.values['directory']}/{file}\n{text.rstrip()}")
-    script = fault.repair or (replacement_script(drill) if drill.is_by_hand else "")
-    return cells + script_cells(drill, script or drill.scenario.redeploy)
+    return cells + script_cells(drill, fault.repair or drill.scenario.redeploy)
 
 
-def model_explanation(name: str, seed: int, recorded: Variant | None = None) -> str:
-    """Return, in Markdown, what a student with this seed was told, and should have found."""
-    drill = drill_of(name, seed, recorded)
-    [fault] = drill.faults
+def model_explanation(drill: Drill) -> str:
+    """Return, in Markdown, what a student with this variant was told, and should have found."""
+    fault = drill.variant
     paragraphs = [
-        drill.fill(f"**Report:** {fault.report or fault.breaks.symptom}"),
+        drill.fill(f"**Report:** {fault.report}"),
         drill.fill(f"**Cause:** {fault.cause}"),
         f"**Diagnosis.** {evidence_of(drill).question}",
-        _fenced("\n".join(evidence_cells(name, drill))),
+        _fenced("\n".join(evidence_cells(drill))),
         "**Repair.**",
         *map(_fenced, repair_cells(drill)),
     ]
     return "\n\n".join(paragraphs)
+
+
+def worked_variants(offer: Offer) -> list[str]:
+    """Return a Markdown section on each variant of an edition, with a seed that selects it."""
+    sections = []
+    for name in offer.names:
+        seed = offer.seed_of(name)
+        sections.append(f"### {name} (seed {seed})\n\n{model_explanation(offer.drill(seed))}")
+    return sections
 
 
 def script_cells(drill: Drill, script: str) -> list[str]:

@@ -1,38 +1,44 @@
-"""The declarations that drills are made of: scenarios, their requirements, and faults.
+"""The declarations that drills are made of: scenarios, their goals, faults and build-it tasks.
 
 All text may hold placeholders such as `<web>`, which `fill` replaces with a drill's values.
-A script is a sequence of `docker`, `kubectl`, `helm` and `labkit` command lines. The line
-`labkit until PATTERN -- COMMAND` waits like `%lab until`.
+`scripts` describes the commands of a script, and `scene` has the declarations of incidents.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
 from random import Random
-from typing import Any, NamedTuple
+from typing import Any, Literal, Protocol
 
 from labkit.judging.availability import expect_available
 from labkit.judging.checks import Check, Missing, Verdict, verdicts_of
+from labkit.judging.state.commands import recording
 from labkit.judging.state.world import ExecResult, World
+from labkit.practice.drills.instances import Platform, Shell, find_shells
 
 __all__ = [
     "App",
+    "BuildTask",
     "Companion",
     "Disturbance",
-    "Evidence",
     "Fault",
     "Goal",
-    "Incident",
+    "Need",
     "Scenario",
     "Shell",
     "fill",
+    "goal",
     "task",
 ]
 
-Shell = Callable[[Sequence[str]], ExecResult]
-"""A function that runs a command in one running container."""
+Need = Literal["freezer", "gateway", "memory", "nodes", "upstream-kubernetes", "user-ids"]
+"""What a lab must offer: `docker pause`, the Gateway API, memory limits, work on simulated nodes,
+the real control plane, or users other than root."""
+Draw = Callable[[Random, Mapping[str, str]], Mapping[str, object]]
+"""A function that returns further values for the placeholders, or others, given the common ones."""
+GoalFunction = Callable[["App"], bool | Verdict | Iterable[Verdict]]
 
 
 def fill(text: str, values: Mapping[str, str]) -> str:
@@ -49,7 +55,7 @@ class Goal:
 
     title: str
     symptom: str
-    function: Callable[[App], Verdict | Iterable[Verdict]]
+    function: GoalFunction
     wait_s: float = 0.0
     added_after: str = ""
     """The last release whose incident did not have this goal, such as "0.8.0"."""
@@ -65,6 +71,11 @@ class Goal:
         """Return the first verdict that fails, or else the last. Each builds on those before it."""
         verdicts = list(verdicts_of(self.check, app))
         return verdicts[-1] if verdicts else Verdict(False, self.title, "nothing to examine")
+
+
+def goal(title: str, *, wait_s: float = 0.0) -> Callable[[GoalFunction], Goal]:
+    """Turn a function of an App into an incident's goal."""
+    return lambda function: Goal(title, "", function, wait_s)
 
 
 @dataclass(frozen=True)
@@ -113,23 +124,9 @@ class Relapse:
         return cls(f"docker ps -aq --no-trunc --filter name=^{name}$", script, **fields)
 
 
-class Evidence(NamedTuple):
-    """A question that shows whether a student has investigated an incident.
-
-    The `answer` is drawn from the seed, and only the broken lab shows it: it is in the output of
-    the script `command`. The question must not give the cause away.
-    """
-
-    question: str
-    answer: str
-    command: str
-    also: str = ""
-    """Other spellings or parts of the answer that prove as much, separated by spaces."""
-
-
 @dataclass(frozen=True)
 class Fault:
-    """One way to break a scenario, or a build-it task if it has no `cause`.
+    """One way to break a drill's scenario. The order of its fields was released.
 
     `edit` holds pairs of texts: one that occurs once in the scenario's files, and its replacement.
     `extra` is appended to the main file first, and the script `after` runs once it is deployed.
@@ -137,9 +134,8 @@ class Fault:
     repair is to deploy again with the edit `healthy`, usually none, in place of `edit`. A fault
     that is `alone` needs the rest of the application intact. `domain` is its part of the exam.
     `keeps` are further requirements, which deleting the faulty object would violate. `cancels`
-    names the faults whose symptom this one would remove. `needs_memory_limit` marks a fault that
-    shows only where the lab enforces memory limits. A fault without `has_history` leaves no room
-    for the scenario's `history`.
+    names the faults whose symptom this one would remove. `needs_memory_limit` adds "memory"
+    to its `needs`. A fault without `has_history` leaves no room for the scenario's `history`.
 
     `report` is what a user says about it, in place of the requirement's symptom. It must stay true
     if another fault masks this one. With `spares_web`, the web tier keeps answering, if only with
@@ -177,28 +173,61 @@ class Fault:
     http_status: int | None = None
     """What the Ingress or Gateway answers because of it."""
     relapse: Relapse | None = None
-    evidence: Evidence | None = None
-    """Only an incident's variants have it."""
-    undo: str = ""
-    """The script that reverts its changes to what the drill has not created, such as a node."""
+    needs: tuple[Need, ...] = ()
+
+    def __post_init__(self) -> None:
+        if self.needs_memory_limit and "memory" not in self.needs:
+            object.__setattr__(self, "needs", (*self.needs, "memory"))
 
     @property
-    def needs_freezer(self) -> bool:
-        return re.search(r"\bdocker (compose )?pause ", self.after) is not None
+    def statement(self) -> str:
+        """What the learner is told."""
+        return self.report or self.breaks.symptom
+
+    def edits(self, *, broken: bool) -> tuple[str, ...]:
+        """Return the pairs of texts to replace in the files, before or after the repair."""
+        return self.edit if broken else self.healthy
+
+
+@dataclass(frozen=True)
+class BuildTask:
+    """Something that the learner must add to a working scenario, in a drill or an exam.
+
+    `breaks` is the goal that is not met yet, and its symptom is the assignment. The solution is the
+    script `repair`, or else to deploy again with the edit `healthy`. Other fields are as in Fault.
+    """
+
+    name: str
+    chapter: str
+    breaks: Goal
+    hint: str
+    healthy: tuple[str, ...] = ()
+    extra: str = ""
+    repair: str = ""
+    keeps: tuple[Goal, ...] = ()
+    domain: str = ""
+    disturbance: Disturbance | None = None
+    topic: str = "containers"
+    needs: tuple[Need, ...] = ()
 
     @property
-    def is_task(self) -> bool:
-        return not self.cause
+    def statement(self) -> str:
+        """What the learner is told."""
+        return self.breaks.symptom
+
+    def edits(self, *, broken: bool) -> tuple[str, ...]:
+        """Return the pairs of texts to replace in the files, before or after the solution."""
+        return () if broken else self.healthy
 
 
-def task(name: str, chapter: str, goal: Goal, hint: str, **fields: Any) -> Fault:
+def task(name: str, chapter: str, goal: Goal, hint: str, **fields: Any) -> BuildTask:
     """Declare a build-it task. The symptom of its `goal` is the assignment."""
-    return Fault(name, chapter, goal, "", hint, alone=True, **fields)
+    return BuildTask(name, chapter, goal, hint, **fields)
 
 
 @dataclass(frozen=True)
 class Scenario:
-    """The working application on one platform.
+    """The working application of a drill, on one platform.
 
     The script `prepare` runs once, and `deploy` again after each change to `files`, of which the
     first is the main file. The learner gets the files if `redeploy` says how to apply them.
@@ -222,52 +251,54 @@ class Scenario:
     first_hint: str
     shells: Callable[[App, str], list[Shell]]
     requirements: tuple[Goal, ...]
-    faults: tuple[Fault, ...]
+    faults: tuple[Fault | BuildTask, ...]
     disturbance: Disturbance | None = None
     history: str = ""
     companion_service: str = ""
-    draw: Callable[[Random, Mapping[str, str]], Mapping[str, object]] | None = None
-    """Returns further values for the placeholders, or others, given those that every drill has."""
-    needs_user_ids: bool = True
-    """Whether anything in it runs as, or belongs to, another user than root."""
-    loss: Callable[[App], str] | None = None
-    """Returns a sentence on what a goal needs and the learner has destroyed for good, or ""."""
-    restoration: Callable[[App], str] | None = None
-    """Returns the script that reverts the learner's changes outside the drill's namespaces."""
-    after_stop: str = ""
-    """The script that brings back what a stop of the lab removes, before any fault is put back."""
-
-    def variant(self, fault: str, name: str, evidence: Evidence, **changes: Any) -> Scenario:
-        """Return the scenario with only one of its faults, as the variant `name` of an incident."""
-        [original] = [candidate for candidate in self.faults if candidate.name == fault]
-        return replace(self, faults=(replace(original, name=name, evidence=evidence, **changes),))
+    draw: Draw | None = None
+    needs: tuple[Need, ...] = ("user-ids",)
+    platform: Platform = "docker"
 
 
-class Incident:
-    """An exercise's level. Each fault of its scenarios is a variant, and a student gets one.
+class Setting(Protocol):
+    """What a goal may ask of a drill's Scenario or an incident's Scene."""
 
-    The incidents of one exercise differ in their `suffix`, a letter that ends their objects' names.
-    `subjects` are the names of what its faults break apart from those objects, such as a node.
-    """
+    @property
+    def platform(self) -> Platform: ...
 
-    def __init__(
-        self, name: str, *scenarios: Scenario, suffix: str = "", subjects: tuple[str, ...] = ()
-    ) -> None:
-        self.name, self.scenarios, self.suffix, self.subjects = name, scenarios, suffix, subjects
-        self.kinds = [fault.name for scenario in scenarios for fault in scenario.faults]
+    @property
+    def files(self) -> Mapping[str, str]: ...
+
+    @property
+    def shells(self) -> Callable[[App, str], list[Shell]]: ...
 
 
 @dataclass(frozen=True)
 class App:
-    """A drill's application as it runs in a lab, for one round of judging."""
+    """The application of a drill or an incident as it runs in a lab, for one round of judging."""
 
     world: World
-    scenario: Scenario
+    scenario: Setting
     values: Mapping[str, str]
     _shells: dict[str, list[Shell]] = field(default_factory=dict)
 
     def __getitem__(self, name: str) -> str:
         return self.values[name]
+
+    def fill(self, text: str) -> str:
+        """Return `text` with the values in place of its placeholders."""
+        return fill(text, self.values)
+
+    def exec(self, name: str, script: str) -> ExecResult:
+        """Run a shell script in one running instance of a container, service or workload.
+
+        The student does not see the script, which would say where to look. Raises Missing.
+        """
+        name = self.fill(name)
+        with recording():
+            for shell in find_shells(self.world, self.scenario.platform, self["app"], name):
+                return shell(["sh", "-c", self.fill(script)])
+        raise Missing(f"{name} runs", found=f"{name} is not running")
 
     def shells(self, role: str) -> list[Shell]:
         """Return the running instances of a role. The requirement fails if there is none."""

@@ -20,6 +20,7 @@ from labkit.client import LabClient
 from labkit.lesson_labs.drill_records import is_interrupted, read_records, record_path
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.model import Fault
+from labkit.practice.drills.scene import Variant
 
 _ANY = "any"
 """The carrier of a fault that is put back in any case, as after an interrupted attempt."""
@@ -37,12 +38,13 @@ class RelapseRecord:
         is_lesson = self._paths != self._paths.own
         self.faults = [
             fault
-            for fault in drill.faults
+            for fault in drill.injected
             if fault.relapse and not (is_lesson and fault.relapse.is_resumed)
         ]
         """The faults that a stop of this lab heals."""
+        self.after_stop = drill.scene.after_stop if drill.scene else ""
 
-    def watch(self, faults: list[Fault]) -> None:
+    def watch(self, faults: list[Fault | Variant]) -> None:
         """Record that these faults are in effect now, and that the others are repaired."""
         carriers = {fault.name: self._carrier(fault) for fault in faults}
         self._write(self._boot()["boot"] if faults else "", carriers)
@@ -53,13 +55,13 @@ class RelapseRecord:
             self._write("", {fault.name: _ANY for fault in self.faults})
 
     def has_lost_parts(self) -> bool:
-        """Return whether the scenario's `after_stop` is due. It is until `take_healed`."""
+        """Return whether `after_stop` is due. It is until `take_healed`."""
         records = read_records(self._paths, self._drill.values["app"])
-        if not (self._drill.scenario.after_stop and records):
+        if not (self.after_stop and records):
             return False
         return bool(records[0].get("complete_in") != self._boot()["boot"])
 
-    def take_healed(self) -> list[Fault]:
+    def take_healed(self) -> list[Fault | Variant]:
         """Return the faults that a stop has healed. They stay due until the next `watch`."""
         records = read_records(self._paths, self._drill.values["app"])
         is_due = records and is_interrupted(records[0], self._boot()["boot"])
@@ -78,12 +80,12 @@ class RelapseRecord:
             return dict(self._lab.json("GET", "/v1/boot"))
         return {"boot": "", "first_starts": {}}
 
-    def _has(self, fault: Fault, carrier: str) -> bool:
+    def _has(self, fault: Fault | Variant, carrier: str) -> bool:
         """Return whether a fault's recorded carrier is still there."""
         assert fault.relapse is not None
         return not fault.relapse.carrier or carrier in (_ANY, self._carrier(fault))
 
-    def _carrier(self, fault: Fault) -> str:
+    def _carrier(self, fault: Fault | Variant) -> str:
         assert fault.relapse is not None
         identifiers = self._query(fault.relapse.carrier).strip()
         return f"{identifiers} {self._boot()['first_starts'].get(identifiers, '')}"
@@ -100,7 +102,9 @@ class RelapseRecord:
             "boot": boot,
             "carriers": carriers,
         }
-        if drill.scenario.after_stop:
+        if drill.incident and drill.incident.file:
+            record |= {"incident": drill.incident.name, "file": str(drill.incident.file)}
+        if self.after_stop:
             record["complete_in"] = self._boot()["boot"]
         self._path.parent.mkdir(parents=True, exist_ok=True)
         replace_file(self._path, json.dumps(record))

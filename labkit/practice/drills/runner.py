@@ -7,7 +7,7 @@ import re
 import shlex
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from functools import partial
 from io import BytesIO
 from pathlib import Path
@@ -21,6 +21,7 @@ from labkit.base.errors import (
 )
 from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
+from labkit.base.text_files import read_text
 from labkit.client import Client, LabClient
 from labkit.client.ownership import record
 from labkit.client.ownership.actor import OWNER_VARIABLE, acting_for
@@ -30,24 +31,17 @@ from labkit.commands.lab.locked_images import prefer_locked
 from labkit.commands.surface import BufferSurface
 from labkit.exercise.instant import local_world
 from labkit.judging.checklist import Checklist
-from labkit.judging.checks import (
-    CannotJudge,
-    Check,
-    CheckResult,
-    Verdict,
-    evaluate,
-    expect,
-)
-from labkit.judging.state.commands import record_command
+from labkit.judging.checks import CannotJudge
 from labkit.judging.state.world import World
-from labkit.kubeapi.gateway_api import GATEWAY_GROUP
 from labkit.kubeapi.programs import find_program
 from labkit.lesson_labs.labs import current_lab
 from labkit.practice.drills.catalog.shop import PAGE, WRONG_PAGE
 from labkit.practice.drills.cleanup import file_entry, owner_of, remove_drill, trash_edited
-from labkit.practice.drills.drill import DEPLOY_SCRIPT, Drill
-from labkit.practice.drills.model import App, Disturbance, Fault
+from labkit.practice.drills.drill import DEPLOY_SCRIPT, Drill, Problem
+from labkit.practice.drills.model import App, BuildTask, Fault, Need
 from labkit.practice.drills.relapse import RelapseRecord
+from labkit.practice.drills.scene import Variant
+from labkit.practice.drills.scripts import command_lines
 from labkit.recording.incident_restarts import is_named_after
 
 __all__ = ["Runner", "command_lines", "replacement_script"]
@@ -60,15 +54,9 @@ _INTERRUPTED = 130
 _POD_EVENT = r"(?m)^.* Pod/(\S+) .*\n"
 _NO_SERVER = re.compile("can't connect|bad address")
 _UNTIL = re.compile(r"labkit until (.*?) -- (.*)")
-_START_CLUSTER = re.compile(r"(?m)^labkit kube start.*$")
-_COMMAND = re.compile(
-    r"^((?:docker|helm|kubectl|labkit|sh) .*?)(?: <<EOF\n((?s:.*?))^EOF)?$", re.MULTILINE
-)
-
-
-def command_lines(script: str) -> list[tuple[str, str]]:
-    """Return each command line of a script with the text of its here-document."""
-    return _COMMAND.findall(script.replace("\\\n", ""))
+_UPSTREAM = ["kube", "start", "--upstream"]
+_PREAMBLE = re.compile(r"(?ms)\A#!/bin/sh\n.*?^docker\(\) .*?$")
+"""What `_file_text` adds to a script for the learner's shell."""
 
 
 def replacement_script(drill: Drill) -> str:
@@ -110,6 +98,8 @@ def _file_text(name: str, text: str, owner: str) -> str:
 class Runner:
     """One drill in this lab. Its files are in `directory`."""
 
+    NO_EFFECT = "the incident's fault has no effect"
+
     def __init__(self, drill: Drill, parent: Path, world: World | None = None) -> None:
         self.drill = drill
         self._paths = LabPaths.from_environment()
@@ -123,6 +113,8 @@ class Runner:
         self.directory = (drill.parent or parent) / drill.values["directory"]
         self.observation = ""
         """What a visitor got in place of the page, once the drill was built."""
+        self.deploy_output = ""
+        """What the first deployment printed, which is not checked: a fault may make it fail."""
         self.relapses = RelapseRecord(drill, self.directory, self._lab, self.run)
 
     def close(self) -> None:
@@ -147,7 +139,8 @@ class Runner:
             args, target = _split_off(args, ">")
             args, pattern = _split_off(args, "|", "grep")
             if program == "sh":
-                output += self.run((self.directory / args[0]).read_text("utf-8"), check=check)
+                text = read_text(self.directory / args[0])
+                output += self.run(_PREAMBLE.sub("", text), check=check)
                 continue
             with acting_for(owner_of(self.drill)):
                 code, surface = self._run_command(program, args, stdin)
@@ -210,7 +203,7 @@ class Runner:
         try:
             self.directory.mkdir(parents=True, exist_ok=True)
             for path, content in contents.items():
-                path.parent.mkdir(exist_ok=True)
+                path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_bytes(content)
         except OSError as error:
             raise SystemFailure(
@@ -218,11 +211,11 @@ class Runner:
                 hint="start the drill in a directory that you can write to",
             ) from error
 
-    def missing_feature(self, fault: Fault) -> str:
-        """Describe what a fault needs and this lab lacks, or return ""."""
-        if fault.needs_memory_limit and not self._docker.json("GET", "/info")["MemoryLimit"]:
+    def missing_feature(self, needs: Collection[Need]) -> str:
+        """Describe the first of `needs` that this lab lacks, or return ""."""
+        if "memory" in needs and not self._docker.json("GET", "/info")["MemoryLimit"]:
             return "memory limits, which this lab does not enforce"
-        if fault.needs_freezer and self._docker.json("GET", "/info")["CgroupDriver"] == "none":
+        if "freezer" in needs and self._docker.json("GET", "/info")["CgroupDriver"] == "none":
             return "`docker pause`, for which this lab has no cgroups"
         return ""
 
@@ -231,9 +224,9 @@ class Runner:
         something that is not the drill's, or if the lab cannot show one of its faults, and
         NotGradableHere if the lab has no user ID for the shop.
         """
-        if self.drill.scenario.needs_user_ids:
+        if "user-ids" in self.drill.needs:
             self.world.require_user_ids()
-        if lacking := next(filter(None, map(self.missing_feature, self.drill.faults)), ""):
+        if lacking := self.missing_feature(self.drill.needs):
             raise Conflict(
                 f"cannot build the drill: it needs {lacking}",
                 hint="start another drill; `labkit doctor` says what this lab lacks",
@@ -241,13 +234,13 @@ class Runner:
         taken = [name for _, name in self._objects()]
         if self.directory.is_file() or any(self.directory.glob("*")):
             taken.append(str(self.directory))
-        needs_new_swarm = self.drill.scenario.name == "swarm" and not self.drill.is_incident
+        needs_new_swarm = self.drill.scenario.platform == "swarm" and not self.drill.is_incident
         if needs_new_swarm and self._is_in_swarm():
             raise Conflict(
                 "a Swarm drill creates its own swarm, and the lab host is already in one",
                 hint="when you no longer need that swarm: %docker swarm leave --force",
             )
-        if self.drill.scenario.name == "kubernetes":
+        if self.drill.scenario.platform == "kubernetes":
             self._start_cluster()
             names = " ".join(self.drill.namespaces)
             taken += self.run(f"kubectl get namespace {names} --ignore-not-found -o name").split()
@@ -271,22 +264,19 @@ class Runner:
         self.relapses.watch([])
         prefer_locked("busybox")
         self.write(drill.given_files(broken=broken))
-        if any(GATEWAY_GROUP in fault.extra + drill.prepare for fault in drill.faults):
+        if "gateway" in drill.needs:
             gateway.enable(str(self._paths.kubeconfig))
-        prepare = _START_CLUSTER.sub("", drill.prepare)
-        if "docker swarm init" in prepare and self._is_in_swarm():  # an exercise's own
-            prepare = re.sub(r"(?m)^docker swarm init.*$", "", prepare)
-        if "labkit swarm up" in prepare and self._lab.json("GET", "/v1/inventory")["swarm"]:
-            prepare = re.sub(r"(?m)^labkit swarm up.*$", "", prepare)
-        self.run(prepare)
-        self.deploy(drill.files(broken=broken), check=not broken)  # a fault may fail a command
+        if drill.scenario.platform == "swarm":
+            self._start_swarm()
+        self.run(drill.prepare)
+        self.deploy_output = self.deploy(drill.files(broken=broken), check=not broken)
         if drill.is_in_state:
             self.write(drill.given_files(broken=broken))
-        if all(fault.has_history for fault in drill.faults):
+        if all(fault.has_history for fault in drill.faults if isinstance(fault, Fault)):
             self.run(drill.scenario.history)
-        if not broken or not (drill.scenario.url or drill.is_incident):
+        if not broken or not (drill.shop or drill.is_incident):
             return
-        for fault in drill.faults:
+        for fault in drill.injected:
             self.run(fault.after)
         self.wait_ready()
         self.relapses.watch(self.relapses.faults)
@@ -295,7 +285,7 @@ class Runner:
         """Put back the faults that a stop has healed, and return a sentence if there were any."""
         app, has_lost_parts = self.drill.values["app"], self.relapses.has_lost_parts()
         if has_lost_parts:
-            self.run(self.drill.scenario.after_stop, check=False)
+            self.run(self.relapses.after_stop, check=False)
         faults = self.relapses.take_healed()
         if not faults:
             return f"What the stop had removed from {app} is back." if has_lost_parts else ""
@@ -313,7 +303,7 @@ class Runner:
             "If you had repaired it without a check, repeat that."
         )
 
-    def _shows(self, fault: Fault) -> bool:
+    def _shows(self, fault: Fault | Variant) -> bool:
         return not self.drill.judge(fault.breaks, self.world).passed and bool(self.diagnose(fault))
 
     @contextlib.contextmanager
@@ -330,15 +320,16 @@ class Runner:
 
     def wait_ready(self) -> None:
         """Wait until a fault shows and the rest runs, and record what a visitor gets."""
-        if not self.drill.scenario.url:
-            if not wait_until(lambda: self._shows(self.drill.faults[0]), _READY_S, every_s=_POLL_S):
-                raise CommandError("the incident's fault has no effect", hint="%lab doctor")
+        if not self.drill.shop:
+            [fault] = self.drill.injected
+            if not wait_until(partial(self._shows, fault), _READY_S, every_s=_POLL_S):
+                raise CommandError(self.NO_EFFECT, hint="%lab doctor")
             return
         if not wait_until(self._is_ready, _READY_S, every_s=_POLL_S):
             problem = self.drill.judge(PAGE, self.world).found or "its fault has no effect"
             raise CommandError(f"the drill did not become ready: {problem}", hint="%lab doctor")
         first, *others = self.drill.faults
-        if first.http_status and not others:  # another fault may mask it
+        if isinstance(first, Fault) and first.http_status and not others:  # another may mask it
             # nginx starts with the cluster's first route. A slow pull must not lose the drill.
             with contextlib.suppress(CannotJudge):
                 wait_until(partial(self._shows_http_status, first), _READY_S, every_s=_POLL_S)
@@ -353,7 +344,7 @@ class Runner:
         page = self.drill.judge(PAGE, self.world)  # also leaves a trace in the logs
         if self.drill.values["client"] in page.found:
             return False
-        outages = [fault for fault in faults if fault.breaks is PAGE]
+        outages = [fault for fault in faults if isinstance(fault, Fault) and fault.breaks is PAGE]
         if page.passed == bool(outages):
             return False
         is_proxied = "proxy" in self.drill.values
@@ -362,13 +353,13 @@ class Runner:
             return False
         if outages and all(f.spares_api for f in outages) and WRONG_PAGE not in page.found:
             return False  # an error comes from a tier that is still starting
-        if not any(fault.is_task or self.diagnose(fault) for fault in faults):
+        if not any(map(self._is_confirmed, faults)):
             return False
         # Where no server answers, the error changes while names and routes are being set up.
         previous, self.observation = self.observation, page.found
         return is_answered or previous == page.found
 
-    def diagnose(self, fault: Fault) -> str:
+    def diagnose(self, fault: Fault | Variant) -> str:
         """Return the output of a fault's diagnosis, or "" if it does not show the fault."""
         output = self.run(fault.diagnose, check=False)
         if re.search(_POD_EVENT, output):  # events outlive the pods that a repair has replaced
@@ -378,36 +369,23 @@ class Runner:
             )
         return output if re.search(self.drill.fill(fault.shows), output) else ""
 
-    def remaining_faults(self) -> list[Fault]:
+    def remaining_faults(self) -> list[Problem]:
         """Return the faults that show now: neither repaired, nor masked by another problem."""
         drill = self.drill
         faults = [f for f in drill.faults if not drill.judge(f.breaks, self.world).passed]
-        # A requirement can fail for another reason; only the diagnosis tells them apart.
-        return [fault for fault in faults if fault.is_task or self.diagnose(fault)]
+        return list(filter(self._is_confirmed, faults))
+
+    def _is_confirmed(self, fault: Problem) -> bool:
+        """Return whether the diagnosis shows a fault. Its goal can fail for another reason."""
+        return isinstance(fault, BuildTask) or bool(self.diagnose(fault))
 
     def check(self) -> Checklist:
         """Judge the drill. While every requirement is met, disturb it and judge it again."""
-        checklist = self.drill.evaluate(self.world, self.drill.requirements, _SETTLE_S)
-        if checklist.outcome == "met" and self.relapses.faults:
+        judgement = self.drill.judge_all(self.world, wait_s=_SETTLE_S)
+        is_repaired = all(result.outcome == "met" for result in judgement.goals.values())
+        if is_repaired and self.relapses.faults:
             self.relapses.watch([])
-        for disturbance in self.drill.disturbances:
-            survives = Check("survives", partial(self._survives, disturbance), disturbance.title)
-            result = CheckResult(survives, "skipped", 0.0)
-            if checklist.outcome == "met":
-                result = evaluate(survives, self.world)
-            checklist = Checklist((*checklist.results, result))
-        return checklist
-
-    def _survives(self, disturbance: Disturbance, world: World) -> Verdict | bool:
-        checklist = self.drill.evaluate_after(world, disturbance, self.drill.requirements)
-        if unmet := checklist.first_unmet:
-            for command in unmet.commands:
-                record_command(command.command, command.status, command.output)
-            found = f"no longer true: {unmet.check.title}\n{unmet.losses[0].found}"
-            return expect(False, expected=disturbance.title, found=found)
-        if checklist.first_not_judged:
-            raise CannotJudge(checklist.first_not_judged.problem)
-        return True
+        return judgement.checklist
 
     def repair(self) -> str:
         """Apply the reference repair, and return its output."""
@@ -425,20 +403,20 @@ class Runner:
 
         `with_work` also removes what the learner has added to it (`remove_drill`).
         """
-        is_kubernetes = self.drill.scenario.name == "kubernetes"
+        is_kubernetes = self.drill.scenario.platform == "kubernetes"
         state = self._lab.json("GET", "/v1/kube")["state"] if is_kubernetes else "absent"
         if state == "stopped":
             self._start_cluster()
-        if self.directory.exists():
-            for fault in self.drill.faults:
-                self.run(fault.undo, check=False)
+        scene = self.drill.scene if self.directory.exists() else None
+        if scene:
+            self.run(self.drill.variant.undo, check=False)
         if state != "absent":
             self._start_cluster()  # a damaged control plane works only after the undo
             app = App(self.world, self.drill.scenario, self.drill.values)
             for disturbance in self.drill.disturbances:  # of a check that was killed
                 disturbance.undo(app)
-            if self.drill.scenario.restoration and self.directory.exists():
-                self.run(self.drill.scenario.restoration(app), check=False)
+            if scene and scene.restoration:
+                self.run(scene.restoration(app), check=False)
         self.relapses.remove()
         return remove_drill(self.drill, self.directory, with_work=with_work)
 
@@ -457,12 +435,20 @@ class Runner:
 
     def _start_cluster(self) -> None:
         with acting_for(None):  # it outlives the drill, whoever's cell starts it
-            if line := _START_CLUSTER.search(self.drill.prepare):  # it needs a certain kind
-                code, surface = self._run_command("labkit", shlex.split(line[0])[1:], "")
+            if "upstream-kubernetes" in self.drill.needs:
+                code, surface = self._run_command("labkit", _UPSTREAM, "")
                 if code:
-                    raise CommandError(f"`{line[0]}` failed: {surface.stderr.strip()}")
+                    raise CommandError(f"cannot start the cluster: {surface.stderr.strip()}")
             else:
                 self._lab.json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})
+
+    def _start_swarm(self) -> None:
+        """Start a swarm, unless the lab has one, such as the exercise's own."""
+        if (scene := self.drill.scene) is None:
+            if not self._is_in_swarm():
+                self.run("docker swarm init")
+        elif not self._lab.json("GET", "/v1/inventory")["swarm"]:
+            self.run(f"labkit swarm up --managers 1 --workers {scene.workers}")
 
     def _is_in_swarm(self) -> bool:
         return bool(self._docker.json("GET", "/info")["Swarm"]["LocalNodeState"] != "inactive")
@@ -479,7 +465,7 @@ class Runner:
         }
         images = get("GET", "/images/json")
         names["images"] = [tag for image in images for tag in image.get("RepoTags") or ()]
-        if "labkit nodes add" in self.drill.prepare:
+        if "nodes" in self.drill.needs:
             names["nodes"] = list(self._lab.json("GET", "/v1/inventory")["nodes"])
         for kind, existing in names.items():
             yield from ((kind, name) for name in existing if is_named_after(app, name))

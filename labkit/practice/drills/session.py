@@ -8,11 +8,12 @@ import secrets
 import shlex
 import textwrap
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from html import escape
 from itertools import groupby
 from pathlib import Path
+from typing import Any
 
 from labkit.base.errors import Conflict, LabkitError
 from labkit.base.paths import LabPaths
@@ -29,9 +30,10 @@ from labkit.judging.checklist import Checklist
 from labkit.judging.checks import CannotJudge
 from labkit.lesson_labs.labs import current_lab
 from labkit.outline.index import chapters
-from labkit.practice.drills.catalog import KINDS
+from labkit.practice.drills.catalog import FAULTS, INCIDENT_OF
 from labkit.practice.drills.catalog.shop import PAGE
 from labkit.practice.drills.drill import Drill, topic_of_fault
+from labkit.practice.drills.incident_file import load_incidents
 from labkit.practice.drills.runner import Runner
 from labkit.progress.review import Card, record_result
 from labkit.views.common.style import as_code, with_style
@@ -55,6 +57,7 @@ __all__ = [
     "say",
     "seed_of",
     "show_checklist",
+    "stored_drill",
     "update_start_page",
     "working_directory",
 ]
@@ -67,7 +70,21 @@ _LABEL = re.compile(r"^(Task|Report|Earlier report|Evidence):")
 
 def is_known(names: Sequence[object]) -> bool:
     """Return whether stored names are those of faults of this release."""
-    return bool(names) and all(isinstance(name, str) and name in KINDS for name in names)
+    known = FAULTS.keys() | INCIDENT_OF.keys()
+    return bool(names) and all(isinstance(name, str) and name in known for name in names)
+
+
+def stored_drill(state: Mapping[str, Any]) -> Drill | None:
+    """Return the drill of the stored state of `drill`, or None if it is not known."""
+    names = tuple(state.get("names", ()))
+    if state.get("file"):  # an instructor tries a variant of their own
+        incident = load_incidents(Path(state["file"])).get(state["incident"])
+        if incident is None or names[0] not in incident.variants:
+            return None
+        return Drill(state["seed"], names, state["suffix"], declared_in=incident)
+    if not is_known(names):
+        return None
+    return Drill(state["seed"], names, state.get("suffix", ""), not state.get("in_state"))
 
 
 def seed_of(call: Call) -> int:
@@ -97,10 +114,12 @@ def as_magics(script: str) -> str:
 
 def from_outside(script: str) -> str:
     """Return a script that names the drill's directory wherever it relied on running there."""
+    script = textwrap.dedent(script).strip("\n")
     if "<directory>" not in script:
         script = script.replace(" compose ", " compose --project-directory <directory> ")
     script = re.sub(r"(?m)^(docker build(?: .*)?) \.$", r"\1 <directory>", script)
     script = re.sub(r"(kubectl.* (?:-k|kustomize)) (?!<directory>)", r"\1 <directory>/", script)
+    script = re.sub(r"(?m)^(kubectl(?: -n \S+)? apply -f) (?![-<])", r"\1 <directory>/", script)
     return re.sub(r"--env-file (?!<directory>)", "--env-file <directory>/", script)
 
 
@@ -163,7 +182,8 @@ def open_runner(call: Call, drill: Drill, parent: str) -> Iterator[Runner]:
         if not inherited.is_in_lesson():
             inherited.set_aside()
         client = Client.from_environment()
-        works_on_nodes = drill.is_incident and drill.scenario.name == "swarm"
+        is_on_swarm = drill.is_incident and drill.scenario.platform == "swarm"
+        works_on_nodes = is_on_swarm or "nodes" in drill.needs
         if not (client.is_local_lab or (works_on_nodes and client.lab_node)):
             raise Conflict(
                 "drills run on the lab host, but docker points at another engine",
@@ -211,7 +231,7 @@ def is_gone(call: Call, runner: Runner) -> bool:
 
     A stopped cluster is started, and the drill's pods get time to run again.
     """
-    if runner.drill.scenario.name != "kubernetes":
+    if runner.drill.scenario.platform != "kubernetes":
         return not runner.has_docker_objects()
     state = call.client.json("GET", "/v1/kube")["state"]
     if state == "absent":
@@ -275,13 +295,14 @@ def describe(call: Call, drill: Drill, parent: str, observation: str = "") -> st
     has_outage = any(fault.breaks is PAGE for fault in drill.faults)
     for fault in drill.faults:
         is_masked = has_outage and fault.breaks is not PAGE
-        label = "Task" if fault.is_task else "Earlier report" if is_masked else "Report"
-        if (line := f"{label}: {fault.report or fault.breaks.symptom}") not in lines:
+        label = "Task" if drill.is_task else "Earlier report" if is_masked else "Report"
+        if (line := f"{label}: {fault.statement}") not in lines:
             lines.append(line)
     if observation:
         lines += ["What a visitor got:", textwrap.indent(observation, "    ")]
     if scenario.visit:
-        lines += ["", "To visit the shop:", f"    {as_typed(call, drill.visit)}"]
+        subject = "it" if drill.incident and drill.incident.file else "the shop"
+        lines += ["", f"To visit {subject}:", f"    {as_typed(call, from_outside(drill.visit))}"]
     if drill.is_by_hand:
         lines.append(
             "Its containers were started by hand, and there is no script for that. The image and "
@@ -290,7 +311,7 @@ def describe(call: Call, drill: Drill, parent: str, observation: str = "") -> st
     elif scenario.redeploy:
         lines += [
             "It was deployed from the files in <directory>. After you change them:",
-            textwrap.indent(as_typed(call, scenario.redeploy), "    "),
+            textwrap.indent(as_typed(call, from_outside(scenario.redeploy)), "    "),
         ]
     lines += ["", "When you are done, all of this must hold:"]
     lines += [f"  - {requirement.title}" for requirement in drill.requirements]

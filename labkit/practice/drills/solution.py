@@ -7,20 +7,22 @@ import textwrap
 
 from labkit.commands.grammar.tree import Call
 from labkit.practice.drills import session
-from labkit.practice.drills.drill import Drill
-from labkit.practice.drills.model import Fault
+from labkit.practice.drills.drill import Drill, Problem
+from labkit.practice.drills.model import BuildTask
 from labkit.practice.drills.runner import Runner, replacement_script
+from labkit.practice.drills.scene import Variant
 from labkit.practice.drills.session import say
 
-__all__ = ["command", "lesson", "replay", "show_solution", "solve"]
+__all__ = ["command", "difference", "lesson", "replay", "run_diagnosis", "show_solution", "solve"]
 
 _OUTPUT_LINES = 14
 
 
-def lesson(drill: Drill, fault: Fault) -> str:
+def lesson(drill: Drill, fault: Problem) -> str:
     """Return a fault's cause, and the chapter that teaches it."""
-    cause = "" if fault.is_task else f"Cause: {drill.fill(fault.cause)}\n"
-    chapter = session.chapter_title(fault.chapter)
+    cause = "" if isinstance(fault, BuildTask) else f"Cause: {drill.fill(fault.cause)}\n"
+    source = drill.incident if isinstance(fault, Variant) else fault
+    chapter = session.chapter_title(source.chapter) if source else ""
     return f"{cause}Taught in chapter {chapter}." if chapter else cause.strip()
 
 
@@ -44,11 +46,11 @@ def show_solution(
     [fault] = drill.faults
     say(call, lesson(drill, fault))
     if diagnosis:
-        show("Diagnosis:", fault.diagnose, diagnosis)
+        show("Diagnosis:", drill.injected[0].diagnose, diagnosis)
     script = fault.repair or (replacement_script(drill) if drill.is_by_hand else "")
-    if not script or (fault.healthy and fault.is_task):
-        say(call, "Change:", textwrap.indent(_difference(drill), "    "))
-    show("Solution:" if fault.is_task else "Repair:", script or drill.scenario.redeploy, result)
+    if not script or (isinstance(fault, BuildTask) and fault.healthy):
+        say(call, "Change:", textwrap.indent(difference(drill), "    "))
+    show("Solution:" if drill.is_task else "Repair:", script or drill.scenario.redeploy, result)
     say(call, "")
 
 
@@ -59,16 +61,21 @@ def replay(call: Call, runner: Runner, parent: str) -> None:
 
 def solve(runner: Runner) -> tuple[str, str]:
     """Build, solve and remove a drill of one kind. Return the output of diagnosis and repair."""
-    [fault] = runner.drill.faults
     runner.ensure_unused()
     try:
         runner.build()
-        return runner.run(fault.diagnose, check=False), runner.repair()
+        return run_diagnosis(runner), runner.repair()
     finally:
         runner.remove()
 
 
-def _difference(drill: Drill) -> str:
+def run_diagnosis(runner: Runner) -> str:
+    """Return the output of a drill's diagnosis. A build-it task has none."""
+    return "".join(runner.run(fault.diagnose, check=False) for fault in runner.drill.injected)
+
+
+def difference(drill: Drill) -> str:
+    """Return the lines of the files that the repair removes and adds."""
     broken, healthy = drill.files(broken=True), drill.files(broken=False)
     return "\n".join(
         f"{name}: {line}"

@@ -1,17 +1,24 @@
-"""Which variant of an incident a seed selects: today, and in 0.8.0, which recorded none."""
+"""The variants of an incident that an edition of an exercise offers, and each seed's."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import itertools
+from dataclasses import dataclass
+from pathlib import Path
 from random import Random
 
-from labkit.lesson_labs.incident_records import Variant
-from labkit.practice.drills.model import Incident
+from labkit.base.errors import NotFound
+from labkit.coursefiles.incident_files import INCIDENTS_FILE, read_variant_lists
+from labkit.lesson_labs.incident_records import VariantRecord
+from labkit.practice.drills.catalog import INCIDENTS
+from labkit.practice.drills.drill import Drill
+from labkit.practice.drills.incident_file import load_incidents
+from labkit.practice.drills.scene import Incident
 
-__all__ = ["doubt_about", "resolve_variant"]
+__all__ = ["Offer", "find_offer"]
 
-# The variants of 0.8.0, in its order. Students' marks depend on this table, so it never changes.
-_RELEASED = {
+# The lists of 0.8.0, whose exercises have none. Marks depend on this table, so it never changes.
+_FIRST_LISTS = {
     "access": "access-binding-subject access-borrowed-account access-read-only-root "
     "access-admission",
     "builds": "builds-stage-path builds-ignored-file builds-argument-scope "
@@ -69,41 +76,70 @@ _RELEASED = {
 }
 
 
-def _selected_variant(incident: Incident, seed: int) -> Variant:
-    """Return the variant that a student with this seed gets if they start the incident now."""
-    return _draw(incident.name, incident.kinds, seed)
+@dataclass(frozen=True)
+class Offer:
+    """An incident, with the `names` of the variants among which a seed selects."""
+
+    incident: Incident
+    names: tuple[str, ...]
+    folder: Path | None = None
+    """The exercise that lists them, if any."""
+
+    def selected(self, seed: int) -> VariantRecord:
+        """Return the variant that a seed selects."""
+        # With the name, students who share one exercise's variant do not share all the others.
+        random = Random(f"incident {self.incident.name} {seed}")  # noqa: S311 - must be repeatable
+        return VariantRecord(seed, random.choice(self.names), random.randrange(10**9))
+
+    def seed_of(self, variant: str) -> int:
+        """Return the lowest positive seed that selects one of the `names`."""
+        assert variant in self.names
+        return next(seed for seed in itertools.count(1) if self.selected(seed).name == variant)
+
+    def drill(self, seed: int, recorded: VariantRecord | None = None) -> Drill:
+        """Return a student's variant. A record counts if it is of this seed, and can be built."""
+        if recorded is None or recorded.seed != seed or recorded.name not in self.incident.variants:
+            recorded = self.selected(seed)
+        incident = self.incident
+        return Drill(recorded.values_seed, (recorded.name,), incident.suffix, declared_in=incident)
+
+    def doubt_about(self, seed: int, recorded: VariantRecord | None) -> str:
+        """Return why a hand-in's record cannot be believed, or "". A student can edit it."""
+        selected = self.selected(seed)
+        if recorded is None or not recorded.name or recorded.seed != seed or recorded == selected:
+            return ""
+        name = recorded.name
+        if name not in self.incident.variants:
+            problem = f"the unknown variant {name!r}, and is graded with {selected.name}"
+        elif name == selected.name:
+            problem = f"other values for {name} than its seed selects, and is graded with them"
+        else:
+            problem = (
+                f"the variant {name}, and is graded with it, but its seed selects {selected.name}"
+            )
+        return f"the hand-in records {problem}; it was edited, or made by another release of labkit"
 
 
-def _released_variant(incident: Incident, seed: int) -> Variant:
-    """Return the variant that this seed selected in 0.8.0, or for a newer incident today's."""
-    return _draw(incident.name, _RELEASED.get(incident.name, "").split() or incident.kinds, seed)
+def find_offer(name: str, folder: Path | None = None) -> Offer:
+    """Return an incident as the exercise in `folder` offers it. Raises LabkitError.
 
-
-def resolve_variant(incident: Incident, seed: int, recorded: Variant | None) -> Variant:
-    """Return a student's variant. A record counts if it is of this seed, and can be built."""
-    if recorded is None or recorded.seed != seed:
-        return _selected_variant(incident, seed)
-    return recorded if recorded.name in incident.kinds else _released_variant(incident, seed)
-
-
-def doubt_about(incident: Incident, seed: int, recorded: Variant | None) -> str:
-    """Return why a hand-in's record cannot be believed, or "". A student can edit it."""
-    selections = (_selected_variant(incident, seed), _released_variant(incident, seed))
-    if recorded is None or not recorded.name or recorded.seed != seed or recorded in selections:
-        return ""
-    if recorded.name not in incident.kinds:
-        problem = f"the unknown variant {recorded.name!r}, and is graded with {selections[1].name}"
-    elif recorded.name == selections[0].name:
-        problem = f"other values for {recorded.name} than its seed selects, and is graded with them"
-    else:
-        problem = (
-            f"the variant {recorded.name}, and is graded with it, but its seed selects "
-            f"{selections[0].name}"
+    The exercise's own incident comes first, so labkit can add one of the same name.
+    """
+    listed = read_variant_lists(folder).get(name) if folder else None
+    own = load_incidents(folder / INCIDENTS_FILE) if folder and listed else {}
+    incident = own.get(name) or INCIDENTS.get(name)
+    if incident is None:
+        raise NotFound(
+            f"there is no incident {name!r}",
+            hint=f"an exercise declares its own in {INCIDENTS_FILE}, and lists it under [variants] "
+            f"in exercise.toml. labkit has: {', '.join(INCIDENTS)}",
         )
-    return f"the hand-in records {problem}; it was edited, or made by another release of labkit"
-
-
-def _draw(incident: str, kinds: Sequence[str], seed: int) -> Variant:
-    # With the name, two students who share one exercise's variant do not share all the others.
-    random = Random(f"incident {incident} {seed}")  # noqa: S311 - must be repeatable
-    return Variant(seed, random.choice(kinds), random.randrange(10**9))
+    for variant in listed or ():
+        if variant not in incident.variants:
+            raise NotFound(
+                f"exercise.toml lists the variant {variant!r}, which the incident {name} lacks",
+                hint=f"it has: {', '.join(incident.variants)}",
+            )
+    if listed:
+        return Offer(incident, listed, folder)
+    return Offer(incident, tuple(_FIRST_LISTS.get(name, "").split() or incident.variants))

@@ -29,7 +29,7 @@ def lab(tmp_path, monkeypatch, capsys):
         checks = [Check("", lab.function, drill.fill(goal.title)) for goal in drill.requirements]
         runner = SimpleNamespace(check=lambda: evaluate_all(checks, None), observation="")
         runner.ensure_unused = runner.build = runner.run = lambda *_, **__: ""
-        runner.drill, runner.missing_feature = drill, lambda fault: fault.needs_memory_limit
+        runner.drill, runner.missing_feature = drill, lambda needs: "memory" in needs
         runner.world = SimpleNamespace(require_user_ids=lambda: None)
         return nullcontext(runner)
 

@@ -20,10 +20,12 @@ from labkit.grading.runner import Grader
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
 from labkit.judging.checks import expect
 from labkit.judging.exercise import Exercise
-from labkit.lesson_labs.incident_records import Variant
+from labkit.lesson_labs.incident_records import VariantRecord
+from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import debrief, drill_of, evidence_of, hint_texts
-from labkit.practice.drills.model import Goal, Scenario
+from labkit.practice.drills.model import Goal
+from labkit.practice.drills.scene import Scene
 from tests.unit.gradebook.pages.pages import parse, text
 from tests.unit.gradebook.test_grade_sheets import MOODLE
 from tests.unit.gradebook.test_gradebook import rows
@@ -45,8 +47,9 @@ class ShopLab(FakeLab):
     def run(self, source, timeout_s, on_check):
         return super().run(source if source.startswith("record") else "", timeout_s, on_check)
 
-    def world(self, seed=0, variants=None):
+    def world(self, seed=0, variants=None, exercise=None):
         world = super().world(seed)
+        world.exercise = exercise
         world.variants, world.require_user_ids = variants or {}, bool
         return world
 
@@ -57,12 +60,8 @@ class ShopLabs(FakeLabs):
         return self.opened[-1]
 
 
-def shop_verdicts(drill, world):
-    unmet = world.answer("unmet")
-    return [
-        expect(goal.title not in unmet, expected=goal.title, found="no")
-        for goal in drill.requirements
-    ]
+def judge_shop(goal, app):
+    return expect(goal.title not in app.world.answer("unmet"), expected=goal.title, found="no")
 
 
 @pytest.fixture
@@ -82,15 +81,15 @@ def course(classroom, monkeypatch):
     monkeypatch.setattr(Grader, "_own_failure", lambda *_: "")
     goals = property(lambda drill: [drill.faults[0].breaks, OLD_GOAL, NEW_GOAL])
     monkeypatch.setattr(Drill, "requirements", goals)
-    monkeypatch.setattr(Drill, "verdicts", shop_verdicts)
+    monkeypatch.setattr(Goal, "verdict", judge_shop)
     monkeypatch.setattr(Drill, "disturbances", [])
-    monkeypatch.setattr(Scenario, "loss", property(lambda _: None))
+    monkeypatch.setattr(Scene, "loss", property(lambda _: None))
     return classroom
 
 
 def variant_of(seed):
     drill = drill_of("volumes", seed)
-    return Variant(seed, drill.names[0], drill.seed)
+    return VariantRecord(seed, drill.names[0], drill.seed)
 
 
 def hand_in(room, student, seed, *, unmet=(), saved=None, receipt=None, answer="", is_old=False):
@@ -112,7 +111,7 @@ def hand_in(room, student, seed, *, unmet=(), saved=None, receipt=None, answer="
     for raw, cell in zip(document["cells"], room.notebook.cells, strict=True):
         raw["source"] = sources.get(cell.grade_id) or cell.source
         if cell.id == "incident" and saved:
-            entry = asdict(saved) if isinstance(saved, Variant) else saved
+            entry = asdict(saved) if isinstance(saved, VariantRecord) else saved
             raw["outputs"] = [{"metadata": {"labkit": {"variants": {"volumes": entry}}}}]
     folder = Path("handed-in", student)
     folder.mkdir(parents=True, exist_ok=True)
@@ -138,12 +137,12 @@ def test_the_grader_builds_and_judges_the_recorded_variant_in_a_later_catalogue(
     hand_in(course, "bare", MOUNT[0], saved=recorded)
     hand_in(course, "packed", MOUNT[1], receipt=Receipt(variants={"volumes": variant_of(MOUNT[1])}))
     hand_in(course, "released", MOUNT[2])
-    incident = grade_cli.INCIDENTS["volumes"]
-    monkeypatch.setattr(incident, "kinds", incident.kinds[::-1])
+    incident = INCIDENTS["volumes"]
+    monkeypatch.setattr(incident, "variants", dict(reversed(incident.variants.items())))
     for row in grades(course).values():
         assert (row.score, row.variants) == (4, ["volumes-mount-point"])
         assert not reasons(row, "variant")
-    [file] = course.shops.opened[0].attachments
+    _, file = course.shops.opened[0].attachments
     assert json.loads(file.data) == {"volumes": asdict(recorded)}
 
 

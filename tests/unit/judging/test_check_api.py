@@ -23,7 +23,7 @@ from labkit.judging.checks import replaced_checks, total_weight
 from labkit.practice.drills.model import Goal
 
 # test_docs.py ensures that the manual has each name that these modules export.
-PUBLIC = ("labkit", "labkit.checks", "labkit.controller", "labkit.isolation")
+PUBLIC = ("labkit", "labkit.checks", "labkit.controller", "labkit.incidents", "labkit.isolation")
 SERVICE = {"Spec": {"TaskTemplate": {"ContainerSpec": {"Image": "redis"}}}}
 WORLD = SimpleNamespace(
     find=lambda _: None,

@@ -129,8 +129,8 @@ def test_a_line_is_read_as_its_command_and_flags(line, expected):
 def test_the_chapters_teach_what_every_variant_needs(folder):
     needed = {}
     for name in incidents_of(folder):
-        for scenario in INCIDENTS[name].scenarios:
-            for fault in scenario.faults:
+        for scene in INCIDENTS[name].scenes:
+            for fault in scene.variants:
                 # The incident's report gives the command that deploys edited files.
                 script = f"{fault.diagnose}\n{fault.evidence.command}\n{fault.repair}"
                 for line, _ in command_lines(script):

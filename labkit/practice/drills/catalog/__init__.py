@@ -13,7 +13,7 @@ from labkit.practice.drills.catalog.running_state import COMPOSE_FAULTS, DOCKER_
 from labkit.practice.drills.catalog.starters import STARTERS
 from labkit.practice.drills.catalog.swarm import SWARM
 
-__all__ = ["FAULTS", "INCIDENTS", "KINDS", "NEWER_FAULTS", "SCENARIOS"]
+__all__ = ["FAULTS", "INCIDENTS", "INCIDENT_OF", "NEWER_FAULTS", "SCENARIOS"]
 
 SCENARIOS = (
     replace(DOCKER, faults=DOCKER.faults + DOCKER_FAULTS),
@@ -29,10 +29,5 @@ FAULTS = {
     for fault in scenario.faults
 }
 """Each fault with its scenario, by name. Learners' progress is stored under these names."""
-KINDS = FAULTS | {
-    fault.name: (scenario, fault)
-    for incident in INCIDENTS.values()
-    for scenario in incident.scenarios
-    for fault in scenario.faults
-}
-"""Those, and the variants of the exercises' incidents, which no drill or exam draws at random."""
+INCIDENT_OF = {name: incident for incident in INCIDENTS.values() for name in incident.variants}
+"""The incident of each variant, by the variant's name. No drill or exam draws these at random."""

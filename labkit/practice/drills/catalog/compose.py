@@ -216,6 +216,7 @@ _FAULTS = (
 
 COMPOSE = Scenario(
     name="compose",
+    platform="compose",
     description="In the Compose project <app>, the service <web_service> serves the shop on port "
     "<port> and calls the service <api_service>.",
     files={

@@ -332,7 +332,7 @@ _FAULTS = (
           "Read the whole STATUS column.",
           "docker ps --filter name=<api>", "Paused",
           after=f"{AWAIT_API}\ndocker pause <api>",
-          repair="docker unpause <api>", alone=True,
+          repair="docker unpause <api>", alone=True, needs=("freezer",),
           relapse=Relapse.of_container(
               "<api>", f"docker start <api>\n{AWAIT_API}\ndocker pause <api>", is_resumed=True),
           in_state=True, spares_web=True,

@@ -64,6 +64,7 @@ def _scenario(
     first = replace(goals[0], symptom=assignment)
     return Scenario(
         name="kubernetes",
+        platform="kubernetes",
         description="Work in the namespace <app>.",
         files=files or {},
         prepare=f"kubectl create namespace <app>\n{setup}",
@@ -788,6 +789,7 @@ EXAM_TASKS = (
               _routes("A request with the header reaches <api>", "<token>", "--header 'X-Track: <item>'"),
               _routes("Other requests reach <web>", "<first_order>", "", "--header 'X-Track: other'"),
               setup=_apply(_server("<web>", "<first_order>"), _server("<api>", "<token>"), _CLIENT) + _PODS_READY + _apply(GATEWAY.removeprefix("---\n")),
+              needs=("gateway",),
               repair=_apply("apiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nmetadata: {name: tracks}\nspec:\n  parentRefs: [{name: edge}]\n  hostnames: [<app>.test]\n  rules:\n"
                             "    - {matches: [{headers: [{name: X-Track, value: <item>}]}], backendRefs: [{name: <api>, port: 80}]}\n    - {backendRefs: [{name: <web>, port: 80}]}\n")),
     _scenario("kube-expose", "17", "networking",

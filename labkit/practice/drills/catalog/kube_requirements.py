@@ -34,6 +34,7 @@ from labkit.practice.drills.catalog.shop import (
     expect_none,
     expect_order,
     notices_outage,
+    shop_url,
     tokens_of,
 )
 from labkit.practice.drills.model import App, Disturbance, Goal, Shell, fill
@@ -512,7 +513,7 @@ def _judge_sidecar(app: App) -> Iterator[Verdict]:
     exists = any(_instances(app, pod, "audit") for pod in _pods(app, app["api"]))
     yield expect(exists, expected="a container named audit", found="there is no such container")
     order = secrets.token_hex(4)
-    yield _visit(app, f"{app.scenario.url}/?{order}")
+    yield _visit(app, f"{shop_url(app)}/?{order}")
     yield eventually(is_logged, 3)  # tail -F looks for new lines once a second
 
 

@@ -24,7 +24,7 @@ def _judge_catalog(app: App) -> Iterator[Verdict]:
     for result in app.run("api", 'echo "${CATALOG:-/app/catalog.txt}"'):
         path = result.stdout.strip()
         yield expect(path == "/app/catalog.txt", expected="/app/catalog.txt", found=path)
-    name = f"{app['api']}-1" if app.scenario.name == "compose" else app["api"]
+    name = f"{app['api']}-1" if app.scenario.platform == "compose" else app["api"]
     paths = {change["Path"] for change in app.world.changes(name)}
     paths |= {mount["Destination"] for mount in app.world.inspect(name)["Mounts"]}
     yield expect(
@@ -168,7 +168,7 @@ _COMPOSE = (
           "The API's container is paused: its processes are frozen, and connections hang.",
           "Read the whole STATUS column.",
           "docker compose ps", "Paused", after="docker compose pause <api_service>",
-          repair="docker compose unpause <api_service>", alone=True,
+          repair="docker compose unpause <api_service>", alone=True, needs=("freezer",),
           relapse=Relapse.of_container("<api>-1", f"docker start <api>-1\n{_AWAIT_SERVICE}\ndocker pause <api>-1", is_resumed=True),
           report="The snapshot job broke off last night, and no order has come in since."),
 )

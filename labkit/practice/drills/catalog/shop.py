@@ -7,7 +7,6 @@ import secrets
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from functools import partial
 from pathlib import Path
 from random import Random
 
@@ -21,7 +20,8 @@ from labkit.judging.checks import (
 )
 from labkit.judging.state.commands import recording
 from labkit.judging.state.world import Container
-from labkit.practice.drills.model import App, Companion, Disturbance, Goal, Shell
+from labkit.practice.drills.instances import shells_in
+from labkit.practice.drills.model import App, Companion, Disturbance, Goal, Scenario, Shell
 
 __all__ = [
     "AWAIT_API",
@@ -46,6 +46,7 @@ __all__ = [
     "expect_order",
     "notices_outage",
     "restart_of",
+    "shop_url",
     "token_in_use",
     "tokens_of",
 ]
@@ -193,13 +194,13 @@ def tokens_of(app: App) -> list[str]:
 
 def container_shells(app: App, containers: Iterable[Container]) -> list[Shell]:
     """Return a shell for each of the containers that runs."""
-    shells: list[Shell] = []
-    for container in containers:
-        if container.state == "paused":
-            raise Missing(f"{container.name} runs", found=f"{container.name} is paused")
-        if container.state == "running":
-            shells.append(partial(app.world.exec, container.id))
-    return shells
+    return shells_in(app.world, containers)
+
+
+def shop_url(app: App) -> str:
+    """Return the address of the shop's web tier."""
+    assert isinstance(app.scenario, Scenario)
+    return app.scenario.url
 
 
 def notices_outage(shell: Shell, command: Sequence[str]) -> bool:
@@ -272,7 +273,7 @@ def _judge_page(app: App) -> Iterator[Verdict]:
 
     It goes to the web tier as well as to the proxy, which must not be a way around it.
     """
-    for url in dict.fromkeys([entry_url(app.scenario.url, app.values), app.scenario.url]):
+    for url in dict.fromkeys([entry_url(shop_url(app), app.values), shop_url(app)]):
         order = secrets.token_hex(4)
         page = app.run("client", f"timeout 3 wget -qO- {url}/?{order}")[0]
         error = page.stderr.replace("Terminated", "").strip() or "the request timed out"
@@ -288,7 +289,7 @@ def _judge_page(app: App) -> Iterator[Verdict]:
             expected="the new order in the records of <api>",
             found="the order did not reach <api>",
         )
-    yield app.expect_available(entry_url(app.scenario.url, app.values), "<item> <price>")
+    yield app.expect_available(entry_url(shop_url(app), app.values), "<item> <price>")
 
 
 def _judge_program(app: App) -> Iterator[Verdict]:

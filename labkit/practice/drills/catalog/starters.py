@@ -86,7 +86,7 @@ def _starter(script: str, fault: Fault) -> Scenario:
         shells=lambda app, role: container_shells(app, [app.world.container(app[role])]),
         requirements=(_SELLS,),
         faults=(fault,),
-        needs_user_ids=False,
+        needs=(),
     )
 
 

@@ -244,6 +244,7 @@ EOF
 
 SWARM = Scenario(
     name="swarm",
+    platform="swarm",
     description="The lab host is a swarm of one node. The service <web> serves the shop on port "
     "<port> and calls the service <api>.",
     files={
@@ -255,7 +256,6 @@ SWARM = Scenario(
     },
     prepare=SEED_VOLUME
     + """
-docker swarm init
 docker network create -d overlay --attachable <front>
 docker network create -d overlay <back_options> <back>
 docker config create <app>-server server

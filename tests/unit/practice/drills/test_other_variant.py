@@ -14,7 +14,7 @@ from labkit.practice.drills.incident import REPAIRED_VARIANTS, drill_of
 from labkit.progress.review import Card, record_result
 from labkit.progress.store import save_state
 
-KINDS = set(INCIDENTS["volumes"].kinds)
+KINDS = set(INCIDENTS["volumes"].variants)
 OWN = "volumes-mount-point"  # of seed 1
 
 

@@ -111,7 +111,7 @@ def test_a_seed_determines_the_drill() -> None:
 
 
 def test_drills_grow_with_what_the_learner_has_finished_and_solved() -> None:
-    possible = [name for name, (_, fault) in FAULTS.items() if not fault.needs_freezer]
+    possible = [name for name, (_, fault) in FAULTS.items() if "freezer" not in fault.needs]
     assert FAULTS.keys() - possible == {"paused-container", "compose-paused"}
     short_route = {"00", "02", "05", "07", "08"}
     for seed in range(8):

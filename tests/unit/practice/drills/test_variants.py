@@ -6,14 +6,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.lesson_labs.incident_records import IncidentRecord, Variant, save_incident
+from labkit.lesson_labs.incident_records import IncidentRecord, VariantRecord, save_incident
 from labkit.practice.drills import incident
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.incident import drill_of, evidence_of, own_drill
 from labkit.practice.drills.incident_setup import _earlier_variant
 
 RELEASED = json.loads(Path(__file__).with_name("variants-0.8.0.json").read_text())
-MOUNT_POINT = Variant(1, "volumes-mount-point", drill_of("volumes", 1).seed)
+MOUNT_POINT = VariantRecord(1, "volumes-mount-point", drill_of("volumes", 1).seed)
 
 
 @pytest.fixture(autouse=True)
@@ -24,9 +24,10 @@ def home(tmp_path, monkeypatch):
 
 @pytest.fixture
 def later_catalogue(monkeypatch):
-    """Every seed selects another variant than before."""
+    """Every incident has a further variant, and the others in another order."""
     for each in INCIDENTS.values():
-        monkeypatch.setattr(each, "kinds", [*each.kinds[1:], each.kinds[0]])
+        first, *others = each.variants.items()
+        monkeypatch.setattr(each, "variants", dict([("new", first[1]), *others, first]))
 
 
 def summary(drill):
@@ -35,7 +36,12 @@ def summary(drill):
 
 def world_with(answer, variants=None, seed=1):
     return SimpleNamespace(
-        seed=seed, target="", variants=variants, answer=lambda _: answer, require_user_ids=bool
+        seed=seed,
+        target="",
+        variants=variants,
+        exercise=None,
+        answer=lambda _: answer,
+        require_user_ids=bool,
     )
 
 
@@ -44,6 +50,7 @@ def save(variant):
     save_incident(IncidentRecord("volumes", variant.seed, "07-volumes", "/", [], "", **names))
 
 
+@pytest.mark.usefixtures("later_catalogue")
 @pytest.mark.parametrize("name", RELEASED)
 def test_a_seed_selects_what_it_did_in_the_release(name):
     assert [summary(drill_of(name, seed)) for seed in range(24)] == RELEASED[name]
@@ -56,21 +63,21 @@ def test_a_record_of_the_release_keeps_its_variant_in_a_later_catalogue(name, ho
     for seed, expected in enumerate(RELEASED[name]):
         fields = {"name": name, "seed": seed, "exercise": "", "parent": "/", "subjects": []}
         (home / f"incidents/{name}.json").write_text(json.dumps({**fields, "where_to_look": ""}))
-        assert summary(drill_of(name, seed)) != expected
         assert summary(own_drill(name, seed)) == expected
 
 
-@pytest.mark.usefixtures("later_catalogue")
-def test_check_hint_and_a_new_start_follow_the_record():
+def test_check_hint_and_a_new_start_follow_the_record(tmp_path):
     save(MOUNT_POINT)
     world = world_with("/srv/shop-50415/db/orders")
+    world.exercise = tmp_path
+    (tmp_path / "exercise.toml").write_text('[variants]\nvolumes = ["volumes-owner"]\n')
     assert incident.judge_evidence(world, "volumes").passed
     assert "bakery611" in "".join(incident.hints("volumes", for_evidence=True)(world))
     assert _earlier_variant("volumes") == MOUNT_POINT
 
 
 def test_the_grader_ignores_the_instructors_own_lab():
-    save(Variant(1, "volumes-owner", 5))
+    save(VariantRecord(1, "volumes-owner", 5))
     assert incident.judge_evidence(world_with("/srv/shop-50415/db/orders", {}), "volumes").passed
 
 
@@ -87,4 +94,4 @@ def test_the_saved_notebook_has_the_variant_when_the_lab_is_gone(tmp_path, monke
     folder.mkdir()
     (folder / "07-volumes.ipynb").write_text(json.dumps({"cells": [{"outputs": [output]}]}))
     monkeypatch.chdir(folder)
-    assert _earlier_variant("volumes") == Variant(1, "volumes-owner", 5)
+    assert _earlier_variant("volumes") == VariantRecord(1, "volumes-owner", 5)

@@ -1,7 +1,7 @@
 """The incidents with which the course's exercises end. Each module declares one exercise's.
 
-A seed selects a variant by its position, so a released incident's variants and values never change.
-CONTRIBUTING.md has the steps for adding an incident.
+Each has the form of an instructor's incidents.py. An edition of an exercise lists its variants by
+name, so a released variant and its scene's values never change, and new ones can be added.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import pkgutil
 from importlib import import_module
 
-from labkit.practice.drills.model import Incident
+from labkit.practice.drills.scene import Incident
 
 __all__ = ["INCIDENTS"]
 

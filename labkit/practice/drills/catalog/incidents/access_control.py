@@ -16,14 +16,15 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     patch_pod,
     patch_server,
     safeguard,
-    scenario,
+    shop_scene,
     variant,
     with_volume,
     wrong_value,
 )
 from labkit.practice.drills.catalog.incidents.small_apps import pod_spec_of
 from labkit.practice.drills.catalog.shop import READ_ONLY
-from labkit.practice.drills.model import App, Evidence, Goal, Incident, fill
+from labkit.practice.drills.model import App, Goal, fill
+from labkit.practice.drills.scene import Evidence, Incident
 
 __all__ = ["INCIDENTS"]
 
@@ -114,12 +115,11 @@ _LEAST_PRIVILEGE = Goal(
     "The shop has other permissions than it needs.",
     _judge_permissions,
 )
-_ACCESS = scenario(
+_ACCESS = shop_scene(
     "Three things can refuse: admission, which the ReplicaSet reports, the kernel, which the log "
     "reports, and RBAC. For RBAC, follow the chain from the Pod to its Role.",
     variant(
         "access-binding-subject",
-        "21",
         _LEAST_PRIVILEGE,
         report="A plugin of the shop reads the catalog through the Kubernetes API. That worked "
         "where we tested it, and here it gets 403.",
@@ -134,7 +134,6 @@ _ACCESS = scenario(
     ),
     variant(
         "access-borrowed-account",
-        "21",
         _LEAST_PRIVILEGE,
         report="A penetration tester got a shell in the shop, and from there read all our Secrets.",
         cause="The shop ran with the ServiceAccount of the nightly backup, and not with its own.",
@@ -147,7 +146,6 @@ _ACCESS = scenario(
     ),
     variant(
         "access-read-only-root",
-        "21",
         report="We did what the security scan recommended, and the shop did not come back.",
         cause="The root filesystem was read-only, and the server's cache had no volume.",
         hint="The Pod was admitted, and its container keeps exiting. What does it try to do?",
@@ -166,7 +164,6 @@ _ACCESS = scenario(
     ),
     variant(
         "access-admission",
-        "21",
         report="A developer added something for a quick test. The cluster accepted the manifest, "
         "but the shop has been gone since.",
         cause="The template asked for a port of the node itself, which the namespace's Pod "
@@ -181,9 +178,9 @@ _ACCESS = scenario(
     ),
     manifest=_MANIFEST,
     prepare=f"kubectl label namespace <app> {_ENFORCE}=restricted",
-    requirements=(_LEAST_PRIVILEGE, _ONLY_THE_SHOP, safeguard(_judge_protection)),
+    goals=(_LEAST_PRIVILEGE, _ONLY_THE_SHOP, safeguard(_judge_protection)),
     names={"account": "robot-{}", "role": "grant-{}", "stage": "trial-{}"},
-    needs_user_ids=True,
+    needs=("user-ids",),
 )
 
-INCIDENTS = (Incident("access", _ACCESS),)
+INCIDENTS = (Incident("access", _ACCESS, chapter="21", topic="kubernetes"),)

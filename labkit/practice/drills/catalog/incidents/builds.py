@@ -14,9 +14,9 @@ from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.one_host import (
     draw_numbers,
     expect_own_program,
-    small_scenario,
 )
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -164,11 +164,10 @@ _RENDERED = Goal(
     added_after="0.8.0",
 )
 
-_FAULTS = (
-    Fault(
+_VARIANTS = (
+    Variant(
         "builds-stage-path",
-        "05",
-        _PRINTS,
+        breaks=_PRINTS,
         cause="The last stage copied the sample that comes with the tool, and not its result.",
         hint="Look inside the first stage, with `--target`. Where does the tool write?",
         report="We followed the example in the supplier's manual. Now everything is free.",
@@ -180,12 +179,10 @@ _FAULTS = (
             "/out/<output>/labels",
             f"{_FIRST_STAGE} find /out -name labels",
         ),
-        topic="images",
     ),
-    Fault(
+    Variant(
         "builds-ignored-file",
-        "05",
-        _PRINTS,
+        breaks=_PRINTS,
         cause="The pattern in .dockerignore that keeps the key out of the build context also "
         "matched the prices.",
         hint="The file is in the directory. Is it in the build context?",
@@ -194,12 +191,10 @@ _FAULTS = (
         diagnose=_BUILD,
         shows="no price for",
         evidence=Evidence("At which article's number does the work stop?", "<article>", _BUILD),
-        topic="images",
     ),
-    Fault(
+    Variant(
         "builds-argument-scope",
-        "05",
-        _PRINTS,
+        breaks=_PRINTS,
         cause="An ARG before the first FROM is not set inside a stage, so the tool fell back to "
         "old prices.",
         hint="Read what the tool says during the build; a cached step prints nothing. Which "
@@ -216,12 +211,10 @@ _FAULTS = (
             "<archive>",
             _BUILD,
         ),
-        topic="images",
     ),
-    Fault(
+    Variant(
         "builds-inherited-entrypoint",
-        "05",
-        _PRINTS,
+        breaks=_PRINTS,
         cause="An argument of `docker run` replaces CMD, and goes to the ENTRYPOINT, which the "
         "image had inherited from its base.",
         hint="What happens to CMD when a container gets an argument, and what does the base image "
@@ -235,15 +228,14 @@ _FAULTS = (
             "/bin/start-<program>",
             _PROGRAM,
         ),
-        topic="images",
     ),
 )
 
 INCIDENTS = (
     Incident(
         "builds",
-        small_scenario(
-            "images",
+        Scene(
+            platform="docker",
             description="The image <app>:1 prints a shop's price labels. A supplier's tool, "
             "`render`, makes and seals them during the build.",
             files={
@@ -259,12 +251,14 @@ INCIDENTS = (
             redeploy=_DEPLOY.format("<directory>"),
             first_hint="Follow a price from its file to the label: through the build context, the "
             "output of `docker build --no-cache`, each stage, and the container's command.",
-            requirements=(_PRINTS, _LEAN, _ANY_PRODUCT, _RENDERED),
+            goals=(_PRINTS, _LEAN, _ANY_PRODUCT, _RENDERED),
             loss=loss_of({"the supplier's tool": "(seal <seal>)"}),
-            faults=_FAULTS,
+            variants=_VARIANTS,
             draw=draw_numbers(
                 "supplier", "edition", "output", "article", "archive", "seal", "program"
             ),
         ),
+        chapter="05",
+        topic="images",
     ),
 )

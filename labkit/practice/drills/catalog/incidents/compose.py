@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from pathlib import PurePosixPath
 from random import Random
 
@@ -18,14 +17,14 @@ from labkit.practice.drills.catalog.incidents.probes import (
     succeeds,
 )
 from labkit.practice.drills.catalog.incidents.small_apps import (
-    IN_COMPOSE,
     build_script,
     draw_variable,
     expect_original,
     expect_printed,
     service_container,
 )
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -112,8 +111,8 @@ _SHOWS_PRICE = Goal("The page of <web_service> shows the price", "", _judge_pric
 _CONFIG = "docker compose config"
 _API_LOG = "docker compose logs <api_service>"
 
-_SETTINGS = replace(
-    IN_COMPOSE,
+_SETTINGS = Scene(
+    platform="compose",
     description="In the Compose project <app>, the service <web_service> gets a price from the "
     "service <api_service>, which demands a token.",
     visit=f"docker exec <web>-1 {_VISIT}",
@@ -131,7 +130,7 @@ _SETTINGS = replace(
     redeploy="docker compose --project-directory <directory> up -d",
     first_hint="Start with `ps -a`, `logs` and `config` of docker compose. A file browser may not "
     "show files whose names begin with a dot; `ls -a` does.",
-    requirements=(
+    goals=(
         _SHOWS_PRICE,
         Goal("Only <web_service> publishes its port", "", _judge_ports),
         Goal("Both services run their images' programs", "", _judge_shop_programs),
@@ -144,11 +143,10 @@ _SETTINGS = replace(
     ),
     loss=loss_of_program("<api_service>", "/bin/serve", "<item> <price>"),
     draw=_draw_settings,
-    faults=(
-        Fault(
+    variants=(
+        Variant(
             "settings-unset-variable",
-            "09",
-            _SHOWS_PRICE,
+            breaks=_SHOWS_PRICE,
             report="A new colleague set the project up from our notes, and the page is an error.",
             cause=".env did not define the variable that compose.yaml uses, so Compose put an "
             "empty string in its place.",
@@ -162,10 +160,9 @@ _SETTINGS = replace(
                 f"{_CONFIG} <web_service>",
             ),
         ),
-        Fault(
+        Variant(
             "settings-override-file",
-            "09",
-            _SHOWS_PRICE,
+            breaks=_SHOWS_PRICE,
             report="The page has been an error since a developer deployed from her own checkout.",
             cause="Compose merges compose.override.yaml in by itself, and that file replaced the "
             "API's address.",
@@ -182,10 +179,9 @@ _SETTINGS = replace(
                 f"{_CONFIG} <web_service>",
             ),
         ),
-        Fault(
+        Variant(
             "settings-secret-name",
-            "09",
-            _SHOWS_PRICE,
+            breaks=_SHOWS_PRICE,
             report="The page has been an error since we gave everything simpler names.",
             cause="A secret is mounted under its own name. It was renamed, and the program still "
             "looked for the old file.",
@@ -197,10 +193,9 @@ _SETTINGS = replace(
                 "Which path does a log complain about?", "/run/secrets/<secret>", _API_LOG
             ),
         ),
-        Fault(
+        Variant(
             "settings-profile",
-            "09",
-            _SHOWS_PRICE,
+            breaks=_SHOWS_PRICE,
             report="The deployment reports no error, and yet the page is one.",
             cause="The API belonged to a profile, and such a service starts only on request.",
             hint="Compare the services in the files with those that have a container.",
@@ -345,8 +340,8 @@ _FAILED_RUN = Evidence("What is the number of the run that failed?", "<run>", _L
 _HEALTH = "docker inspect -f '{{json .Config.Healthcheck.Test}}' <app>-web-1"
 _MOUNTS = "docker inspect -f '{{json .Mounts}}' <app>-report-1"
 
-_ROUTINE = replace(
-    IN_COMPOSE,
+_ROUTINE = Scene(
+    platform="compose",
     description="Each morning, the Compose project <app> starts the server web. The job order "
     "places a standing order there, and the job report prints the day's orders from a volume.",
     files={"compose.yaml": _ROUTINE_FILE},
@@ -359,7 +354,7 @@ _ROUTINE = replace(
     redeploy="docker compose --project-directory <directory> up -d --force-recreate",
     first_hint="`ps -a` of docker compose shows how far each service got, and `logs -t` shows what "
     "happened in which order.",
-    requirements=(
+    goals=(
         _REPORTS,
         Goal("That does not depend on luck or on a second attempt", "", _judge_sequence),
         Goal("The services run their images' programs", "", _judge_routine_programs),
@@ -372,11 +367,10 @@ _ROUTINE = replace(
     ),
     loss=loss_of_program("order", "/bin/order", "run <run> failed"),
     draw=_draw_routine,
-    faults=(
-        Fault(
+    variants=(
+        Variant(
             "routine-started-is-not-ready",
-            "09",
-            _REPORTS,
+            breaks=_REPORTS,
             report="There is no report in the morning. When I start it again by hand, it works.",
             cause="A plain `depends_on` waits only until a container has started. The order needs "
             "a health check of web, and the condition service_healthy.",
@@ -386,10 +380,9 @@ _ROUTINE = replace(
             shows="run <run> failed",
             evidence=_FAILED_RUN,
         ),
-        Fault(
+        Variant(
             "routine-health-port",
-            "09",
-            _REPORTS,
+            breaks=_REPORTS,
             report="There has been no report since the server's last upgrade.",
             cause="The health check asked a port on which nothing listens. So web never became "
             "healthy, and the jobs never started.",
@@ -401,10 +394,9 @@ _ROUTINE = replace(
                 "Which number in compose.yaml is behind the fault?", "<wrong_port>", _HEALTH
             ),
         ),
-        Fault(
+        Variant(
             "routine-reversed-jobs",
-            "09",
-            _REPORTS,
+            breaks=_REPORTS,
             report="The milk is delivered every day, but the report never lists it.",
             cause="The dependency pointed the wrong way, so the report ran before the order. It "
             "must wait for the order with service_completed_successfully.",
@@ -419,10 +411,9 @@ _ROUTINE = replace(
             shows="run <run> failed",
             evidence=_FAILED_RUN._replace(command=f"{_LOGS} -t"),
         ),
-        Fault(
+        Variant(
             "routine-mount-point",
-            "09",
-            _REPORTS,
+            breaks=_REPORTS,
             report="The report has been empty since we gave its job a new image.",
             cause="The report had the volume at another path than the one that its program reads.",
             hint="The jobs ran in the right order. Where does the report look for the orders?",
@@ -437,6 +428,6 @@ _ROUTINE = replace(
 )
 
 INCIDENTS = (
-    Incident("settings", _SETTINGS, suffix="a"),
-    Incident("routine", _ROUTINE, suffix="b"),
+    Incident("settings", _SETTINGS, suffix="a", chapter="09", topic="compose"),
+    Incident("routine", _ROUTINE, suffix="b", chapter="09", topic="compose"),
 )

@@ -10,10 +10,10 @@ from labkit.judging.checks import Verdict, expect
 from labkit.practice.drills.catalog.incidents.one_host import (
     draw_numbers,
     expect_status,
-    small_scenario,
 )
 from labkit.practice.drills.catalog.incidents.probes import expect_unchanged, succeeds
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -124,11 +124,10 @@ _READY = Goal(
     lambda app: expect_status(app, "ready"),
 )
 
-_FAULTS = (
-    Fault(
+_VARIANTS = (
+    Variant(
         "confinement-read-only",
-        "03",
-        _READY,
+        breaks=_READY,
         cause="The new version also writes a cache, on the read-only root filesystem. It needed a "
         "second tmpfs.",
         hint="The error names the mechanism. Compare its path with the container's mounts.",
@@ -141,10 +140,9 @@ _FAULTS = (
         repair=f"{_REPLACE} {_WORK} --tmpfs /var/cache/<number> <app>:1",
         keeps=_kept("", _CACHE),
     ),
-    Fault(
+    Variant(
         "confinement-noexec",
-        "03",
-        _READY,
+        breaks=_READY,
         cause="The new version unpacks a program and starts it, which a tmpfs forbids unless it "
         "has the option `exec`.",
         hint="The process owns that file, and has made it executable. Which mount is it on, and "
@@ -158,10 +156,9 @@ _FAULTS = (
         repair=f"{_REPLACE} {_WORK}:exec <app>:1",
         keeps=_kept("exec", _PLUGIN),
     ),
-    Fault(
+    Variant(
         "confinement-capability",
-        "03",
-        _READY,
+        breaks=_READY,
         cause="The new version gives a file to another user, for which even root needs CAP_CHOWN.",
         hint="Two mechanisms give this error. The container has the default seccomp profile, so "
         "what else does this operation need?",
@@ -175,10 +172,9 @@ _FAULTS = (
         repair=f"{_REPLACE} --cap-add CHOWN {_WORK} <app>:1",
         keeps=_kept("CHOWN", _HAND_OVER),
     ),
-    Fault(
+    Variant(
         "confinement-seccomp",
-        "03",
-        _READY,
+        breaks=_READY,
         cause="A custom seccomp profile denied the system calls for a symbolic link, which needs "
         "no capability. Docker's default profile allows them.",
         hint="Two mechanisms give this error, and this operation needs no capability. Read "
@@ -197,8 +193,8 @@ _FAULTS = (
 INCIDENTS = (
     Incident(
         "confinement",
-        small_scenario(
-            "containers",
+        Scene(
+            platform="docker",
             description="The container `<app>` archives a shop's pages. Its restrictions were "
             "chosen for an earlier version of its program, which must run as root.",
             files={"Dockerfile": _DOCKERFILE, "archive": _PROGRAM, "profile.json": _PROFILE},
@@ -206,10 +202,12 @@ INCIDENTS = (
             first_hint="The wording of the error in `docker logs <app>` narrows down the "
             "mechanism. `docker inspect <app>` lists the restrictions under HostConfig: note "
             "them before you replace the container.",
-            requirements=(_READY,),
-            faults=_FAULTS,
+            goals=(_READY,),
+            variants=_VARIANTS,
             draw=draw_numbers("job", "number"),
-            needs_user_ids=True,
+            needs=("user-ids",),
         ),
+        chapter="03",
+        topic="containers",
     ),
 )

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from functools import partial
 from random import Random
 
 from labkit.cluster.raft_simulation.lost_write import play_lost_write
 from labkit.judging.checks import Verdict, expect
-from labkit.practice.drills.catalog.incidents.small_apps import IN_DOCKER
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident, Scenario
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -88,16 +87,15 @@ def _judge_prices(app: App) -> Iterator[Verdict]:
 _PRICES = Goal("Every acknowledged change is in the prices, and no other", "", _judge_prices)
 
 
-def _variant(mistake: str, cause: str, hint: str, pattern: str) -> Scenario:
+def _variant(mistake: str, cause: str, hint: str, pattern: str) -> Scene:
     search = f"{_STEPS_WITH} '{pattern}'"
-    fault = Fault(
+    fault = Variant(
         f"consensus-{mistake}",
-        "11",
-        _PRICES,
-        f"{cause} So the cluster lost a write that it had acknowledged.",
-        hint,
-        f"{_STEPS_WITH} 'propose|done'\ndocker exec <app> price\n{search}",
-        "done",
+        breaks=_PRICES,
+        cause=f"{cause} So the cluster lost a write that it had acknowledged.",
+        hint=hint,
+        diagnose=f"{_STEPS_WITH} 'propose|done'\ndocker exec <app> price\n{search}",
+        shows="done",
         repair="docker exec <app> price <lost_item> <lost_price>",
         report="We changed some prices yesterday. One change was confirmed, but has no effect.",
         evidence=Evidence(
@@ -107,9 +105,8 @@ def _variant(mistake: str, cause: str, hint: str, pattern: str) -> Scenario:
             search,
         ),
     )
-    return replace(
-        IN_DOCKER,
-        name="swarm",
+    return Scene(
+        platform="docker",
         description="A shop stored its prices in a Raft cluster of five servers. The container "
         "<app> has the prices of the last leader, and yesterday's trace in /trace.jsonl. These "
         "commands list the prices, set one, and print the steps that match a regular expression:\n"
@@ -123,12 +120,13 @@ def _variant(mistake: str, cause: str, hint: str, pattern: str) -> Scenario:
             "prices": "<prices>",
             "trace.jsonl": "<trace>",
         },
+        needs=("nodes",),  # its exercise selects the engine of a swarm's manager
         prepare="docker build -q -t <app>:1 .",
         deploy="docker run -d --init --restart always --name <app> --label raft-trace <app>:1",
         first_hint="A client's write is a `propose`, and a note says if it was told `done`. Find "
         "the one that is lost. Then test the elections and commits around it against each rule.",
-        requirements=(_PRICES,),
-        faults=(fault,),
+        goals=(_PRICES,),
+        variants=(fault,),
         draw=partial(_draw, mistake),
     )
 
@@ -160,5 +158,7 @@ INCIDENTS = (
             "Which servers replied to the leader of the lost write, and which terms had they seen?",
             '"term":[1-9]',
         ),
+        chapter="11",
+        topic="swarm",
     ),
 )

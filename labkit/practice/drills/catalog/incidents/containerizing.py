@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from random import Random
 
 from labkit.judging.checks import Verdict, expect
 from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.probes import succeeds
 from labkit.practice.drills.catalog.incidents.small_apps import (
-    IN_COMPOSE,
     draw_variable,
     expect_printed,
     service_container,
 )
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -194,8 +193,8 @@ _MISSING = "What is the server missing? Give only its name or path, as the log d
 _RUN = "docker compose run --rm migrate"
 _DUMPS = f"{_RUN} grep -r . /dumps"
 
-_CONTAINERIZING = replace(
-    IN_COMPOSE,
+_CONTAINERIZING = Scene(
+    platform="compose",
     description="The Compose project <app> runs a booking system, which has a README.",
     visit=f"docker exec <web>-1 {_VISIT}",
     files={
@@ -216,7 +215,7 @@ _CONTAINERIZING = replace(
     redeploy="docker compose --project-directory <directory> up -d --build",
     first_hint="Read the logs of both services. Then compare what the README says that the "
     "programs need with what a container has: `docker compose run --rm` can show you.",
-    requirements=(
+    goals=(
         _LISTS,
         Goal("The whole program comes from the image, unchanged", "", _judge_image),
         Goal("The server starts after the migrations", "", _judge_migrations),
@@ -230,11 +229,10 @@ _CONTAINERIZING = replace(
     ),
     loss=loss_of({"the latest booking": "<booking> chess"}),
     draw=_draw,
-    faults=(
-        Fault(
+    variants=(
+        Variant(
             "bookings-final-stage",
-            "25",
-            _LISTS,
+            breaks=_LISTS,
             report="We made the image much smaller, and now there is no page.",
             cause="The build stage generated the static files, but the final stage did not copy "
             "them.",
@@ -244,10 +242,9 @@ _CONTAINERIZING = replace(
             shows="heading.txt is missing",
             evidence=Evidence(_MISSING, "/app/<assets>/heading.txt", _LOG),
         ),
-        Fault(
+        Variant(
             "bookings-ignored-migration",
-            "25",
-            _LISTS,
+            breaks=_LISTS,
             report="The new version works on my laptop, but there is no page in the container.",
             cause="A pattern in .dockerignore also matched the newest migration, so the image "
             "lacked it, and migrate succeeded without it.",
@@ -258,10 +255,9 @@ _CONTAINERIZING = replace(
             shows="<column> is missing",
             evidence=Evidence(_MISSING, "<column>", "docker compose logs"),
         ),
-        Fault(
+        Variant(
             "bookings-dotenv",
-            "25",
-            _LISTS,
+            breaks=_LISTS,
             report="We copied all files from the old server as they were, and there is no page.",
             cause="Compose reads .env only to fill in `${…}`. Its variables reach a container "
             "through `env_file` or `environment`.",
@@ -271,10 +267,9 @@ _CONTAINERIZING = replace(
             shows="<variable> is missing",
             evidence=Evidence(_MISSING, "<variable>", _LOG),
         ),
-        Fault(
+        Variant(
             "bookings-emptied-database",
-            "25",
-            _LISTS,
+            breaks=_LISTS,
             report="A colleague wanted to cancel one booking, and now the page lists none.",
             cause="The rows were deleted, and the newest dump was empty. The one before it had an "
             "earlier version's columns, so it needed the migrations after the restore.",
@@ -289,4 +284,4 @@ _CONTAINERIZING = replace(
     ),
 )
 
-INCIDENTS = (Incident("containerizing", _CONTAINERIZING),)
+INCIDENTS = (Incident("containerizing", _CONTAINERIZING, chapter="25", topic="compose"),)

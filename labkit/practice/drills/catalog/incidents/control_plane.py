@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from random import Random
 from typing import Any
 
@@ -19,8 +18,8 @@ from labkit.practice.drills.catalog.incidents.kube_damage import (
     has_object,
     restore_cluster,
 )
-from labkit.practice.drills.catalog.incidents.small_apps import IN_KUBERNETES
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -207,16 +206,15 @@ _QUESTION = "An error names something that does not exist. What is its name, wit
 
 def _manifest_fault(
     name: str, *, cause: str, hint: str, edit: str, look: str, value: str, repair: str
-) -> Fault:
+) -> Variant:
     """Declare a fault in a static Pod. The arguments `edit` and `repair` are those of sed."""
-    return Fault(
+    return Variant(
         name,
-        "24",
-        _RUNS,
-        cause,
-        hint,
-        f"{_OVERVIEW}\n{look}",
-        value,
+        breaks=_RUNS,
+        cause=cause,
+        hint=hint,
+        diagnose=f"{_OVERVIEW}\n{look}",
+        shows=value,
         # The component that is being replaced must not see the Deployment.
         after=f"{_SED} {edit}\nlabkit until {value} -- {look}\n{_DEPLOY}",
         repair=f"{_SED} {repair}",
@@ -228,7 +226,7 @@ def _manifest_fault(
 
 _REPORT = "Our Deployment was accepted after last night's maintenance, but nothing of it runs."
 _EVENTS = "kubectl -n <app> describe replicasets"
-_FAULTS = (
+_VARIANTS = (
     _manifest_fault(
         "control-plane-kubeconfig",
         cause="The scheduler's manifest named a kubeconfig that does not exist, so the scheduler "
@@ -263,15 +261,15 @@ _FAULTS = (
         value="<lease_namespace>",
         repair=f"-e /<lease_namespace>/d -e s/leader-elect=true/leader-elect=false/ {_CONTROLLERS}",
     ),
-    Fault(
+    Variant(
         "control-plane-webhook",
-        "24",
-        _RUNS,
-        "An admission webhook's Service was gone, and its failure policy refused every new Pod.",
-        "The ReplicaSet exists, and its events say why it has no Pods. It waits longer after each "
-        "failure, so follow your repair with `kubectl rollout restart`.",
-        f"{_OVERVIEW}\n{_EVENTS}",
-        "failed calling webhook",
+        breaks=_RUNS,
+        cause="An admission webhook's Service was gone, and its failure policy refused every new "
+        "Pod.",
+        hint="The ReplicaSet exists, and its events say why it has no Pods. It waits longer after "
+        "each failure, so follow your repair with `kubectl rollout restart`.",
+        diagnose=f"{_OVERVIEW}\n{_EVENTS}",
+        shows="failed calling webhook",
         edit=("failurePolicy: Ignore", "failurePolicy: Fail"),
         after="labkit until webhook -- "
         f"kubectl -n <app> run trial --image busybox --dry-run=server\n{_DEPLOY}",
@@ -284,13 +282,13 @@ _FAULTS = (
     ),
 )
 
-_SCENARIO = replace(
-    IN_KUBERNETES,
+_SCENE = Scene(
+    platform="kubernetes",
+    needs=("upstream-kubernetes",),
     description="The Deployment <web> is in the namespace <app>. The cluster has the upstream "
     "control plane, on the node kube-1.",
     files={"workload.yaml": _WORKLOAD, "rule.yaml": _RULE},
     prepare=f"""
-labkit kube start --upstream
 {_SAVE_MANIFESTS}
 kubectl create namespace <app>
 labkit until serviceaccount/default -- kubectl -n <app> get serviceaccounts -o name
@@ -298,8 +296,7 @@ labkit until serviceaccount/default -- kubectl -n <app> get serviceaccounts -o n
     deploy="kubectl create -f rule.yaml",
     first_hint="From a Deployment to a running container, each step is the work of one component. "
     "Find the first step that is missing in the namespace <app>, and then look in kube-system.",
-    shells=lambda _app, _role: [],
-    requirements=(
+    goals=(
         _RUNS,
         Goal(
             "The control plane is healthy, and no rule of the cluster is lost", "", _judge_cluster
@@ -309,10 +306,16 @@ labkit until serviceaccount/default -- kubectl -n <app> get serviceaccounts -o n
     ),
     loss=first_loss(deleted_deployment("<web>"), _lost_rule),
     restoration=_restore,
-    faults=_FAULTS,
+    variants=_VARIANTS,
     draw=_draw,
 )
 
 INCIDENTS = (
-    Incident("control-plane", _SCENARIO, subjects=("kube-scheduler", "kube-controller-manager")),
+    Incident(
+        "control-plane",
+        _SCENE,
+        subjects=("kube-scheduler", "kube-controller-manager"),
+        chapter="24",
+        topic="kubernetes",
+    ),
 )

@@ -21,12 +21,13 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     edited,
     once_met,
     run_in_client,
-    scenario,
+    shop_scene,
     variant,
     with_catalog,
     wrong_value,
 )
-from labkit.practice.drills.model import App, Evidence, Goal, Incident
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident
 
 __all__ = ["INCIDENTS"]
 
@@ -109,12 +110,11 @@ _TRUE_REPORT = Goal(
     _judge_report,
     added_after="0.8.0",
 )
-_RELEASES = scenario(
+_RELEASES = shop_scene(
     "List everything in the namespace <app> with `get all`. Which Pods are there, who has created "
     "them, and how do their templates differ?",
     variant(
         "release-rollback",
-        "16",
         report="There were several releases last night. All of them succeeded, and now customers "
         "get an error.",
         cause="The last release but one named a catalog that does not exist, and the last one "
@@ -131,7 +131,6 @@ _RELEASES = scenario(
     ),
     variant(
         "release-never-ready",
-        "16",
         ROLLED_OUT,
         report="The pipeline sent release 2 an hour ago, and is still waiting. We need it today.",
         cause="The new template made the server listen on another port. Its Pod never became "
@@ -146,7 +145,6 @@ _RELEASES = scenario(
     ),
     variant(
         "release-forgotten-canary",
-        "16",
         report="Some customers are charged last year's price. When I try it, it is often right.",
         cause="A forgotten canary still had the label that the Service selects, and so got a share "
         "of the requests.",
@@ -165,7 +163,6 @@ _RELEASES = scenario(
     ),
     variant(
         "release-failed-job",
-        "16",
         must.JOB,
         report="The release is out, but its last step, the Job report, gave no result.",
         cause="The Job connected to a port that the Service does not have. A Job runs only once, "
@@ -180,10 +177,10 @@ _RELEASES = scenario(
         keeps=(once_met(must.JOB, _TRUE_REPORT),),
     ),
     manifest=edited(ONE_TIER, OLD_PRICES),
-    requirements=(ORIGINAL_CATALOG,),
+    goals=(ORIGINAL_CATALOG,),
     names={"draft_key": "draft-{}.txt", "trial": "spring-{}"},
     draw=_draw,
     disturbance=None,
 )
 
-INCIDENTS = (Incident("release", _RELEASES),)
+INCIDENTS = (Incident("release", _RELEASES, chapter="16", topic="kubernetes"),)

@@ -27,7 +27,7 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     patch_server,
     run_in_client,
     safeguard,
-    scenario,
+    shop_scene,
     variant,
     with_variable,
     wrong_value,
@@ -35,7 +35,8 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
 from labkit.practice.drills.catalog.incidents.kube_damage import Loss, is_value_gone
 from labkit.practice.drills.catalog.incidents.small_apps import pod_spec_of
 from labkit.practice.drills.catalog.shop import expect_none
-from labkit.practice.drills.model import App, Evidence, Goal, Incident
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident
 
 __all__ = ["INCIDENTS"]
 
@@ -114,12 +115,11 @@ def _draw_memory(random: Random, _values: Mapping[str, str]) -> dict[str, str]:
 
 
 _KEEPS_NEEDS = (safeguard(_judge_needs),)
-_START = scenario(
+_START = shop_scene(
     "A container that never started has no log. STATUS says which step failed, and the Pod's "
     "events say why.",
     variant(
         "start-memory",
-        "19",
         report="We took over another team's manifest, and the shop has never opened.",
         cause="The Pod requested terabytes of memory, so it fitted on no node.",
         hint="The scheduler says what is short. The Deployment's annotation says what is needed.",
@@ -133,7 +133,6 @@ _START = scenario(
     ),
     variant(
         "start-node-label",
-        "19",
         report="The shop ran in the old cluster. This one has the same hardware, and every node "
         "is approved for it, but it has never opened.",
         cause="The Pod's node selector asked for a label that the new cluster's nodes lacked.",
@@ -148,7 +147,6 @@ _START = scenario(
     ),
     variant(
         "start-secret-key",
-        "19",
         report="The shop has been closed since we applied our new naming convention.",
         cause="A variable referred to a key that its Secret does not have.",
         hint="The kubelet cannot put the container's configuration together. What exists instead?",
@@ -162,7 +160,6 @@ _START = scenario(
     ),
     variant(
         "start-volume",
-        "19",
         report="We tidied up the namespace yesterday. Today's release has not opened the shop.",
         cause="A volume named a ConfigMap that does not exist, so the kubelet could not mount it.",
         hint="The Pod has a node, but no container yet. What does it wait for, and what exists?",
@@ -175,7 +172,7 @@ _START = scenario(
         keeps=_KEEPS_NEEDS,
     ),
     manifest=_STARTING,
-    requirements=(ORIGINAL_CATALOG,),
+    goals=(ORIGINAL_CATALOG,),
     losses=(_lost_setting("token"),),
     prepare=f"kubectl label nodes --all {_POOL}-",  # the repair of an earlier attempt
     names={"pool": "pool-{}", "token_key": "login-{}"},
@@ -233,12 +230,11 @@ _SAFETY_CHECK = Goal(
     _judge_safety_check,
     added_after="0.8.0",
 )
-_RUN = scenario(
+_RUN = shop_scene(
     "Something has started, so there is a log. Read STATUS, READY and RESTARTS, and then compare "
     "what the logs say with what the events say.",
     variant(
         "run-setting",
-        "19",
         report="We made our settings easier to read, and the shop has been down since.",
         cause="A setting in the ConfigMap had a unit, which made the server exit at its start.",
         hint="A container that keeps restarting has usually said why. Where does it get the value?",
@@ -253,7 +249,6 @@ _RUN = scenario(
     ),
     variant(
         "run-probe-port",
-        "19",
         report="Nothing has crashed, and yet no visitor gets through to the shop.",
         cause="The readiness probe connected to a port on which the server does not listen.",
         hint="The events show where the probe connects. The log shows where the server listens.",
@@ -267,7 +262,6 @@ _RUN = scenario(
     ),
     variant(
         "run-loopback",
-        "19",
         report="These settings work on the developer's laptop. Here, no visitor gets through.",
         cause="The server listened on a loopback address, which only its own Pod can reach.",
         hint="The ports agree, so compare the addresses. Who can connect to the server's?",
@@ -282,7 +276,6 @@ _RUN = scenario(
     ),
     variant(
         "run-init-container",
-        "19",
         report="We added a safety check to the release, and now the shop does not open at all.",
         cause="The init container looked for a file that the catalog's volume does not have.",
         hint="Which container has started, and which has not? Each has a log of its own.",
@@ -336,12 +329,11 @@ _DRAINABLE = Goal(
     _judge_evictions,
 )
 _BUDGETS = f"{KUBECTL} get pdb\n{KUBECTL} describe pdb\n{_PODS} --show-labels"
-_HEALTHY = scenario(
+_HEALTHY = shop_scene(
     "The Pods are ready, so follow what was reported. A request passes the Service, its endpoints "
     "and the server. An eviction must be allowed by the API server.",
     variant(
         "ready-server-error",
-        "19",
         report="Our dashboard is green, but customers say that they only get an error.",
         cause="The server's variable named a file that its volume lacks. The probe never reads it.",
         hint="Who sends that error? Read the logs of all replicas, and list the mounted files.",
@@ -354,7 +346,6 @@ _HEALTHY = scenario(
     ),
     variant(
         "ready-target-port",
-        "19",
         report="Our dashboard is green, but customers say that the shop cannot be reached.",
         cause="The Service forwarded to a port on which the server does not listen.",
         hint="Does the Service have endpoints? Compare them with the server's log.",
@@ -368,7 +359,6 @@ _HEALTHY = scenario(
     ),
     variant(
         "ready-budget-too-strict",
-        "19",
         _DRAINABLE,
         report="The administrator gave up last night's maintenance: a drain waited for the shop "
         "for an hour.",
@@ -382,7 +372,6 @@ _HEALTHY = scenario(
     ),
     variant(
         "ready-budget-selects-nothing",
-        "19",
         _DRAINABLE,
         report="The shop was down during last night's maintenance of the nodes. It had survived "
         "all earlier ones.",
@@ -395,13 +384,13 @@ _HEALTHY = scenario(
         repair=patch("pdb <budget>", "spec: {selector: {matchLabels: {track: <track>}}}"),
     ),
     manifest=ONE_TIER + _BUDGET,
-    requirements=(_DRAINABLE, ORIGINAL_CATALOG),
+    goals=(_DRAINABLE, ORIGINAL_CATALOG),
     replicas=2,
     names={"budget": "keep-{}", "minimum": "{}"},
 )
 
 INCIDENTS = (
-    Incident("pod-start", _START, suffix="a"),
-    Incident("pod-run", _RUN, suffix="b"),
-    Incident("ready-pods", _HEALTHY, suffix="c"),
+    Incident("pod-start", _START, suffix="a", chapter="19", topic="kubernetes"),
+    Incident("pod-run", _RUN, suffix="b", chapter="19", topic="kubernetes"),
+    Incident("ready-pods", _HEALTHY, suffix="c", chapter="19", topic="kubernetes"),
 )

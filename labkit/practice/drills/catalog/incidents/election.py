@@ -5,7 +5,6 @@ from __future__ import annotations
 import secrets
 import shlex
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from random import Random
 
 from labkit.base.polling import wait_until
@@ -13,6 +12,7 @@ from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig
 from labkit.judging.state.commands import recording
 from labkit.judging.state.leaks import leaks_in_namespace
+from labkit.practice.drills.catalog import kube_requirements
 from labkit.practice.drills.catalog.incidents.kube_app import once_met
 from labkit.practice.drills.catalog.incidents.kube_damage import (
     are_records_gone,
@@ -21,17 +21,10 @@ from labkit.practice.drills.catalog.incidents.kube_damage import (
     restore_cluster,
     surviving_volumes,
 )
-from labkit.practice.drills.catalog.incidents.small_apps import IN_KUBERNETES, pod_spec_of
+from labkit.practice.drills.catalog.incidents.small_apps import pod_spec_of
 from labkit.practice.drills.catalog.shop import RECOVERY_S, expect_none
-from labkit.practice.drills.model import (
-    App,
-    Disturbance,
-    Evidence,
-    Fault,
-    Goal,
-    Incident,
-    fill,
-)
+from labkit.practice.drills.model import App, Disturbance, Goal, fill
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -310,44 +303,43 @@ def _postal_votes(directory: str) -> str:
     )
 
 
-_FAULTS = (
-    Fault(
+_VARIANTS = (
+    Variant(
         "election-two-queues",
-        "20",
-        _COUNTED,
-        "The selector of the Service queue also matched the Pod of the rehearsal, which took half "
-        "of the votes.",
-        "Only some votes are lost. Which Pods can answer a request to the queue?",
-        f"{_K} get services,endpointslices -o wide\n{_K} get pods --show-labels\n{_REHEARSAL_LOG}",
-        "waits in /rehearsal",
+        breaks=_COUNTED,
+        cause="The selector of the Service queue also matched the Pod of the rehearsal, which took "
+        "half of the votes.",
+        hint="Only some votes are lost. Which Pods can answer a request to the queue?",
+        diagnose=f"{_K} get services,endpointslices -o wide\n{_K} get pods --show-labels\n"
+        f"{_REHEARSAL_LOG}",
+        shows="waits in /rehearsal",
         edit=("{selector: {app: queue}", "{selector: {role: queue}"),
         after=_postal_votes("/count"),
         repair=f"""{_K} patch service queue -p '{{"spec": {{"selector": {{"app": "queue"}}}}}}'""",
         report="Every voter is thanked, but the totals are far lower than the turnout.",
         evidence=Evidence(_QUESTION, "/rehearsal/<list>", _REHEARSAL_LOG),
     ),
-    Fault(
+    Variant(
         "election-other-list",
-        "20",
-        _COUNTED,
-        "vote put the votes on another list than the one from which result took them.",
-        "The queue has the votes. Do its writer and its reader agree on where they are?",
-        f"{_QUEUE_LOG}\n{_K} set env deployment/vote deployment/result --list",
-        "waits in /queue/<other_list>",
+        breaks=_COUNTED,
+        cause="vote put the votes on another list than the one from which result took them.",
+        hint="The queue has the votes. Do its writer and its reader agree on where they are?",
+        diagnose=f"{_QUEUE_LOG}\n{_K} set env deployment/vote deployment/result --list",
+        shows="waits in /queue/<other_list>",
         edit=(f"[{_LIST}, {{name: DATA_DIR", "[{name: LIST, value: <other_list>}, {name: DATA_DIR"),
         after=_postal_votes("/count"),
         repair=f"{_K} set env deployment/result LIST=<other_list>",
         report="Every voter is thanked, but the totals have not moved since the polls opened.",
         evidence=Evidence(_QUESTION, "/queue/<other_list>", _QUEUE_LOG),
     ),
-    Fault(
+    Variant(
         "election-old-password",
-        "20",
-        _COUNTED,
-        "result had an earlier password than the queue, so it could not take the waiting votes.",
-        "The queue has the votes. What does it say when result asks for them?",
-        f"{_QUEUE_LOG}\n{_K} set env deployment/queue deployment/result --list",
-        "refused a wrong password",
+        breaks=_COUNTED,
+        cause="result had an earlier password than the queue, so it could not take the waiting "
+        "votes.",
+        hint="The queue has the votes. What does it say when result asks for them?",
+        diagnose=f"{_QUEUE_LOG}\n{_K} set env deployment/queue deployment/result --list",
+        shows="refused a wrong password",
         edit=(_RESULT_ENV, _RESULT_ENV.replace("<key>", "<old_key>")),
         after=_postal_votes("/count"),
         repair=f"{_K} patch deployment result -p 'spec: {{template: {{spec: {{containers: "
@@ -355,15 +347,15 @@ _FAULTS = (
         report="Every voter is thanked, but the totals have not moved since last night's audit.",
         evidence=Evidence(_QUESTION, "/queue/<list>", _QUEUE_LOG),
     ),
-    Fault(
+    Variant(
         "election-mount-path",
-        "20",
-        _COUNTED,
-        "The claim of result was mounted at another path than the one where result keeps its "
+        breaks=_COUNTED,
+        cause="The claim of result was mounted at another path than the one where result keeps its "
         "votes, so each new Pod began at zero.",
-        "New votes arrive. Where does result write them, and which directory outlives its Pod?",
-        f"{_VOTES}\n{_K} logs deployment/result --tail 2\n{_K} describe deployment result",
-        "(?s)votes are in /count.*<disk>",
+        hint="New votes arrive. Where does result write them, and which directory outlives its "
+        "Pod?",
+        diagnose=f"{_VOTES}\n{_K} logs deployment/result --tail 2\n{_K} describe deployment result",
+        shows="(?s)votes are in /count.*<disk>",
         edit=("mountPath: /count", "mountPath: <disk>"),
         after=_postal_votes("<disk>"),
         repair=f"{_K} set env deployment/result DATA_DIR=<disk>",
@@ -374,8 +366,9 @@ _FAULTS = (
     ),
 )
 
-_SCENARIO = replace(
-    IN_KUBERNETES,
+_SCENE = Scene(
+    platform="kubernetes",
+    roles=kube_requirements.shells,
     description="The next town votes in the namespace <app>. Its Deployment vote puts each vote on "
     "a list in queue, and result takes the votes from there whenever someone asks for the totals. "
     "Monitoring has just cast some test votes. To vote, and to read the totals:\n"
@@ -385,7 +378,7 @@ _SCENARIO = replace(
     deploy=f"{_K} create -f town.yaml",
     first_hint="Follow a vote from end to end, in the logs of the Deployments in the namespace "
     "<app>. Where its trail ends, compare the settings of the two sides.",
-    requirements=(
+    goals=(
         _COUNTED,
         Goal("The town's rehearsal keeps running", "", _judge_rehearsal),
         once_met(_COUNTED, _KEEPS_PASSWORD),
@@ -393,9 +386,9 @@ _SCENARIO = replace(
     ),
     loss=first_loss(*map(deleted_deployment, (*_ROLES, "rehearsal")), _lost_votes),
     restoration=restore_cluster,
-    faults=_FAULTS,
+    variants=_VARIANTS,
     disturbance=Disturbance("All of this holds after the Pods are replaced", _replace_pods),
     draw=_draw,
 )
 
-INCIDENTS = (Incident("election", _SCENARIO),)
+INCIDENTS = (Incident("election", _SCENE, chapter="20", topic="kubernetes"),)

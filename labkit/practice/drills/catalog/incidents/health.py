@@ -5,7 +5,6 @@ from __future__ import annotations
 import secrets
 import shlex
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from random import Random
 
 from labkit.judging.checks import Verdict, expect
@@ -19,12 +18,12 @@ from labkit.practice.drills.catalog.incidents.probes import (
     succeeds,
 )
 from labkit.practice.drills.catalog.incidents.small_apps import (
-    IN_DOCKER,
     build_script,
     expect_original,
     expect_printed,
 )
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -139,15 +138,15 @@ _NIGHTLY_UPDATE = (
     "docker wait <web>"
 )
 
-_CRASH = replace(
-    IN_DOCKER,
+_CRASH = Scene(
+    platform="docker",
     description="The container <web> is a shop's checkout. It was started by hand, so read how "
     "before you remove it.",
     prepare=build_script("<image>", {"/bin/checkout": _CHECKOUT}, 'CMD ["checkout"]')
     + _FIRST_ORDER,
     first_hint="Ask the chapter's three questions: what is the container's status, what did it "
     "print last, and what was its exit code?",
-    requirements=(
+    goals=(
         _ANSWERS,
         _KEEPS_ORDERS,
         Goal("Nobody has to start it again by hand", "", _judge_policy),
@@ -157,11 +156,10 @@ _CRASH = replace(
     ),
     loss=_LOSS,
     draw=_draw_checkout,
-    faults=(
-        Fault(
+    variants=(
+        Variant(
             "checkout-invalid-value",
-            "10",
-            _ANSWERS,
+            breaks=_ANSWERS,
             report="We tuned the checkout for the holidays, and it has served nobody since.",
             cause="One variable had a unit, and the program accepts only digits. No restart "
             "repairs a wrong configuration.",
@@ -173,10 +171,9 @@ _CRASH = replace(
             keeps=(_TUNED,),
             repair=_REPLACE_CHECKOUT,
         ),
-        Fault(
+        Variant(
             "checkout-old-command",
-            "10",
-            _ANSWERS,
+            breaks=_ANSWERS,
             report="We started the new image just like the old one, and it serves nobody.",
             cause="The container's command named a program that this image lacks, hence the exit "
             "code 127. The image has a command of its own.",
@@ -187,10 +184,9 @@ _CRASH = replace(
             evidence=Evidence(_FAILS_ON, "<old_program>", _LOG),
             repair=_REPLACE_CHECKOUT,
         ),
-        Fault(
+        Variant(
             "checkout-stale-lock",
-            "10",
-            _ANSWERS,
+            breaks=_ANSWERS,
             report="The checkout has been down since the power cut. A new container is no help.",
             cause="A killed process left its lock file in the volume, which outlasts every "
             "restart and every new container.",
@@ -201,10 +197,9 @@ _CRASH = replace(
             evidence=Evidence(_FAILS_ON, "<lock>", _LOG),
             repair=f"{_IN_VOLUME} rm <lock>\ndocker restart <web>",
         ),
-        Fault(
+        Variant(
             "checkout-clean-exit",
-            "10",
-            _ANSWERS,
+            breaks=_ANSWERS,
             report="Every morning the checkout is down, and somebody has to start it.",
             cause="The program exits with code 0 after its nightly update, and the policy "
             "on-failure restarts only after other codes.",
@@ -317,8 +312,8 @@ _RESULTS = "docker inspect -f '{{range .State.Health.Log}}{{.ExitCode}} {{.Outpu
 _CHECK = "docker inspect -f '{{json .Config.Healthcheck}}' <web>"
 _ENVIRONMENT = "docker inspect -f '{{json .Config.Env}}' <web>"
 
-_MONITORING = replace(
-    IN_DOCKER,
+_MONITORING = Scene(
+    platform="docker",
     description="The container <web> is a shop's branch. It was started by hand, so read how "
     "before you remove it.",
     prepare=build_script(
@@ -329,7 +324,7 @@ _MONITORING = replace(
     + _FIRST_ORDER,
     first_hint="Request the page yourself, with `docker exec <web> wget -qO- 127.0.0.1:<port>`. "
     "Then compare that with the log, and with State.Health in `docker inspect`.",
-    requirements=(
+    goals=(
         _ANSWERS,
         _HEALTHY,
         _LOGGED,
@@ -350,11 +345,10 @@ _MONITORING = replace(
     ),
     loss=_LOSS,
     draw=_draw_branch,
-    faults=(
-        Fault(
+    variants=(
+        Variant(
             "monitoring-old-path",
-            "10",
-            _HEALTHY,
+            breaks=_HEALTHY,
             report="Monitoring has raised an alarm about the branch ever since its upgrade.",
             cause="The health check requested a path that this version of the shop lacks.",
             hint="Customers are served. What does the check request, and what does it get?",
@@ -364,10 +358,9 @@ _MONITORING = replace(
             evidence=Evidence(_FAILS_ON, "<old_path>", _CHECK),
             repair=_REPLACE_BRANCH,
         ),
-        Fault(
+        Variant(
             "monitoring-short-timeout",
-            "10",
-            _HEALTHY,
+            breaks=_HEALTHY,
             report="We wanted to hear of problems sooner. Now monitoring raises an alarm all day.",
             cause="The health check's timeout was shorter than the time that a page takes.",
             hint="Customers are served. Read the output of the check's last results.",
@@ -381,10 +374,9 @@ _MONITORING = replace(
             ),
             repair=_REPLACE_BRANCH,
         ),
-        Fault(
+        Variant(
             "monitoring-log-file",
-            "10",
-            _LOGGED,
+            breaks=_LOGGED,
             report="A customer complains about last night, and we find no trace of any visit.",
             cause="The program wrote its log to a file, and Docker records only stdout and stderr.",
             hint="The program does write a log. Which of its settings says where?",
@@ -394,10 +386,9 @@ _MONITORING = replace(
             evidence=Evidence(_FAILS_ON, "<log_file>", _ENVIRONMENT),
             repair="docker exec <web> ln -sf /dev/stdout <log_file>\ndocker restart <web>",
         ),
-        Fault(
+        Variant(
             "monitoring-true-alarm",
-            "10",
-            _ANSWERS,
+            breaks=_ANSWERS,
             report="Monitoring has raised an alarm since the stocktaking. Can you turn it off?",
             cause="The alarm was right: a file that was left in the volume kept the shop closed. "
             "Docker only reports an unhealthy container.",
@@ -412,6 +403,6 @@ _MONITORING = replace(
 )
 
 INCIDENTS = (
-    Incident("checkout", _CRASH, suffix="a"),
-    Incident("monitoring", _MONITORING, suffix="b"),
+    Incident("checkout", _CRASH, suffix="a", chapter="10", topic="containers"),
+    Incident("monitoring", _MONITORING, suffix="b", chapter="10", topic="containers"),
 )

@@ -8,9 +8,10 @@ from random import Random
 
 from labkit.judging.checks import Verdict, expect
 from labkit.practice.drills.catalog.incidents.losses import loss_of
-from labkit.practice.drills.catalog.incidents.one_host import expect_own_program, small_scenario
+from labkit.practice.drills.catalog.incidents.one_host import expect_own_program
 from labkit.practice.drills.catalog.incidents.probes import succeeds
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -102,11 +103,10 @@ def _compare(kind: str) -> str:
     return f"docker exec <app> {link}\ndocker exec <neighbor> {link}"
 
 
-_FAULTS = (
-    Fault(
+_VARIANTS = (
+    Variant(
         "isolation-processes",
-        "01",
-        _isolated("pid"),
+        breaks=_isolated("pid"),
         cause="The shop was started in its neighbor's PID namespace, so it saw that customer's "
         "processes with their arguments.",
         hint="Which programs can the shop see?",
@@ -117,10 +117,9 @@ _FAULTS = (
         evidence=Evidence("What is that password?", "<token>", "docker exec <app> ps"),
         repair=_REPLACE,
     ),
-    Fault(
+    Variant(
         "isolation-network",
-        "01",
-        _isolated("net"),
+        breaks=_isolated("net"),
         cause="The shop was started in its neighbor's network namespace, where the port of its "
         "web server was taken.",
         hint="Two containers can normally use the same port. Which namespace makes that possible?",
@@ -137,10 +136,9 @@ _FAULTS = (
         ),
         repair=_REPLACE,
     ),
-    Fault(
+    Variant(
         "isolation-memory",
-        "01",
-        _isolated("Memory"),
+        breaks=_isolated("Memory"),
         cause="The shop's cgroup allowed far less memory than the plan, so the kernel killed the "
         "report.",
         hint="What did the exit code in its log mean in the chapter?",
@@ -151,10 +149,9 @@ _FAULTS = (
         evidence=Evidence(_WHICH_NUMBER, "<few_bytes>", _SETTINGS),
         repair=_REPLACE,
     ),
-    Fault(
+    Variant(
         "isolation-process-limit",
-        "01",
-        _isolated("PidsLimit"),
+        breaks=_isolated("PidsLimit"),
         cause="The shop's cgroup allowed so many processes that it could fill the host's table.",
         hint="Namespaces decide what a container sees. What decides how much it may use?",
         report="Last night a script of the shop ran wild, and for an hour nobody on this host "
@@ -170,8 +167,8 @@ _FAULTS = (
 INCIDENTS = (
     Incident(
         "isolation",
-        small_scenario(
-            "containers",
+        Scene(
+            platform="docker",
             description="A host runs the image <app>:1 for two customers, who pay for the same "
             "plan: the shop `<app>`, and `<neighbor>`, which is set up correctly.",
             files={"Dockerfile": _DOCKERFILE, "serve": _PROGRAM},
@@ -179,13 +176,15 @@ INCIDENTS = (
             f"docker run -d --name <neighbor> {_PLAN} <app>:1 --password=<token>",
             first_hint="Compare the two containers: their output (`docker logs`), their namespaces "
             "(`%lab view namespaces all`), and `Memory` and `PidsLimit` in `docker inspect`.",
-            requirements=(
+            goals=(
                 Goal("Both run the image's program, and <neighbor> is kept", "", _judge_programs),
                 _SERVES,
             ),
             loss=loss_of({"the settings of <neighbor>": "--password=<token>"}),
-            faults=_FAULTS,
+            variants=_VARIANTS,
             draw=_draw,
         ),
+        chapter="01",
+        topic="containers",
     ),
 )

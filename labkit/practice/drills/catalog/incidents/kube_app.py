@@ -1,7 +1,7 @@
 """The small shop in which the Kubernetes exercises' incidents take place.
 
 It is one Deployment behind a Service, or two if the web tier calls an API, and a client Pod. The
-functions that return an edit change the manifest of a scenario, or of one of its variants.
+functions that return an edit change the manifest of a scene, or of one of its variants.
 """
 
 from __future__ import annotations
@@ -32,18 +32,9 @@ from labkit.practice.drills.catalog.incidents.kube_damage import (
     first_loss,
     restore_cluster,
 )
-from labkit.practice.drills.catalog.incidents.small_apps import IN_KUBERNETES
 from labkit.practice.drills.catalog.shop import SERVER_PIDS, expect_none
-from labkit.practice.drills.model import (
-    App,
-    Disturbance,
-    Evidence,
-    Fault,
-    Goal,
-    Scenario,
-    Shell,
-    fill,
-)
+from labkit.practice.drills.model import App, Disturbance, Draw, Goal, Shell, fill
+from labkit.practice.drills.scene import Evidence, Scene, Variant
 
 __all__ = [
     "API",
@@ -78,10 +69,10 @@ __all__ = [
     "refused_token",
     "run_in_client",
     "safeguard",
-    "scenario",
     "secret",
     "seen_from",
     "service",
+    "shop_scene",
     "variant",
     "with_catalog",
     "with_token",
@@ -91,7 +82,6 @@ __all__ = [
 ]
 
 Edit = tuple[str, ...]
-Draw = Callable[[Random, Mapping[str, str]], Mapping[str, object]]
 
 KUBECTL = "kubectl -n <app>"
 WEB_READY = f"{KUBECTL} rollout status deployment/<web> --timeout 60s"
@@ -576,9 +566,9 @@ def wrong_value(value: str, command: str, also: str = "") -> Evidence:
     return Evidence(question, value, command, also)
 
 
-def variant(name: str, chapter: str, breaks: Goal = SERVES, **fields: Any) -> Fault:
+def variant(name: str, breaks: Goal = SERVES, **fields: Any) -> Variant:
     """Declare a variant. By default, the web tier becomes ready in spite of it."""
-    return Fault(name, chapter, breaks, **{"after": WEB_READY, **fields})
+    return Variant(name, breaks=breaks, **{"after": WEB_READY, **fields})
 
 
 def _draw(
@@ -609,31 +599,31 @@ def _draw(
     return drawn
 
 
-def scenario(
+def shop_scene(
     first_hint: str,
-    *variants: Fault,
+    *variants: Variant,
     manifest: str = ONE_TIER,
     description: str = "",
-    requirements: tuple[Goal, ...] = (),
+    goals: tuple[Goal, ...] = (),
     prepare: str = "",
     replicas: int = 1,
     names: Mapping[str, str] | None = None,
     draw: Draw | None = None,
     losses: tuple[Loss, ...] = (),
     **changes: Any,
-) -> Scenario:
+) -> Scene:
     """Return the shop with some variants.
 
-    `description`, `requirements`, `prepare`, `names` (as in `_NAMES`), `draw` and `losses` add to
-    those that every such shop has. `changes` replace fields of the Scenario.
+    `description`, `goals`, `prepare`, `names` (as in `_NAMES`), `draw` and `losses` add to
+    those that every such shop has. `changes` replace fields of the Scene.
     """
     has_api = "API_URL" in manifest
     calls = ", and gets its catalog from the Deployment <api>" if has_api else ""
     fixed = {"replicas": replicas, "tiers": "web api" if has_api else "web"}
     if has_api:
         losses += (deleted_deployment("<api>", "<api_namespace>"),)
-    shop = replace(
-        IN_KUBERNETES,
+    shop = Scene(
+        platform="kubernetes",
         description=f"In the namespace <app>, the Deployment <web> serves a shop{calls}. "
         f"The current catalog is `<item> <price>`. {description}".rstrip(),
         files={"shop.yaml": manifest, "client.yaml": _CLIENT, "server": _PROGRAM},
@@ -646,9 +636,9 @@ kubectl create namespace <app>
         history=f"{KUBECTL} wait pod/<client> --for condition=Ready --timeout 60s",
         visit=VISIT,
         first_hint=first_hint,
-        shells=_shells,
-        requirements=(SERVES, ROLLED_OUT, once_serving(must.READINESS), *requirements),
-        faults=variants,
+        roles=_shells,
+        goals=(SERVES, ROLLED_OUT, once_serving(must.READINESS), *goals),
+        variants=variants,
         disturbance=NEW_PODS,
         draw=partial(_draw, fixed, names or {}, draw),
         loss=first_loss(deleted_deployment("<web>"), *losses, _lost_program, _lost_client),

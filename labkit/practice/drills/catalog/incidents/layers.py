@@ -9,8 +9,9 @@ from random import Random
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.commands import recording
 from labkit.practice.drills.catalog.incidents.losses import loss_of
-from labkit.practice.drills.catalog.incidents.one_host import draw_numbers, small_scenario
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.catalog.incidents.one_host import draw_numbers
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -115,11 +116,10 @@ _RELEASED = Goal(
     _judge_image,
 )
 
-_FAULTS = (
-    Fault(
+_VARIANTS = (
+    Variant(
         "layers-hidden-file",
-        "04",
-        _RELEASED,
+        breaks=_RELEASED,
         cause="One layer added a large file, and the next only hid it with a whiteout.",
         hint="No container sees what takes the space. Which layer is large, and what did the next "
         "one do? A flattened image loses its configuration.",
@@ -135,12 +135,10 @@ _FAULTS = (
         evidence=Evidence("Which file is to blame? Give its path.", "/srv/dump-<number>", _HISTORY),
         repair=f"{_CREATE}\ndocker export -o flat.tar <app>-work\n"
         f"docker import {_COMMAND} flat.tar <app>:3\n{_REMOVE}",
-        topic="images",
     ),
-    Fault(
+    Variant(
         "layers-whiteout",
-        "04",
-        _RELEASED,
+        breaks=_RELEASED,
         cause="The update deleted a page. A whiteout hides it in version 2, but the lower layer, "
         "which version 1 shares, still has it.",
         hint="What did the top layer remove? `docker cp` works in both directions with a "
@@ -158,12 +156,10 @@ _FAULTS = (
         f"docker cp <app>-old:/srv/page-<lost> page\n{_CREATE}\n"
         "docker cp page <app>-work:/srv/page-<lost>\n"
         f"docker commit <app>-work <app>:3\n{_REMOVE} <app>-old",
-        topic="images",
     ),
-    Fault(
+    Variant(
         "layers-configuration",
-        "04",
-        _RELEASED,
+        breaks=_RELEASED,
         cause="The layers were right, but the configuration had a shell as the default command, "
         "as after committing a container in which someone worked by hand.",
         hint="An image is more than its layers. Compare the rest of the two versions.",
@@ -175,12 +171,10 @@ _FAULTS = (
             "Which file should a container print? Give its path.", "/srv/page-<start>", _COMMANDS
         ),
         repair=f"{_CREATE}\ndocker commit {_COMMAND} <app>-work <app>:3\n{_REMOVE}",
-        topic="images",
     ),
-    Fault(
+    Variant(
         "layers-writable-layer",
-        "04",
-        _RELEASED,
+        breaks=_RELEASED,
         cause="The correction was made in one container's writable layer, and never became part "
         "of an image.",
         hint="Which container has the correction, and where is it stored? A committed image takes "
@@ -197,25 +191,26 @@ _FAULTS = (
             "What is the right price?", "<price>", "docker exec <app>-<side> cat /srv/offer-<offer>"
         ),
         repair=f"docker commit {_COMMAND} <app>-<side> <app>:3",
-        topic="images",
     ),
 )
 
 INCIDENTS = (
     Incident(
         "layers",
-        small_scenario(
-            "images",
+        Scene(
+            platform="docker",
             description="The image <app>:1 has a shop's pages in /srv. Version 2, <app>:2, should "
             "add only an offer. Nobody has a Dockerfile for them.",
             files={"Dockerfile": _DOCKERFILE, "setup": _SETUP, "update": _UPDATE},
             prepare="docker build -q --target first -t <app>:1 .\ndocker build -q -t <app>:2 .",
             first_hint="Compare the versions with `%lab view layers <app>:1 <app>:2`, `docker "
             "history` and `docker image inspect`. Does any container use them?",
-            requirements=(_RELEASED, _WORKS),
+            goals=(_RELEASED, _WORKS),
             loss=loss_of({"the current offer": "<item> <price>"}),
-            faults=_FAULTS,
+            variants=_VARIANTS,
             draw=_draw,
         ),
+        chapter="04",
+        topic="images",
     ),
 )

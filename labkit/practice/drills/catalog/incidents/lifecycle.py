@@ -11,10 +11,10 @@ from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.one_host import (
     draw_numbers,
     expect_status,
-    small_scenario,
 )
 from labkit.practice.drills.catalog.incidents.probes import expect_unchanged, succeeds
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -101,11 +101,10 @@ _GENUINE = Goal(
     added_after="0.8.0",
 )
 
-_FAULTS = (
-    Fault(
+_VARIANTS = (
+    Variant(
         "lifecycle-missing-file",
-        "02",
-        _OPEN,
+        breaks=_OPEN,
         cause="The till was told to read a price list that is not in its container. It wrote "
         "that to a file, which an exited container keeps.",
         hint="Its log says nothing, but did it write a file? `docker diff` and `docker cp` also "
@@ -123,10 +122,9 @@ _FAULTS = (
         "docker cp prices.csv <app>:/till/prices-<number>.csv\n"
         "docker start <app>",
     ),
-    Fault(
+    Variant(
         "lifecycle-stale-lock",
-        "02",
-        _OPEN,
+        breaks=_OPEN,
         cause="A killed run could not remove its lock file. The writable layer keeps it through "
         "every restart, so the till waits for a process that no longer exists.",
         hint="No other run is there, as `docker top` shows. What can a killed process leave "
@@ -142,10 +140,9 @@ _FAULTS = (
         ),
         repair="docker exec <app> rm /till/run-<number>.lock",
     ),
-    Fault(
+    Variant(
         "lifecycle-option-after-image",
-        "02",
-        _OPEN,
+        breaks=_OPEN,
         cause="`-e` stood after the image's name, so it became an argument of the program, and "
         "set no variable. Options cannot be changed, so the container had to be replaced.",
         hint="Compare the container's variables with its arguments. Before you replace a "
@@ -163,10 +160,9 @@ _FAULTS = (
         repair="docker cp <app>:/till/receipts receipts\ndocker rm <app>\n"
         + _start(f"{_LICENSED} <app>:1"),
     ),
-    Fault(
+    Variant(
         "lifecycle-awaits-signal",
-        "02",
-        _OPEN,
+        breaks=_OPEN,
         cause="The till was closed for stocktaking, and waited for a file and a signal. It said "
         "so once, in the middle of a long log.",
         hint="The end of the log has only the effect. Find the line at which the log changes.",
@@ -186,8 +182,8 @@ _FAULTS = (
 INCIDENTS = (
     Incident(
         "lifecycle",
-        small_scenario(
-            "containers",
+        Scene(
+            platform="docker",
             description="The container `<app>` is a shop's till (cash register). Today's receipts "
             "exist only in that container.",
             files={
@@ -202,10 +198,12 @@ INCIDENTS = (
             first_hint="Ask four questions about <app>: what is its status (`docker ps -a`), what "
             "did it print (`docker logs`), what did it write (`docker diff`), and how was it "
             "started (`docker inspect`)?",
-            requirements=(_OPEN, _RECEIPTS, _GENUINE),
+            goals=(_OPEN, _RECEIPTS, _GENUINE),
             loss=loss_of({"the till's record of today's receipts": "receipt <receipt>:"}),
-            faults=_FAULTS,
+            variants=_VARIANTS,
             draw=_draw,
         ),
+        chapter="02",
+        topic="containers",
     ),
 )

@@ -14,7 +14,7 @@ OWN_COPY = "so only a copy of your own could still help."
 
 
 def loss_of(texts: Mapping[str, str]) -> Callable[[App], str]:
-    """Return a scenario's `loss`. `texts` has, for each thing's name, a text that only it has."""
+    """Return a scene's `loss`. `texts` has, for each thing's name, a text that only it has."""
     return partial(_describe_loss, texts)
 
 

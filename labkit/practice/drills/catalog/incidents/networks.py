@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from random import Random
 
 from labkit.judging.checks import Verdict, expect
@@ -15,13 +14,13 @@ from labkit.practice.drills.catalog.incidents.probes import (
     succeeds,
 )
 from labkit.practice.drills.catalog.incidents.small_apps import (
-    IN_DOCKER,
     build_script,
     expect_original,
     expect_printed,
 )
 from labkit.practice.drills.catalog.shop import restart_of
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident, Relapse
+from labkit.practice.drills.model import App, Goal, Relapse
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -93,9 +92,8 @@ _DEPOT_NAMES = "docker inspect -f '{{json .NetworkSettings.Networks}}' <api>"
 _HOSTS = "docker exec <web> cat /etc/hosts"
 _DEPOT_ROUTES = "docker exec <api> ip route"
 
-_DELIVERY = replace(
-    IN_DOCKER,
-    name="networks",
+_DELIVERY = Scene(
+    platform="docker",
     description="The courier <web> fetches a parcel from the depot <api>. To try it, run "
     "`docker exec <web> deliver`.",
     prepare=build_script("<api>:1", {"/bin/serve": _SERVER}, *_SERVER_SETTINGS)
@@ -110,7 +108,7 @@ docker run -d --name <api> --network <back> -e PORT=<api_port> \
 """,
     first_hint="Watch the attempt with `%lab capture <web> -- docker exec <web> deliver`. Is the "
     "name resolved, does a packet arrive, and is it answered?",
-    requirements=(
+    goals=(
         _DELIVERS,
         Goal("<web> is on the network <front>, and <api> is not", "", _judge_road),
         Goal("Both containers run their images' programs", "", _judge_programs),
@@ -124,11 +122,10 @@ docker run -d --name <api> --network <back> -e PORT=<api_port> \
     loss=loss_of({"the depot's parcel": "parcel <first_order>"}),
     disturbance=restart_of(lambda app, role: [app.world.container(app[role])]),
     draw=_draw_delivery,
-    faults=(
-        Fault(
+    variants=(
+        Variant(
             "delivery-hosts-entry",
-            "08",
-            _DELIVERS,
+            breaks=_DELIVERS,
             report="No parcel has arrived since the depot's container was replaced.",
             cause="`--add-host` gave the courier a fixed address for the depot. A program reads "
             "/etc/hosts before it asks DNS, and Docker writes that file again at each start.",
@@ -141,10 +138,9 @@ docker run -d --name <api> --network <back> -e PORT=<api_port> \
             ),
             repair=_REPLACE_COURIER,
         ),
-        Fault(
+        Variant(
             "delivery-no-shared-network",
-            "08",
-            _DELIVERS,
+            breaks=_DELIVERS,
             report="No parcel has arrived since we gave the courier a new container.",
             cause="The two containers shared no network, so neither the name nor the address led "
             "to the depot.",
@@ -159,10 +155,9 @@ docker run -d --name <api> --network <back> -e PORT=<api_port> \
             ),
             repair=_JOIN_YARD,
         ),
-        Fault(
+        Variant(
             "delivery-lost-alias",
-            "08",
-            _DELIVERS,
+            breaks=_DELIVERS,
             report="No parcel has arrived since a colleague tidied up the networks.",
             cause="The courier asks for an alias. An alias belongs to one endpoint, and the depot "
             "was connected again without it.",
@@ -176,10 +171,9 @@ docker run -d --name <api> --network <back> -e PORT=<api_port> \
             repair="docker network disconnect <back> <api>\n"
             "docker network connect --alias <alias> <back> <api>",
         ),
-        Fault(
+        Variant(
             "delivery-wrong-port",
-            "08",
-            _DELIVERS,
+            breaks=_DELIVERS,
             report="No parcel has arrived since we moved the depot from the host into a container.",
             cause="The courier used another port than the one on which the depot listens, so the "
             "depot's kernel refused each connection.",
@@ -279,9 +273,8 @@ _FORWARDER = (
 _WINDOW_ROUTES = "docker exec <web> ip route"
 _FORWARDER_COMMAND = "docker inspect -f '{{json .Config.Cmd}}' <app>-metrics"
 
-_WINDOW = replace(
-    IN_DOCKER,
-    name="networks",
+_WINDOW = Scene(
+    platform="docker",
     description="<web> serves a shop's page to a browser on the host. <api> has the accounts, "
     "which are for <web> alone.",
     prepare=build_script("<image>", {"/bin/serve": _SERVER}, *_SERVER_SETTINGS)
@@ -292,7 +285,7 @@ docker run -d --name <api> --network <back> -e PORT=<api_port> -e "MESSAGE=accou
 """,
     first_hint="Follow a request from outside: what is published (`docker ps`), which networks is "
     "each container on (`docker inspect`), and where does its server listen (`docker logs`)?",
-    requirements=(
+    goals=(
         _OPENS,
         _PRIVATE,
         Goal("Both containers run their image's program", "", _judge_shop_programs),
@@ -308,11 +301,10 @@ docker run -d --name <api> --network <back> -e PORT=<api_port> -e "MESSAGE=accou
         {"the text of the shop's page": "offer <first_order>", "the accounts": "accounts <token>"}
     ),
     draw=_draw_window,
-    faults=(
-        Fault(
+    variants=(
+        Variant(
             "window-other-port",
-            "08",
-            _OPENS,
+            breaks=_OPENS,
             report="We copied the options from another shop, and my browser gets no page.",
             cause="The host's port led to a port of the container on which nothing listens.",
             hint="Compare the right side of the arrow under PORTS with the server's log.",
@@ -326,10 +318,9 @@ docker run -d --name <api> --network <back> -e PORT=<api_port> -e "MESSAGE=accou
             ),
             repair=_REPLACE_WINDOW,
         ),
-        Fault(
+        Variant(
             "window-loopback",
-            "08",
-            _OPENS,
+            breaks=_OPENS,
             report="We wanted to keep other computers out. Now my own browser gets no page either.",
             cause="The server listened on the container's own loopback interface, but a published "
             "port delivers to eth0. The host's address belongs in `-p`.",
@@ -344,10 +335,9 @@ docker run -d --name <api> --network <back> -e PORT=<api_port> -e "MESSAGE=accou
             ),
             repair=_REPLACE_WINDOW,
         ),
-        Fault(
+        Variant(
             "window-internal-network",
-            "08",
-            _OPENS,
+            breaks=_OPENS,
             report="Since the security review, my browser gets no page. We did not touch `-p`.",
             cause="The container was only on an internal network, and Docker then ignores `-p`.",
             hint="Docker accepted `-p`, but publishes nothing. Has the container a way out?",
@@ -361,10 +351,9 @@ docker run -d --name <api> --network <back> -e PORT=<api_port> -e "MESSAGE=accou
             ),
             repair="docker network connect <front> <web>",
         ),
-        Fault(
+        Variant(
             "window-forwarder",
-            "08",
-            _PRIVATE,
+            breaks=_PRIVATE,
             report="A tester read our accounts from the visitors' network, without using the shop.",
             cause="A forgotten container was on both networks, and forwarded one of its ports to "
             "the accounts.",
@@ -384,6 +373,6 @@ docker run -d --name <api> --network <back> -e PORT=<api_port> -e "MESSAGE=accou
 )
 
 INCIDENTS = (
-    Incident("delivery", _DELIVERY, suffix="a"),
-    Incident("window", _WINDOW, suffix="b"),
+    Incident("delivery", _DELIVERY, suffix="a", chapter="08", topic="networks"),
+    Incident("window", _WINDOW, suffix="b", chapter="08", topic="networks"),
 )

@@ -3,24 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import replace
 from random import Random
-from typing import Any
 
 from labkit.judging.checks import Verdict, expect
-from labkit.practice.drills.catalog.incidents.small_apps import IN_DOCKER
-from labkit.practice.drills.model import App, Scenario
+from labkit.practice.drills.model import App
 
-__all__ = ["draw_numbers", "expect_own_program", "expect_status", "small_scenario"]
-
-
-def small_scenario(topic: str, **fields: Any) -> Scenario:
-    """Return a scenario without the shop's tiers, in which a role is the container of its name."""
-    return replace(IN_DOCKER, name=topic, **fields)
+__all__ = ["draw_numbers", "expect_own_program", "expect_status"]
 
 
 def draw_numbers(*names: str) -> Callable[[Random, Mapping[str, str]], dict[str, object]]:
-    """Return a scenario's `draw` that gives each name another number of five digits."""
+    """Return a scene's `draw` that gives each name another number of five digits."""
 
     def draw(random: Random, _values: Mapping[str, str]) -> dict[str, object]:
         return dict(zip(names, random.sample(range(10_000, 60_000), len(names)), strict=True))

@@ -14,6 +14,7 @@ from labkit.judging.expectations import dig
 from labkit.judging.state.commands import recording
 from labkit.kubeapi.label_selector import matches
 from labkit.kubeapi.quantity import exact
+from labkit.practice.drills.catalog import kube_requirements
 from labkit.practice.drills.catalog.incidents.kube_app import once_met
 from labkit.practice.drills.catalog.incidents.kube_damage import (
     deleted_deployment,
@@ -22,7 +23,6 @@ from labkit.practice.drills.catalog.incidents.kube_damage import (
 )
 from labkit.practice.drills.catalog.incidents.small_apps import (
     AS_APPLIED,
-    IN_KUBERNETES,
     LAST_APPLIED,
     build_script,
     draw_variable,
@@ -30,7 +30,8 @@ from labkit.practice.drills.catalog.incidents.small_apps import (
     expect_rolled_out,
     pod_spec_of,
 )
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -253,8 +254,9 @@ _LABELS = f"{_K} get pods --show-labels"
 _DRY_RUN = f"{_APPLY} --dry-run=server"
 _RENDER = "kubectl kustomize live"
 
-_PACKAGING = replace(
-    IN_KUBERNETES,
+_PACKAGING = Scene(
+    platform="kubernetes",
+    roles=kube_requirements.shells,
     description="The overlay live puts a shop into the namespace <app>. Other environments use "
     "the same base, so leave that as it is.",
     files={
@@ -270,7 +272,7 @@ _PACKAGING = replace(
     redeploy="kubectl apply -k <directory>/live",
     first_hint="Compare three things: what the overlay says, what `kubectl kustomize` makes of "
     "it, and what `kubectl -n <app> get all` finds in the cluster.",
-    requirements=(
+    goals=(
         _OFFERS,
         Goal("Its container has a memory limit of <limit>", "", _judge_limit),
         _REPORTS,
@@ -280,11 +282,10 @@ _PACKAGING = replace(
     ),
     restoration=restore_cluster,
     draw=_draw,
-    faults=(
-        Fault(
+    variants=(
+        Variant(
             "overlay-replaced-settings",
-            "23",
-            _OFFERS,
+            breaks=_OFFERS,
             report="We only put our own offer into the overlay, and the shop is down.",
             cause="With `behavior: replace`, the overlay's ConfigMap lost the keys of the base's.",
             hint="Read the Pod's log, and then the generated ConfigMap.",
@@ -293,10 +294,9 @@ _PACKAGING = replace(
             shows="<variable> is not set",
             evidence=Evidence("What does the shop miss? Give its name.", "<variable>", _LOG),
         ),
-        Fault(
+        Variant(
             "overlay-patch-container",
-            "23",
-            _OFFERS,
+            breaks=_OFFERS,
             report="We have moved to the base's new version, and there is no shop.",
             cause="The patch had the container's earlier name. Containers are merged by name, so "
             "it added a second one without an image, and the API server refused the Deployment.",
@@ -308,10 +308,9 @@ _PACKAGING = replace(
                 "Which name in the overlay is behind the fault?", "<old_name>", _RENDER
             ),
         ),
-        Fault(
+        Variant(
             "overlay-removed-api",
-            "23",
-            _REPORTS,
+            breaks=_REPORTS,
             report="The shop works on the new cluster, but accounting has had no report from it.",
             cause="The CronJob had an API version that Kubernetes has removed. `apply` created "
             "the other objects, and its error went unread.",
@@ -330,11 +329,10 @@ _PACKAGING = replace(
 _WITH_PREVIEW = replace(
     _PACKAGING,
     loss=first_loss(deleted_deployment("<api>")),
-    faults=(
-        Fault(
+    variants=(
+        Variant(
             "overlay-shared-selector",
-            "23",
-            _OFFERS,
+            breaks=_OFFERS,
             report="Now and then a customer is told that everything is free.",
             cause="The overlay's label was not in the selectors, so its Service also chose another "
             "environment's Pod. A Deployment's selector cannot change: it must be created again.",
@@ -361,4 +359,4 @@ _WITH_PREVIEW = replace(
     ),
 )
 
-INCIDENTS = (Incident("packaging", _PACKAGING, _WITH_PREVIEW),)
+INCIDENTS = (Incident("packaging", _PACKAGING, _WITH_PREVIEW, chapter="23", topic="kubernetes"),)

@@ -12,13 +12,13 @@ from labkit.judging.state.swarm import Node
 from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.probes import expect_unchanged
 from labkit.practice.drills.catalog.incidents.swarm_services import (
-    IN_SWARM,
     UPDATE,
     manager,
     running_tasks,
     task_container,
 )
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -141,34 +141,33 @@ _GENUINE = Goal(
     _judge_source,
     added_after="0.8.0",
 )
-_SCENARIO = replace(
-    IN_SWARM,
+_SCENE = Scene(
+    platform="swarm",
+    workers=3,
     description="The service <app> keeps a shop's orders in /data/orders, in the local volume "
     "<volume>, and serves that file on port <port>. Do not copy or move the orders.",
     files={"Dockerfile": _DOCKERFILE, "shop": _PROGRAM},
     prepare=f"""
-labkit swarm up --managers 1 --workers 3
 docker build -q -t <app>:1 .
 docker --context <home> volume create <volume>
 {_ON_VOLUME} sh -c 'echo order <first_order> > /data/orders'
 """,
     first_hint=f"Start with `{_TASKS}`. Then read the service's logs, its specification "
     f"(`{_SPECIFICATION}`) and that of the nodes (`docker node inspect --pretty NODE`).",
-    requirements=(_SERVES, _NEXT_TASK, _PROMPT, _GENUINE),
+    goals=(_SERVES, _NEXT_TASK, _PROMPT, _GENUINE),
     loss=loss_of({"the earlier orders": "order <first_order>"}),
     draw=_draw,
 )
 
-_LOST_LABEL = Fault(
+_LOST_LABEL = Variant(
     "placement-lost-label",
-    "12",
-    _SERVES,
-    "The node with the orders had lost the label that the service's constraint requires.",
-    "What does the scheduler look for, and which node should have it? "
+    breaks=_SERVES,
+    cause="The node with the orders had lost the label that the service's constraint requires.",
+    hint="What does the scheduler look for, and which node should have it? "
     "`docker --context NODE volume ls` lists a node's volumes.",
-    f"{_TASKS}\n{_SPECIFICATION}\ndocker --context worker-2 volume ls\n"
+    diagnose=f"{_TASKS}\n{_SPECIFICATION}\ndocker --context worker-2 volume ls\n"
     "docker --context worker-3 volume ls",
-    "constraints not satisfied",
+    shows="constraints not satisfied",
     after="docker node update --label-add <app>.rack=<other_rack> <other>\n"
     f"{_CREATE} --constraint node.labels.<app>.rack==<rack> <app>:1",
     repair="docker node update --label-add <app>.rack=<rack> <home>",
@@ -177,17 +176,16 @@ _LOST_LABEL = Fault(
     report="We tidied up our inventory of machines, and nobody has seen an order since.",
     evidence=Evidence("In which rack is the machine with the orders?", "<rack>", _SPECIFICATION),
 )
-_LEFT_BEHIND = Fault(
+_LEFT_BEHIND = Variant(
     "placement-left-behind",
-    "12",
-    _SERVES,
-    "A constraint had moved the task to another node, where Docker created an empty volume of "
-    "the same name.",
-    "A local volume is a directory on one node. Which nodes have one of this name? "
+    breaks=_SERVES,
+    cause="A constraint had moved the task to another node, where Docker created an empty volume "
+    "of the same name.",
+    hint="A local volume is a directory on one node. Which nodes have one of this name? "
     "`docker service update --help` lists the options for constraints.",
-    f"{_TASKS}\ndocker service logs <app>\ndocker --context worker-2 volume ls\n"
+    diagnose=f"{_TASKS}\ndocker service logs <app>\ndocker --context worker-2 volume ls\n"
     "docker --context worker-3 volume ls",
-    "serving 0 orders",
+    shows="serving 0 orders",
     after=f"{_CREATE} --constraint node.hostname==<other> <app>:1",
     repair=f"{UPDATE} --constraint-rm node.hostname==<other> "
     "--constraint-add node.hostname==<home> <app>",
@@ -196,17 +194,16 @@ _LEFT_BEHIND = Fault(
         "What is the ID of the first order?", "<first_order>", f"{_ON_VOLUME} cat /data/orders"
     ),
 )
-_CLEAN_EXIT = Fault(
+_CLEAN_EXIT = Variant(
     "placement-clean-exit",
-    "12",
-    _SERVES,
-    "The task had exited with status 0, and the restart condition `on-failure` replaces only "
+    breaks=_SERVES,
+    cause="The task had exited with status 0, and the restart condition `on-failure` replaces only "
     "tasks that fail.",
-    "How did the last task end, and which ends does this service react to? "
+    hint="How did the last task end, and which ends does this service react to? "
     "`docker service update --help` lists the options for restarts.",
-    f"{_TASKS}\ndocker service logs <app>\n"
+    diagnose=f"{_TASKS}\ndocker service logs <app>\n"
     "docker service inspect -f '{{json .Spec.TaskTemplate.RestartPolicy}}' <app>",
-    "(?s)Complete.*closing",
+    shows="(?s)Complete.*closing",
     after=f"{_ON_VOLUME} sh -c 'echo <job> > /data/close'\n"
     f"{_CREATE} --constraint node.hostname==<home> --restart-condition on-failure <app>:1",
     repair=f"{UPDATE} --restart-condition any <app>",
@@ -215,14 +212,14 @@ _CLEAN_EXIT = Fault(
         "Which job was at work when the service went down?", "<job>", "docker service logs <app>"
     ),
 )
-_DRAINED = Fault(
+_DRAINED = Variant(
     "placement-drained",
-    "12",
-    _SERVES,
-    "The only node that may run the service had been drained, and was never made active again.",
-    "Which node may run this service, and does that node accept tasks?",
-    f"{_TASKS}\n{_SPECIFICATION}\ndocker node ls",
-    "(?s)Pending.*Drain",
+    breaks=_SERVES,
+    cause="The only node that may run the service had been drained, and was never made active "
+    "again.",
+    hint="Which node may run this service, and does that node accept tasks?",
+    diagnose=f"{_TASKS}\n{_SPECIFICATION}\ndocker node ls",
+    shows="(?s)Pending.*Drain",
     after="docker node update --availability drain --label-add <app>.ticket=<ticket> <home>\n"
     f"{_CREATE} --constraint node.hostname==<home> <app>:1",
     repair="docker node update --availability active <home>",
@@ -238,7 +235,9 @@ _DRAINED = Fault(
 INCIDENTS = (
     Incident(
         "placement",
-        replace(_SCENARIO, faults=(_LOST_LABEL, _LEFT_BEHIND, _CLEAN_EXIT)),
-        replace(_SCENARIO, faults=(_DRAINED,), draw=_draw_for_manager),
+        replace(_SCENE, variants=(_LOST_LABEL, _LEFT_BEHIND, _CLEAN_EXIT)),
+        replace(_SCENE, variants=(_DRAINED,), draw=_draw_for_manager),
+        chapter="12",
+        topic="swarm",
     ),
 )

@@ -7,20 +7,20 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from random import Random
 from typing import Any
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.commands import recording
+from labkit.practice.drills.catalog import kube_requirements
 from labkit.practice.drills.catalog.incidents.kube_app import KUBECTL, once_met
 from labkit.practice.drills.catalog.incidents.kube_damage import containers_of, restore_cluster
 from labkit.practice.drills.catalog.incidents.kube_probes import (
     expect_fallible,
     expect_readiness_page,
 )
-from labkit.practice.drills.catalog.incidents.small_apps import IN_KUBERNETES
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident, fill
+from labkit.practice.drills.model import App, Goal, fill
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -255,9 +255,9 @@ _OWN_PROGRAMS = Goal(
 )
 
 
-def _variant(name: str, value: str, **fields: Any) -> Fault:
+def _variant(name: str, value: str, **fields: Any) -> Variant:
     evidence = Evidence(_QUESTION, value, fields["diagnose"])
-    return Fault(name, "15", _STAYS_UP, evidence=evidence, **fields)
+    return Variant(name, breaks=_STAYS_UP, evidence=evidence, **fields)
 
 
 _VARIANTS = (
@@ -306,8 +306,9 @@ _VARIANTS = (
     ),
 )
 
-_POD = replace(
-    IN_KUBERNETES,
+_POD = Scene(
+    platform="kubernetes",
+    roles=kube_requirements.shells,
     description="A shop runs as the Pod <web>, in the namespace <app>: add `-n <app>` to your "
     "commands. Its developers have delivered the new image <image>, without any notes.",
     files={"pod.yaml": _MANIFEST},
@@ -316,15 +317,15 @@ _POD = replace(
     redeploy="kubectl apply --force -f <directory>/pod.yaml",
     first_hint="Read the Pod's READY, STATUS and RESTARTS, and its events. Then compare the log of "
     "each container with the manifest.",
-    requirements=(
+    goals=(
         _STAYS_UP,
         _KEEPS_DESIGN,
         once_met(_STAYS_UP, _TRUE_PROBES),
         once_met(_STAYS_UP, _OWN_PROGRAMS),
     ),
     restoration=restore_cluster,
-    faults=_VARIANTS,
+    variants=_VARIANTS,
     draw=_draw,
 )
 
-INCIDENTS = (Incident("pod-manifest", _POD),)
+INCIDENTS = (Incident("pod-manifest", _POD, chapter="15", topic="kubernetes"),)

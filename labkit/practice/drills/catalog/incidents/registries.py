@@ -9,8 +9,9 @@ from random import Random
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.commands import recording
 from labkit.practice.drills.catalog.incidents.losses import loss_of
-from labkit.practice.drills.catalog.incidents.one_host import draw_numbers, small_scenario
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident, fill
+from labkit.practice.drills.catalog.incidents.one_host import draw_numbers
+from labkit.practice.drills.model import App, Goal, fill
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -147,11 +148,10 @@ _OWN_TAG = "<repository>:build-<build>"
 _OTHER_REPOSITORY = "<address>/team-<team>/<app>:stable"
 _LOCAL_NAME = "<app>:build-<build>"
 
-_FAULTS = (
-    Fault(
+_VARIANTS = (
+    Variant(
         "registries-overwritten-tag",
-        "06",
-        _DELIVERED,
+        breaks=_DELIVERED,
         cause="A trial was pushed under the tag `stable`. The approved image was still in the "
         "registry, under the tag of its build.",
         hint="A tag can be moved. Which other tags does the repository have, and what is in them?",
@@ -162,12 +162,10 @@ _FAULTS = (
         shows="untested trial",
         evidence=Evidence(_QUESTION, "<job>", f"docker run --rm -q {_OWN_TAG}"),
         repair=f"docker pull -q {_OWN_TAG}\n{_promote(_OWN_TAG)}",
-        topic="images",
     ),
-    Fault(
+    Variant(
         "registries-local-copy",
-        "06",
-        _DELIVERED,
+        breaks=_DELIVERED,
         cause="The registry was right. This host had an older image under the same tag, and "
         "`docker run` does not ask the registry when it has one.",
         hint="Does the tag mean the same image on this host as in the registry?",
@@ -178,12 +176,10 @@ _FAULTS = (
         shows="release <old_release>",
         evidence=Evidence(_QUESTION, "<job>", f"docker run --rm -q --pull always {_STABLE}"),
         repair=_RENEW_TILL,
-        topic="images",
     ),
-    Fault(
+    Variant(
         "registries-other-repository",
-        "06",
-        _DELIVERED,
+        breaks=_DELIVERED,
         cause="The release was pushed to another repository. A push creates any repository that "
         "the image's name asks for.",
         hint="The push went somewhere. Which repositories does the registry have?",
@@ -193,12 +189,10 @@ _FAULTS = (
         shows="team-",
         evidence=Evidence(_QUESTION, "<job>", f"docker run --rm -q {_OTHER_REPOSITORY}"),
         repair=f"docker pull -q {_OTHER_REPOSITORY}\n{_promote(_OTHER_REPOSITORY)}",
-        topic="images",
     ),
-    Fault(
+    Variant(
         "registries-never-pushed",
-        "06",
-        _DELIVERED,
+        breaks=_DELIVERED,
         cause="The release was built under a name without the registry's address, and never left "
         "this host.",
         hint="The registry has no trace of it. Where is an image before it is pushed?",
@@ -210,15 +204,14 @@ _FAULTS = (
         shows="build-<build>",
         evidence=Evidence(_QUESTION, "<job>", f"docker run --rm {_LOCAL_NAME}"),
         repair=_promote(_LOCAL_NAME),
-        topic="images",
     ),
 )
 
 INCIDENTS = (
     Incident(
         "registries",
-        small_scenario(
-            "images",
+        Scene(
+            platform="docker",
             description=f"A shop's tills run {_STABLE}, from the registry `<registry>`. `<till>` "
             "is the one on this host. Each image prints its release, and release <release> has "
             "been approved.",
@@ -230,10 +223,12 @@ INCIDENTS = (
             first_hint="Find out what is where: `docker logs <till>`, `docker images`, and the "
             "registry's lists, with `!curl <address>/v2/_catalog` and "
             "`!curl <address>/v2/<app>/tags/list`.",
-            requirements=(_DELIVERED, _HISTORY, _AS_APPROVED),
+            goals=(_DELIVERED, _HISTORY, _AS_APPROVED),
             loss=loss_of({"the approved release": _APPROVED, "the earlier release": _OLD}),
-            faults=_FAULTS,
+            variants=_VARIANTS,
             draw=_draw,
         ),
+        chapter="06",
+        topic="images",
     ),
 )

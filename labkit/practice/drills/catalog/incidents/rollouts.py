@@ -14,14 +14,14 @@ from labkit.judging.state.leaks import leaks_in_swarm
 from labkit.practice.drills.catalog.incidents.losses import OWN_COPY
 from labkit.practice.drills.catalog.incidents.probes import expect_unchanged, succeeds
 from labkit.practice.drills.catalog.incidents.swarm_services import (
-    IN_SWARM,
     UPDATE,
     manager,
     running_tasks,
     task_container,
 )
 from labkit.practice.drills.catalog.shop import expect_none, notices_outage
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident, Scenario, fill
+from labkit.practice.drills.model import App, Goal, fill
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -56,7 +56,6 @@ _FIRST_RELEASE = "VERSION=1\nKEY_FILE=payment-key\nSETTING=offer\nSERIAL=<serial
 _SECOND_RELEASE = _FIRST_RELEASE.replace("VERSION=1", "VERSION=2")
 _HEALTH = "--health-cmd 'wget -qO- 127.0.0.1:{}/healthz'"
 _PREPARE = f"""
-labkit swarm up --managers 1 --workers 2
 docker build -q -t <app>:1 --build-arg RELEASE=release-1 .
 docker build -q -t <app>:2 --build-arg RELEASE=release-2 .
 docker config create <app>-settings shop.conf
@@ -158,16 +157,15 @@ def _describe_loss(secret: str, key: str, app: App) -> str:
 
 _RELEASED = Goal("Two tasks run <app>:2, and sell <item> at <price>", "", _judge_release)
 
-_FAULTS = (
-    Fault(
+_VARIANTS = (
+    Variant(
         "rollouts-secret-file",
-        "14",
-        _RELEASED,
-        "Version 2 reads its key under another file name, so its tasks failed, and Swarm paused "
-        "the update.",
-        "Compare what the new tasks miss with what the service gives them.",
-        _LOOK,
-        "(?s)paused.*cannot read the payment key",
+        breaks=_RELEASED,
+        cause="Version 2 reads its key under another file name, so its tasks failed, and Swarm "
+        "paused the update.",
+        hint="Compare what the new tasks miss with what the service gives them.",
+        diagnose=_LOOK,
+        shows="(?s)paused.*cannot read the payment key",
         edit=_in_version_2("payment-key", "<key_file>"),
         after=f"{_RELEASE} <app>",
         repair=f"{UPDATE} --secret-rm <app>-key "
@@ -179,16 +177,15 @@ _FAULTS = (
             _LOGS,
         ),
     ),
-    Fault(
+    Variant(
         "rollouts-config-setting",
-        "14",
-        _RELEASED,
-        "Version 2 needs a setting that the config lacked, so its tasks failed. A config is "
+        breaks=_RELEASED,
+        cause="Version 2 needs a setting that the config lacked, so its tasks failed. A config is "
         "immutable, and must be replaced.",
-        "What do the new tasks miss? `docker config inspect --pretty` shows a config's content, "
-        "and `--config-rm` and `--config-add` work like the options for secrets.",
-        f"{_LOOK}\ndocker config inspect --pretty <app>-settings",
-        "(?s)paused.*has no line",
+        hint="What do the new tasks miss? `docker config inspect --pretty` shows a config's "
+        "content, and `--config-rm` and `--config-add` work like the options for secrets.",
+        diagnose=f"{_LOOK}\ndocker config inspect --pretty <app>-settings",
+        shows="(?s)paused.*has no line",
         edit=_in_version_2("=offer", "=<setting>"),
         after=f"{_RELEASE} <app>",
         repair=f"""docker config create <app>-settings-2 - <<EOF
@@ -204,16 +201,15 @@ EOF
             _LOGS,
         ),
     ),
-    Fault(
+    Variant(
         "rollouts-health-port",
-        "14",
-        _RELEASED,
-        "Version 2 listens on another port than the service's health check asked, so no task "
+        breaks=_RELEASED,
+        cause="Version 2 listens on another port than the service's health check asked, so no task "
         "became healthy, and Swarm rolled back.",
-        "Why did Swarm give up on the new tasks? Compare their log with the test that they had "
-        "to pass. `--health-cmd` replaces that.",
-        f"docker service ps --no-trunc <app>\n{_LOOK}",
-        "(?s)rollback_completed.*version 2: listening",
+        hint="Why did Swarm give up on the new tasks? Compare their log with the test that they "
+        "had to pass. `--health-cmd` replaces that.",
+        diagnose=f"docker service ps --no-trunc <app>\n{_LOOK}",
+        shows="(?s)rollback_completed.*version 2: listening",
         edit=_in_version_2("<port>", "<api_port>"),
         after=f"{_RELEASE} --update-failure-action rollback --update-monitor 20s <app>",
         repair=f"{_RELEASE} {_HEALTH.format('<api_port>')} <app>",
@@ -224,16 +220,16 @@ EOF
             _LOGS,
         ),
     ),
-    Fault(
+    Variant(
         "rollouts-revoked-key",
-        "14",
-        _RELEASED,
-        "The new payment key was stored as a secret, but the service still had the revoked one. "
-        "Its health check did not notice, so the update completed.",
-        "What does the log complain about? `docker secret inspect --pretty` shows no value, but "
-        "it shows labels.",
-        f"{_LOGS}\ndocker secret ls\ndocker secret inspect --pretty <app>-key-<new_secret>",
-        "has revoked",
+        breaks=_RELEASED,
+        cause="The new payment key was stored as a secret, but the service still had the revoked "
+        "one. Its health check did not notice, so the update completed.",
+        hint="What does the log complain about? `docker secret inspect --pretty` shows no value, "
+        "but it shows labels.",
+        diagnose=f"{_LOGS}\ndocker secret ls\n"
+        f"docker secret inspect --pretty <app>-key-<new_secret>",
+        shows="has revoked",
         edit=_in_version_2("<serial>", "<new_serial>"),
         after=f"""
 docker secret create --label serial=<test_serial> <app>-key-<test_secret> test-key
@@ -251,8 +247,8 @@ docker secret create --label serial=<new_serial> <app>-key-<new_secret> new-key
 )
 
 
-def _variant(fault: Fault) -> Scenario:
-    """Return the scenario with one fault, and with the goal and the loss that depend on it."""
+def _variant(fault: Variant) -> Scene:
+    """Return the scene with one variant, and with the goal and the loss that depend on it."""
     _, release = fault.edit
     secret, key = "<app>-key", "<serial>:<old_token>"
     if "<new_serial>" in release:
@@ -263,12 +259,13 @@ def _variant(fault: Fault) -> Scenario:
         partial(_judge_genuine, release, key),
         added_after="0.8.0",
     )
-    faults = (replace(fault, keeps=(genuine,)),)
-    return replace(_SCENARIO, faults=faults, loss=partial(_describe_loss, secret, key))
+    variants = (replace(fault, keeps=(genuine,)),)
+    return replace(_SCENE, variants=variants, loss=partial(_describe_loss, secret, key))
 
 
-_SCENARIO = replace(
-    IN_SWARM,
+_SCENE = Scene(
+    platform="swarm",
+    workers=2,
     description="The service <app> runs a shop with two replicas. Its images, <app>:1 and "
     "<app>:2, come from another team, and you may not change them.",
     files={
@@ -284,7 +281,7 @@ _SCENARIO = replace(
     prepare=_PREPARE,
     first_hint=f"`{_SPECIFICATION}` says how the update ended, `docker service ps --no-trunc "
     "<app>` what happened to each task, and `docker service logs <app>` why.",
-    requirements=(
+    goals=(
         _RELEASED,
         Goal("Swarm would notice a task whose /healthz fails", "", _judge_health_check),
         Goal("No payment key is in a specification or a config", "", _judge_keys),
@@ -292,4 +289,4 @@ _SCENARIO = replace(
     draw=_draw,
 )
 
-INCIDENTS = (Incident("rollouts", *map(_variant, _FAULTS)),)
+INCIDENTS = (Incident("rollouts", *map(_variant, _VARIANTS), chapter="14", topic="swarm"),)

@@ -12,6 +12,7 @@ from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig
 from labkit.kubeapi.label_selector import matches
 from labkit.kubeapi.quantity import exact
+from labkit.practice.drills.catalog import kube_requirements
 from labkit.practice.drills.catalog.incidents.kube_app import once_met
 from labkit.practice.drills.catalog.incidents.kube_damage import (
     deleted_deployment,
@@ -20,12 +21,12 @@ from labkit.practice.drills.catalog.incidents.kube_damage import (
     restore_cluster,
 )
 from labkit.practice.drills.catalog.incidents.small_apps import (
-    IN_KUBERNETES,
     expect_printed,
     expect_rolled_out,
     pod_spec_of,
 )
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -232,8 +233,9 @@ _NODE_RULE = f"{_K} get deployment <web> -o jsonpath={{.spec.template.spec.affin
 _DEPLOYMENTS = f"{_K} get deployments"
 _AUTOSCALERS = f"{_K} get hpa"
 
-_SCHEDULING = replace(
-    IN_KUBERNETES,
+_SCHEDULING = Scene(
+    platform="kubernetes",
+    roles=kube_requirements.shells,
     description="A team has the namespace <app>. Its shop consists of the Deployments <web> and "
     "<api>, which can run on any node. The team needs no other workload.",
     files={"web.yaml": f"{_deployment('<web>')}---\n{_AUTOSCALER}"},
@@ -247,7 +249,7 @@ kubectl create namespace <app>
     deploy=f"{_K} create -f web.yaml",
     first_hint="A Pod must be asked for, admitted and placed. Find the step that fails, with "
     "`kubectl -n <app> get hpa,deployments,pods` and `kubectl -n <app> events`.",
-    requirements=(
+    goals=(
         _HAS_PODS,
         Goal("<web> has from <replicas> to 4 Pods, depending on its load", "", _judge_autoscaler),
         Goal("Both keep their settings, and reserve as much as now", "", _judge_workloads),
@@ -258,11 +260,10 @@ kubectl create namespace <app>
     loss=first_loss(deleted_deployment("<web>"), deleted_deployment("<api>"), _lost_rules),
     restoration=_restore,
     draw=_draw,
-    faults=(
-        Fault(
+    variants=(
+        Variant(
             "scheduling-limit-range",
-            "22",
-            _HAS_PODS,
+            breaks=_HAS_PODS,
             report="We gave the shop plenty of headroom for the holidays, and now it is down.",
             cause="The memory limit was above the maximum of the namespace's LimitRange, so "
             "admission control refused every Pod.",
@@ -277,10 +278,9 @@ kubectl create namespace <app>
             ),
             repair=f"{_K} set resources deployment <web> --limits memory=<max_limit>",
         ),
-        Fault(
+        Variant(
             "scheduling-retired-node",
-            "22",
-            _HAS_PODS,
+            breaks=_HAS_PODS,
             report="The shop has been down since we moved its manifests to this cluster.",
             cause="A required node affinity named a node that this cluster does not have, so the "
             "Pods stayed Pending.",
@@ -291,10 +291,9 @@ kubectl create namespace <app>
             evidence=Evidence(_MISSING_NAME, "<old_node>", _NODE_RULE),
             repair=_K + " patch deployment <web> -p 'spec: {template: {spec: {affinity: null}}}'",
         ),
-        Fault(
+        Variant(
             "scheduling-autoscaler-target",
-            "22",
-            _HAS_PODS,
+            breaks=_HAS_PODS,
             report="Since the last reorganization the shop is slow at noon, with only one Pod.",
             cause="The autoscaler still pointed to the Deployment's earlier name, so nothing set "
             "the number of replicas.",
@@ -313,11 +312,10 @@ _FULL_QUOTA = replace(
     prepare=_SCHEDULING.prepare
     + _create(_deployment("<trial>", request="<trial_request>"))
     + f"{_K} rollout status deployment/<trial> --timeout=60s",
-    faults=(
-        Fault(
+    variants=(
+        Variant(
             "scheduling-full-quota",
-            "22",
-            _HAS_PODS,
+            breaks=_HAS_PODS,
             report="The shop is slow at noon, with only one Pod. We have not changed it.",
             cause="A forgotten Deployment had reserved most of the namespace's quota, so "
             "admission control refused the shop's further Pods.",
@@ -334,4 +332,4 @@ _FULL_QUOTA = replace(
     ),
 )
 
-INCIDENTS = (Incident("scheduling", _SCHEDULING, _FULL_QUOTA),)
+INCIDENTS = (Incident("scheduling", _SCHEDULING, _FULL_QUOTA, chapter="22", topic="kubernetes"),)

@@ -5,15 +5,15 @@ from __future__ import annotations
 import re
 import secrets
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from random import Random
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig, expect_output
 from labkit.judging.state.commands import recording
-from labkit.practice.drills.catalog.incidents.swarm_services import IN_SWARM, UPDATE, manager
+from labkit.practice.drills.catalog.incidents.swarm_services import UPDATE, manager
 from labkit.practice.drills.catalog.shop import CATALOG, GENUINE, SERVER
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -102,44 +102,43 @@ def _inspect(service: str) -> str:
     return f"docker service inspect --pretty {service}"
 
 
-_FAULTS = (
-    Fault(
+_VARIANTS = (
+    Variant(
         "discovery-target-port",
-        "13",
-        _PAGE,
-        "The routing mesh forwarded requests to a port on which no task listens.",
-        "No request reaches <web>. Where does the mesh send it, and where does the task listen? "
-        "`--publish-rm` takes a target port.",
-        f"{_LOGS}\n{_inspect('<web>')}",
-        "(?s)listening.*<wrong_port>",
+        breaks=_PAGE,
+        cause="The routing mesh forwarded requests to a port on which no task listens.",
+        hint="No request reaches <web>. Where does the mesh send it, and where does the task "
+        "listen? `--publish-rm` takes a target port.",
+        diagnose=f"{_LOGS}\n{_inspect('<web>')}",
+        shows="(?s)listening.*<wrong_port>",
         edit=("target=<port>", "target=<wrong_port>"),
         repair=f"{UPDATE} --publish-rm <wrong_port> --publish-add target=<port> <web>",
         report="Both services run, but customers cannot connect to any node.",
         evidence=Evidence(_QUESTION, "<wrong_port>", _inspect("<web>")),
     ),
-    Fault(
+    Variant(
         "discovery-task-address",
-        "13",
-        _PAGE,
-        "<web> was configured with the address of a task that no longer exists, and not with the "
-        "service's name.",
-        "Whom does <web> call, and what has that address now? `--env-add` replaces a variable.",
-        f"{_LOGS}\ndocker service logs --tail 2 <api>",
-        "(?s)request to http://<old_address>.*listening",
+        breaks=_PAGE,
+        cause="<web> was configured with the address of a task that no longer exists, and not with "
+        "the service's name.",
+        hint="Whom does <web> call, and what has that address now? `--env-add` replaces a "
+        "variable.",
+        diagnose=f"{_LOGS}\ndocker service logs --tail 2 <api>",
+        shows="(?s)request to http://<old_address>.*listening",
         edit=("http://<api>:", "http://<old_address>:"),
         repair=f"{UPDATE} --env-add API_URL=http://<api>:<api_port> <web>",
         report="The shop worked for months. Since a node was rebooted, customers get an error.",
         evidence=Evidence(_QUESTION, "<old_address>", _LOGS),
     ),
-    Fault(
+    Variant(
         "discovery-other-network",
-        "13",
-        _PAGE,
-        "The two services were on different overlays, and a name resolves only on a shared one.",
-        "For whom does a service's name resolve? `docker service update --help` lists the options "
-        "for networks.",
-        f"{_LOGS}\n{_inspect('<api>')}",
-        "(?s)request to.*<trial>",
+        breaks=_PAGE,
+        cause="The two services were on different overlays, and a name resolves only on a shared "
+        "one.",
+        hint="For whom does a service's name resolve? `docker service update --help` lists the "
+        "options for networks.",
+        diagnose=f"{_LOGS}\n{_inspect('<api>')}",
+        shows="(?s)request to.*<trial>",
         edit=("<api> --network <back>", "<api> --network <trial>"),
         repair=f"{UPDATE} --network-rm <trial> --network-add <back> <api>",
         report="The new API passed all its tests. Since it went live, customers get an error.",
@@ -147,8 +146,9 @@ _FAULTS = (
     ),
 )
 
-_SCENARIO = replace(
-    IN_SWARM,
+_SCENE = Scene(
+    platform="swarm",
+    workers=1,
     description="In the swarm of manager-1 and worker-1, customers reach the service <web> through "
     "the routing mesh. It calls the service <api>, at the address in its variable API_URL, over "
     "the overlay <back>. Monitoring has just requested the page.",
@@ -159,7 +159,6 @@ _SCENARIO = replace(
         "catalog.txt": CATALOG,
     },
     prepare="""
-labkit swarm up --managers 1 --workers 1
 docker build -q -t <app>:1 .
 docker network create -d overlay --attachable --subnet <subnet> <back>
 docker network create -d overlay <trial>
@@ -168,9 +167,9 @@ docker network create -d overlay <trial>
     after_stop=_MONITORING,
     first_hint="Follow a request. `docker service logs` shows how far it got, and `docker service "
     "inspect --pretty` a service's ports, networks and variables.",
-    requirements=(_PAGE, _SURVIVES, GENUINE, _ORDERS),
-    faults=_FAULTS,
+    goals=(_PAGE, _SURVIVES, GENUINE, _ORDERS),
+    variants=_VARIANTS,
     draw=_draw,
 )
 
-INCIDENTS = (Incident("discovery", _SCENARIO, suffix="b"),)
+INCIDENTS = (Incident("discovery", _SCENE, suffix="b", chapter="13", topic="swarm"),)

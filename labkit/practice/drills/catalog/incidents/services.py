@@ -12,11 +12,11 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     apply,
     once_serving,
     patch,
-    scenario,
+    shop_scene,
     variant,
     wrong_value,
 )
-from labkit.practice.drills.model import Incident
+from labkit.practice.drills.scene import Incident
 
 __all__ = ["INCIDENTS"]
 
@@ -33,12 +33,11 @@ _SERVICE = f"{KUBECTL} describe service <api>"
 _LABELS = f"{KUBECTL} get pods --show-labels"
 _WRONG_URL = "http://<api>.<stage>.svc.cluster.local:<api_service_port>"
 
-_CONNECTION = scenario(
+_CONNECTION = shop_scene(
     "Visit the shop, and read the log of <web>. Is the name unknown, is the connection refused, or "
     "does it hang? Each points to another object.",
     variant(
         "service-selector",
-        "17",
         report="Since we rebuilt everything, every customer gets an error at once.",
         cause="The API's Service still selected the label of an earlier build, so it had no "
         "endpoints.",
@@ -55,7 +54,6 @@ _CONNECTION = scenario(
     ),
     variant(
         "service-target-port",
-        "17",
         report="Since we merged two sets of manifests, every customer gets an error at once.",
         cause="The API's Service forwarded to a port on which its server does not listen.",
         hint="The API's Service has an endpoint. Compare it with the log of the API.",
@@ -70,7 +68,6 @@ _CONNECTION = scenario(
     ),
     variant(
         "service-dns-name",
-        "17",
         report="The shop worked where we first tried it. Here, every customer gets an error.",
         cause="The API's DNS name in a variable of the web tier had another namespace in it.",
         hint="Read the name in the error, part by part. Where does the web tier get it?",
@@ -87,7 +84,6 @@ _CONNECTION = scenario(
     ),
     variant(
         "service-policy",
-        "17",
         report="Since we rebuilt everything, customers wait for a while, and then get an error.",
         cause="The NetworkPolicy admitted only Pods with the label of an earlier build.",
         hint="Something drops packets on their way to the API. Whom does it let through?",
@@ -99,10 +95,10 @@ _CONNECTION = scenario(
         repair=apply(_POLICY),
     ),
     manifest=TWO_TIERS + _POLICY,
-    requirements=(once_serving(must.ISOLATED),),
+    goals=(once_serving(must.ISOLATED),),
     names={"stage": "trial-{}"},
     # Creating that namespace is one way to a repair, so it is removed with the others.
     draw=lambda _random, values: {"stage_namespace": values["stage"]},
 )
 
-INCIDENTS = (Incident("connection", _CONNECTION),)
+INCIDENTS = (Incident("connection", _CONNECTION, chapter="17", topic="kubernetes"),)

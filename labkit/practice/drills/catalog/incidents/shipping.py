@@ -10,6 +10,7 @@ from random import Random
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig
 from labkit.judging.state.commands import recording
+from labkit.practice.drills.catalog import kube_requirements
 from labkit.practice.drills.catalog.incidents.kube_app import once_met
 from labkit.practice.drills.catalog.incidents.kube_damage import restore_cluster
 from labkit.practice.drills.catalog.incidents.kube_probes import (
@@ -18,14 +19,14 @@ from labkit.practice.drills.catalog.incidents.kube_probes import (
 )
 from labkit.practice.drills.catalog.incidents.small_apps import (
     AS_APPLIED,
-    IN_KUBERNETES,
     build_script,
     draw_variable,
     expect_printed,
     expect_rolled_out,
     pod_spec_of,
 )
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -196,8 +197,9 @@ _VARIABLES = f"{_K} set env deployment/<web> --list"
 _REPLICA_SETS = f"{_K} get replicasets -o wide"
 _RELEASE = _image("<release>", "<price>", "<ready>") + "kubectl create namespace <app>\n"
 
-_SHIPPING = replace(
-    IN_KUBERNETES,
+_SHIPPING = Scene(
+    platform="kubernetes",
+    roles=kube_requirements.shells,
     description="The Deployment <web> in the namespace <app> is released with Kustomize. Its "
     "images are on the nodes already. Each visit places an order.",
     visit=_ORDER,
@@ -211,7 +213,7 @@ _SHIPPING = replace(
     redeploy="kubectl apply -k <directory>/deploy",
     first_hint="Place an order, and read the log. Then ask which release answers, whether its "
     "rollout has ended, and whether the cluster and the files agree.",
-    requirements=(
+    goals=(
         _SELLS,
         Goal("The orders outlast a Pod", "", _judge_storage),
         Goal("It keeps its probe and its confinement", "", _judge_protection),
@@ -221,11 +223,10 @@ _SHIPPING = replace(
     ),
     restoration=restore_cluster,
     draw=_draw,
-    faults=(
-        Fault(
+    variants=(
+        Variant(
             "release-mount-path",
-            "26",
-            _SELLS,
+            breaks=_SELLS,
             report="The release went through, and the Pod is ready. But nobody can order.",
             cause="The claim was mounted where the program no longer writes, and the root "
             "filesystem is read-only. A probe tests only the page that it requests.",
@@ -238,10 +239,9 @@ _SHIPPING = replace(
                 "Which directory does the program need?", "<orders>", f"{_ORDER}\n{_LOG}"
             ),
         ),
-        Fault(
+        Variant(
             "release-drift",
-            "26",
-            _SELLS,
+            breaks=_SELLS,
             report="The sale ended on Sunday, but we still charge its price. A release is no help.",
             cause="A colleague had set a variable by hand. `apply` removes only what an earlier "
             "`apply` has set, and `diff` does not mark the rest.",
@@ -264,11 +264,10 @@ _FAULTY_RELEASE = replace(
     prepare=_RELEASE
     + _image("<other_release>", "0.00", "<ready>")
     + _earlier_release("<release>", "<ready>"),
-    faults=(
-        Fault(
+    variants=(
+        Variant(
             "release-wrong-price",
-            "26",
-            _SELLS,
+            breaks=_SELLS,
             report="The price has been wrong since this morning. We put it right once, but it "
             "came back with the next deployment.",
             cause="The newest image had the wrong price. `rollout undo` lasts only until the next "
@@ -289,11 +288,10 @@ _STUCK_RELEASE = replace(
     prepare=_RELEASE
     + _image("<other_release>", "1.00", "/ready")
     + _earlier_release("<other_release>", "/ready"),
-    faults=(
-        Fault(
+    variants=(
+        Variant(
             "release-stuck",
-            "26",
-            _SELLS,
+            breaks=_SELLS,
             report="We released the new price, and `apply` succeeded. Customers pay the old one.",
             cause="The new version has its readiness page at another path. Its Pod never became "
             "ready, so the old one went on answering. A release ends with `rollout status`.",
@@ -308,4 +306,8 @@ _STUCK_RELEASE = replace(
     ),
 )
 
-INCIDENTS = (Incident("shipping", _SHIPPING, _FAULTY_RELEASE, _STUCK_RELEASE),)
+INCIDENTS = (
+    Incident(
+        "shipping", _SHIPPING, _FAULTY_RELEASE, _STUCK_RELEASE, chapter="26", topic="kubernetes"
+    ),
+)

@@ -8,23 +8,18 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from random import Random
 from typing import Any
 
-from labkit.judging.checks import Missing, Verdict, expect
+from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig
 from labkit.judging.state.commands import recording
 from labkit.judging.state.world import Container
-from labkit.practice.drills.catalog import kube_requirements
-from labkit.practice.drills.catalog.shop import container_shells
-from labkit.practice.drills.model import App, Goal, Scenario, fill
+from labkit.practice.drills.instances import compose_container
+from labkit.practice.drills.model import App, Goal, fill
 
 __all__ = [
     "AS_APPLIED",
-    "IN_COMPOSE",
-    "IN_DOCKER",
-    "IN_KUBERNETES",
     "LAST_APPLIED",
     "build_script",
     "draw_variable",
@@ -76,11 +71,7 @@ def expect_original(app: App, container: Container, tag: str) -> Verdict:
 
 def service_container(app: App, service: str) -> Container:
     """Return the container of a Compose service, even if it has exited. Raises Missing."""
-    labels = {"project": app["app"], "service": fill(service, app.values), "oneoff": "False"}
-    filters = [f"com.docker.compose.{key}={value}" for key, value in labels.items()]
-    if containers := app.world.containers(label=filters):
-        return containers[0]
-    raise Missing(f"a container of the service {labels['service']}", found="there is none")
+    return compose_container(app.world, app["app"], app.fill(service))
 
 
 def _deployment_of(app: App, role: str) -> dict[str, Any]:
@@ -130,29 +121,3 @@ def _judge_applied(app: App) -> Iterator[Verdict]:
 
 
 AS_APPLIED = Goal("<web> is as the files describe it", "", _judge_applied)
-
-IN_DOCKER = Scenario(
-    name="containers",
-    description="",
-    files={},
-    prepare="",
-    companion="",
-    deploy="",
-    redeploy="",
-    url="",
-    visit="",
-    first_hint="",
-    shells=lambda app, role: container_shells(app, [app.world.container(app[role])]),
-    requirements=(),
-    faults=(),
-    needs_user_ids=False,
-)
-"""A blank scenario, in which a role is the name of a container."""
-IN_COMPOSE = replace(
-    IN_DOCKER,
-    name="compose",
-    shells=lambda app, role: container_shells(app, [service_container(app, f"<{role}_service>")]),
-)
-"""A blank scenario, in which the role `web` is the service `<web_service>`."""
-IN_KUBERNETES = replace(IN_DOCKER, name="kubernetes", shells=kube_requirements.shells)
-"""A blank scenario, in which a role is the name of a Deployment."""

@@ -29,8 +29,8 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     patch,
     patch_pod,
     refused_token,
-    scenario,
     secret,
+    shop_scene,
     variant,
     with_token,
     with_variable,
@@ -38,7 +38,8 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     wrong_value,
 )
 from labkit.practice.drills.catalog.incidents.kube_damage import are_records_gone, restore_cluster
-from labkit.practice.drills.model import App, Evidence, Incident
+from labkit.practice.drills.model import App
+from labkit.practice.drills.scene import Evidence, Incident
 
 __all__ = ["INCIDENTS"]
 
@@ -111,11 +112,11 @@ def _draw(_random: Random, values: Mapping[str, str]) -> dict[str, str]:
 
 _KEEPS_ORDERS = replace(must.ON_CLAIM, function=_judge_orders)
 _shop = partial(
-    scenario,
+    shop_scene,
     "Read the Pods' status and logs. Then describe the Deployments, and follow each variable and "
     "each mount to the object that it comes from.",
     manifest=_MANIFEST,
-    requirements=(TOKEN_REQUIRED, ORIGINAL_CATALOG),
+    goals=(TOKEN_REQUIRED, ORIGINAL_CATALOG),
     names={"claim": "orders-{}", "records": "/srv/orders-{}", "storage_class": "premium-{}"},
     draw=_draw,
     restoration=_restore,
@@ -123,7 +124,6 @@ _shop = partial(
 _WITH_ORDERS = _shop(
     variant(
         "storage-secret-encoding",
-        "18",
         report="We stored our credentials properly at last. Since then, customers get an error.",
         cause="The web tier's token was encoded by hand before it was stored, and so reached the "
         "container still in base64.",
@@ -140,7 +140,6 @@ _WITH_ORDERS = _shop(
     ),
     variant(
         "storage-old-config-map",
-        "18",
         report="We entered the new price yesterday, and have restarted everything twice. Customers "
         "still see the old one.",
         cause="The API's volume named last season's ConfigMap, and not the one with the new price.",
@@ -156,7 +155,6 @@ _WITH_ORDERS = _shop(
     ),
     variant(
         "storage-beside-the-mount",
-        "18",
         _KEEPS_ORDERS,
         report="The shop sells, but accounting finds no order that is older than the last release.",
         cause="The API wrote to a directory beside its claim's mount, and so into the container.",
@@ -179,7 +177,6 @@ _WITH_ORDERS = _shop(
 _WITHOUT_ORDERS = _shop(
     variant(
         "storage-unknown-class",
-        "18",
         report="These manifests work at our cloud provider. Here, nobody has been able to order.",
         cause="The claim asked for a StorageClass that this cluster does not have. A claim's class "
         "cannot be changed, so it had to be created again.",
@@ -193,4 +190,4 @@ _WITHOUT_ORDERS = _shop(
     ),
 )
 
-INCIDENTS = (Incident("storage", _WITH_ORDERS, _WITHOUT_ORDERS),)
+INCIDENTS = (Incident("storage", _WITH_ORDERS, _WITHOUT_ORDERS, chapter="18", topic="kubernetes"),)

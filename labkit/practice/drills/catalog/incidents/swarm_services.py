@@ -2,22 +2,19 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-from functools import partial
-
 from labkit.judging.state.swarm import Task
 from labkit.judging.state.world import Container, World
-from labkit.practice.drills.catalog.incidents.small_apps import IN_DOCKER
-from labkit.practice.drills.model import App, Shell
+from labkit.practice.drills.instances import FIRST_MANAGER, container_id
+from labkit.practice.drills.model import App
 
-__all__ = ["IN_SWARM", "UPDATE", "manager", "running_tasks", "task_container"]
+__all__ = ["UPDATE", "manager", "running_tasks", "task_container"]
 
 UPDATE = "docker service update -d --no-resolve-image"
 
 
 def manager(app: App) -> World:
     """Return the swarm as its first manager sees it."""
-    return app.world.on("manager-1")
+    return app.world.on(FIRST_MANAGER)
 
 
 def running_tasks(app: App, role: str) -> list[Task]:
@@ -27,19 +24,4 @@ def running_tasks(app: App, role: str) -> list[Task]:
 
 def task_container(app: App, task: Task) -> Container:
     """Return the container of a running task. Raises Missing."""
-    return app.world.on(task.node).container(
-        task.details["Status"]["ContainerStatus"]["ContainerID"]
-    )
-
-
-def _task_shells(app: App, role: str) -> list[Shell]:
-    """Return a shell in each running task of a role's service."""
-    shells: list[Shell] = []
-    for task in running_tasks(app, role):
-        container = task.details["Status"]["ContainerStatus"]["ContainerID"]
-        shells.append(partial(app.world.on(task.node).exec, container))
-    return shells
-
-
-IN_SWARM = replace(IN_DOCKER, name="swarm", shells=_task_shells)
-"""A blank scenario, in which a role is the name of a service."""
+    return app.world.on(task.node).container(container_id(task))

@@ -3,23 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from functools import partial
 from random import Random
 from typing import Any
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.commands import recording
-from labkit.practice.drills.catalog.incidents.swarm_services import IN_SWARM
-from labkit.practice.drills.model import (
-    App,
-    Evidence,
-    Fault,
-    Goal,
-    Incident,
-    Relapse,
-    Shell,
-)
+from labkit.practice.drills.model import App, Goal, Relapse, Shell
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -146,18 +137,17 @@ def _fault(
     script: str,
     repair: str,
     report: str,
-) -> Fault:
+) -> Variant:
     """Declare a fault that `script` causes on the near node, where `show` prints its `value`."""
     diagnose = f"labkit host --node <left> {show}\nlabkit host --node <right> {show}"
     question = "One setting of the tunnel is wrong. What is the wrong value?"
-    return Fault(
+    return Variant(
         name,
-        "13",
-        _REPLIES,
-        cause,
-        hint,
-        diagnose,
-        value,
+        breaks=_REPLIES,
+        cause=cause,
+        hint=hint,
+        diagnose=diagnose,
+        shows=value,
         after=script,
         repair=repair,
         report=report,
@@ -167,7 +157,7 @@ def _fault(
 
 
 _REPLACE_VTEP = "To change that, `ip link del` the VTEP and add it again, with its FDB entry."
-_FAULTS = (
+_VARIANTS = (
     _fault(
         "tunnel-vni",
         cause="The two VTEPs had different VNIs, so each dropped the other's packets.",
@@ -211,8 +201,9 @@ _FAULTS = (
     ),
 )
 
-_SCENARIO = replace(
-    IN_SWARM,
+_SCENE = Scene(
+    platform="docker",
+    needs=("nodes",),
     description="A hand-made overlay with the VNI <vni> connects the container <client> "
     "(10.9.1.11) on the node <left> with <web> (10.9.1.12) on the node <right>. Each node has the "
     "bridge shop0 and the VTEP tunnel0. The VTEPs use the underlay addresses <left_ip> and "
@@ -222,14 +213,14 @@ _SCENARIO = replace(
     first_hint="Ping with `docker --context <left> exec`, and see with `%lab capture underlay` how "
     f"far the packets get. Then compare the nodes with `%host --node`: `{_SHOW_VTEP}` and "
     f"`{_SHOW_FDB}`.",
-    shells=_shells,
-    requirements=(
+    roles=_shells,
+    goals=(
         _REPLIES,
         Goal("Both keep their nodes and addresses, and use VXLAN", "", _judge_tunnel),
         Goal("The replies come from <web> itself", "", _judge_origin, 3.0, added_after="0.8.0"),
     ),
-    faults=_FAULTS,
+    variants=_VARIANTS,
     draw=_draw,
 )
 
-INCIDENTS = (Incident("tunnel", _SCENARIO, suffix="a"),)
+INCIDENTS = (Incident("tunnel", _SCENE, suffix="a", chapter="13", topic="swarm"),)

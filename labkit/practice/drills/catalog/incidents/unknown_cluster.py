@@ -32,16 +32,17 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     once_serving,
     patch,
     refused_token,
-    scenario,
     secret,
     service,
+    shop_scene,
     variant,
     with_catalog,
     with_token,
     wrong_value,
 )
 from labkit.practice.drills.catalog.shop import expect_none
-from labkit.practice.drills.model import App, Evidence, Goal, Incident, Scenario
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene
 
 __all__ = ["INCIDENTS"]
 
@@ -64,8 +65,8 @@ def _draw(random: Random, values: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def _with_namespace(shop: Scenario, namespace: str, labels: str, manifest: str) -> Scenario:
-    """Return a scenario that also deploys a manifest in another namespace."""
+def _with_namespace(shop: Scene, namespace: str, labels: str, manifest: str) -> Scene:
+    """Return a scene that also deploys a manifest in another namespace."""
     file = f"{namespace.strip('<>')}.yaml"
     prepare = f"""{shop.prepare}
 kubectl create namespace {namespace}
@@ -117,12 +118,11 @@ def _judge_route(app: App) -> Verdict:
 _DIRECT = Goal(
     "The shop's requests go straight to production", "", _judge_route, added_after="0.8.0"
 )
-_UPSTREAM = scenario(
+_UPSTREAM = shop_scene(
     "Find out who calls whom: the variables and the log of <web> name the next hop. The labels of "
     "the namespaces say what each one is for.",
     variant(
         "upstream-staging",
-        "27",
         report="The shop shows a price that we have never charged, and no order reaches us.",
         cause="The web tier's ConfigMap had the URL of the API for staging. A Pod reads such "
         "variables only when it starts.",
@@ -136,7 +136,6 @@ _UPSTREAM = scenario(
     ),
     variant(
         "upstream-rotated-token",
-        "27",
         report="Since midnight, customers only get an error. Our team has released nothing.",
         cause="The other team had replaced its token, and the shop's namespace still had a copy of "
         "the old one.",
@@ -151,7 +150,6 @@ _UPSTREAM = scenario(
     ),
     variant(
         "upstream-release",
-        "27",
         report="Since midnight, the shop shows last year's price. Our team has released nothing.",
         cause="The other team had released an API that served last year's file.",
         hint="The right API is called. What has changed there? Look for a low AGE.",
@@ -167,7 +165,6 @@ _UPSTREAM = scenario(
     ),
     variant(
         "upstream-service",
-        "27",
         report="Customers get an error. The API's team says that its Pod is healthy, and idle.",
         cause="The other team's Service forwarded to a port on which its server does not listen.",
         hint="The name resolves, and the connection is refused. What is behind that name?",
@@ -185,7 +182,7 @@ _UPSTREAM = scenario(
     manifest=_FRONT,
     description="Another team runs that API. You are on call for both, and only its instance for "
     "production may take orders.",
-    requirements=(TOKEN_REQUIRED, TOKEN_ENFORCED, ORIGINAL_CATALOG, once_serving(_DIRECT)),
+    goals=(TOKEN_REQUIRED, TOKEN_ENFORCED, ORIGINAL_CATALOG, once_serving(_DIRECT)),
     names={"upstreams": "upstreams-{}", "team": "team-{}"},
     draw=_draw,
 )
@@ -312,12 +309,11 @@ _CONNECTED = Goal(
 _KEEPS_OWNER = Goal(
     "The API still belongs to the team that runs it", "", _judge_owner, added_after="0.8.0"
 )
-_LOCKDOWN = scenario(
+_LOCKDOWN = shop_scene(
     "From the Pod of <web>, try the API by its name and by its address. A connection must leave "
     "one namespace and enter the other, and `get all` shows no policies.",
     variant(
         "lockdown-dns",
-        "27",
         report=_SINCE_THE_VISIT,
         cause="The policy that allows DNS selected the label of an earlier build, so the web tier "
         "could not resolve any name.",
@@ -331,7 +327,6 @@ _LOCKDOWN = scenario(
     ),
     variant(
         "lockdown-port",
-        "27",
         report=_SINCE_THE_VISIT,
         cause="The egress rule allowed the Service's port, but a policy sees the Pod's.",
         hint="The name resolves, and all labels match. Which port does a policy see?",
@@ -344,7 +339,6 @@ _LOCKDOWN = scenario(
     ),
     variant(
         "lockdown-namespace-label",
-        "27",
         report=_SINCE_THE_VISIT,
         cause="The egress rule selected the namespace by the label of its previous owner.",
         hint="The name resolves. Does the rule that leads out select the API's namespace?",
@@ -357,7 +351,6 @@ _LOCKDOWN = scenario(
     ),
     variant(
         "lockdown-ingress",
-        "27",
         report=_SINCE_THE_VISIT,
         cause="The policy in the API's namespace admitted only Pods with the label of an earlier "
         "build.",
@@ -371,13 +364,13 @@ _LOCKDOWN = scenario(
     ),
     manifest=CALLING_WEB + _BASELINE + _DNS + _TO_API,
     description="Another team runs that API. You are on call for both.",
-    requirements=(once_serving(_ISOLATED), _DEFAULT_DENY, once_serving(_CONNECTED), _KEEPS_OWNER),
+    goals=(once_serving(_ISOLATED), _DEFAULT_DENY, once_serving(_CONNECTED), _KEEPS_OWNER),
     names={"team": "team-{}"},
     draw=_draw,
 )
 _LOCKDOWN = _with_namespace(_LOCKDOWN, "<api_namespace>", "team=<team>", API + _FROM_WEB)
 
 INCIDENTS = (
-    Incident("upstream", _UPSTREAM, suffix="a"),
-    Incident("lockdown", _LOCKDOWN, suffix="b"),
+    Incident("upstream", _UPSTREAM, suffix="a", chapter="27", topic="kubernetes"),
+    Incident("lockdown", _LOCKDOWN, suffix="b", chapter="27", topic="kubernetes"),
 )

@@ -11,11 +11,11 @@ from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.one_host import (
     draw_numbers,
     expect_status,
-    small_scenario,
 )
 from labkit.practice.drills.catalog.incidents.probes import succeeds
 from labkit.practice.drills.catalog.shop import KEEPS_ORDERS
-from labkit.practice.drills.model import App, Evidence, Fault, Goal, Incident
+from labkit.practice.drills.model import App, Goal
+from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
 __all__ = ["INCIDENTS"]
 
@@ -101,11 +101,10 @@ _TRUSTWORTHY = Goal(
     added_after="0.8.0",
 )
 
-_FAULTS = (
-    Fault(
+_VARIANTS = (
+    Variant(
         "volumes-owner",
-        "07",
-        _ORDERS,
+        breaks=_ORDERS,
         cause="The restore kept the numeric owner that the files had on the old server, and the "
         "shop runs as another user.",
         hint="Compare the owner of the data with the image's user. A temporary container can "
@@ -121,12 +120,10 @@ _FAULTS = (
             f"{_IN_VOLUME} ls -lnR /volume",
         ),
         repair=f"{_IN_VOLUME} chown -R <uid> /volume/db\ndocker start <app>",
-        topic="volumes",
     ),
-    Fault(
+    Variant(
         "volumes-mount-point",
-        "07",
-        _ORDERS,
+        breaks=_ORDERS,
         cause="The volume was mounted beside the shop's directory, so new orders went to the "
         "writable layer, which `docker rm` deletes.",
         hint="Compare the path in the log with the mounts. Where are today's orders, and what "
@@ -139,12 +136,10 @@ _FAULTS = (
         evidence=Evidence(_WHERE, "/srv/shop-<number>/db/orders", _FIND_ORDERS),
         repair="docker exec <app> sh -c 'cat <data>/db/orders >> /srv/shop-<number>/db/orders'\n"
         + _REPLACE,
-        topic="volumes",
     ),
-    Fault(
+    Variant(
         "volumes-restored-too-deep",
-        "07",
-        _ORDERS,
+        breaks=_ORDERS,
         cause="The backup was unpacked with its own directory, one level too deep, so the shop "
         "began a new file.",
         hint="The mount is right. List everything that is in the volume, and keep today's orders.",
@@ -156,12 +151,10 @@ _FAULTS = (
         shows="backup-",
         evidence=Evidence(_WHERE, "<data>/backup-<number>/db/orders", _FIND_ORDERS),
         repair="docker exec <app> sh -c 'cat <data>/backup-<number>/db/orders >> <data>/db/orders'",
-        topic="volumes",
     ),
-    Fault(
+    Variant(
         "volumes-hidden-by-tmpfs",
-        "07",
-        _ORDERS,
+        breaks=_ORDERS,
         cause="A tmpfs was mounted inside the volume's mount point. The deeper mount hid the "
         "orders, and was empty at every start.",
         hint="The volume is mounted at the right path. Which kind of file system does `df` report "
@@ -176,15 +169,14 @@ _FAULTS = (
             f"{_IN_VOLUME} cat /volume/db/orders",
         ),
         repair=_REPLACE,
-        topic="volumes",
     ),
 )
 
 INCIDENTS = (
     Incident(
         "volumes",
-        small_scenario(
-            "volumes",
+        Scene(
+            platform="docker",
             description="The container `<app>` is a shop. It appends each order to a file, which "
             "its log names.",
             files={"Dockerfile": _DOCKERFILE, "shop": _PROGRAM},
@@ -193,16 +185,18 @@ INCIDENTS = (
             "chown -R <uid> /volume/db'",
             first_hint="Compare three things: the path in `docker logs <app>`, the container's "
             "mounts in `docker inspect <app>`, and what a temporary container finds in the volume.",
-            requirements=(_ORDERS, _NOT_ROOT, _TRUSTWORTHY),
+            goals=(_ORDERS, _NOT_ROOT, _TRUSTWORTHY),
             loss=loss_of(
                 {
                     "the shop's latest order": "order <recent_order>",
                     "the shop's first order": "order <first_order>",
                 }
             ),
-            faults=_FAULTS,
+            variants=_VARIANTS,
             draw=_draw,
-            needs_user_ids=True,
+            needs=("user-ids",),
         ),
+        chapter="07",
+        topic="volumes",
     ),
 )

@@ -1,0 +1,63 @@
+"""What an exercise's directory says about its incidents.
+
+    incidents.py     the exercise's own incidents, if it has any
+    exercise.toml    under [variants], the variants of each incident that this edition offers
+
+The grader's sandbox and an exam's task lack that directory, and get both files in CARRIED.
+"""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from pathlib import Path
+
+from labkit.base.errors import InvalidParameter
+from labkit.base.text_files import read_text
+
+__all__ = [
+    "CARRIED",
+    "INCIDENTS_FILE",
+    "VARIANTS_TABLE",
+    "carried_files",
+    "parse_variant_lists",
+    "read_variant_lists",
+]
+
+INCIDENTS_FILE = "incidents.py"
+CARRIED = ".labkit-incidents"
+VARIANTS_TABLE = re.compile(r"(?ms)^(?:\r?\n)?\[variants\].*?(?=^(?:\r?\n)?\[|\Z)")
+"""The table in the text of exercise.toml, with the blank line above it."""
+_SETTINGS = "exercise.toml"
+
+
+def read_variant_lists(folder: Path) -> dict[str, tuple[str, ...]]:
+    """Return the variants that an exercise lists, by incident. Raises InvalidParameter."""
+    path, name = folder / _SETTINGS, f"{folder.name}/{_SETTINGS}"
+    if not path.is_file():
+        return {}
+    try:
+        return parse_variant_lists(tomllib.loads(read_text(path, name)).get("variants", {}), name)
+    except tomllib.TOMLDecodeError as error:
+        raise InvalidParameter(f"{name}: {error}") from error
+
+
+def parse_variant_lists(table: object, file: str) -> dict[str, tuple[str, ...]]:
+    """Return the lists of a [variants] table. Raises InvalidParameter."""
+    hint = 'below [variants], write a line for each incident: NAME = ["VARIANT", "VARIANT"]'
+    if not isinstance(table, dict):
+        raise InvalidParameter(f"{file}: variants cannot be {table!r}", hint=hint)
+    for incident, names in table.items():
+        if not (isinstance(names, list) and names and all(isinstance(n, str) for n in names)):
+            raise InvalidParameter(
+                f"{file}: the variants of {incident} cannot be {names!r}", hint=hint
+            )
+        if len(set(names)) < len(names):
+            raise InvalidParameter(f"{file}: a variant of {incident} is listed twice")
+    return {incident: tuple(names) for incident, names in table.items()}
+
+
+def carried_files(folder: Path) -> dict[str, bytes]:
+    """Return the files that build an exercise's incidents elsewhere, by their path there."""
+    paths = [folder / _SETTINGS, folder / INCIDENTS_FILE] if read_variant_lists(folder) else []
+    return {f"{CARRIED}/{path.name}": path.read_bytes() for path in paths if path.is_file()}
