@@ -86,7 +86,8 @@ _ANSWERS = {
 
 def _students(exercise: str) -> dict[str, tuple[dict[str, str], str]]:
     incident, first_levels, late, copied = _ANSWERS[exercise]
-    drill = drill_of(incident, 0)  # the handout's seed
+    folder = builtin_course() / "exercises" / exercise
+    drill = drill_of(incident, 0, folder=folder)  # the handout's seed
     partly_right = first_levels | {"incident-evidence": "\n".join(evidence_cells(drill))}
     right = partly_right | {"incident-repair": "\n".join(repair_cells(drill))}
     return {

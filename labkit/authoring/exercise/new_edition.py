@@ -131,9 +131,9 @@ def _with_lists(text: str, lists: dict[str, list[str]]) -> str:
     """Return exercise.toml with other lists. Raises InvalidParameter if that could change more."""
     if not lists:
         return text
-    comments = re.findall(r"(?m)^#.*\n", "".join(VARIANTS_TABLE.findall(text)))
+    comments = re.findall("#.*", "".join(VARIANTS_TABLE.findall(text)))
     changed = VARIANTS_TABLE.sub("", text).rstrip("\n") + "\n" + variants_table(lists)
-    changed += "".join(comments)
+    changed += "".join(f"{comment}\n" for comment in comments)
     try:
         is_right = tomllib.loads(changed) == {**tomllib.loads(text), "variants": lists}
     except tomllib.TOMLDecodeError:

@@ -117,7 +117,7 @@ class Offer:
             problem = (
                 f"the variant {name}, and is graded with it, but its seed selects {selected.name}"
             )
-        return f"the hand-in records {problem}; it was edited, or made by another release of labkit"
+        return f"the hand-in records {problem}; it was edited, or begun in another edition"
 
 
 def find_offer(name: str, folder: Path | None = None) -> Offer:

@@ -143,6 +143,7 @@ def test_any_change_of_a_released_list_is_refused(till, labkit, new):
 
 def test_each_edition_keeps_what_its_seeds_select(till, labkit):
     edit(till / "exercise.toml", "[limits]", "# mine\n[limits]")
+    edit(till / "exercise.toml", '"wrong-port",', '"wrong-port",  # the easy one')
     edit(till / "incidents.py", "VARIANTS = [\n", THIRD)
     released = []
     for name, options in (
@@ -158,6 +159,7 @@ def test_each_edition_keeps_what_its_seeds_select(till, labkit):
     exercise = Exercise.load(till)
     assert read_variant_lists(till) == {"till": ("renamed-file", "wrong-port")}
     assert "# mine\n[limits]" in (till / "exercise.toml").read_text()
+    assert (till / "exercise.toml").read_text().count("# the easy one") == 1
     assert not list(structural_mistakes(exercise, read_notebook(exercise.solution_path)))
     assert exercise.for_notebook(exercise.notebook) is exercise
     for name, notebook, before in released:
