@@ -18,6 +18,7 @@
     - docs/exams.md
     - docs/assistants.md
     - docs/writing-exercises.md
+    - docs/incidents.md
     - docs/chapters.md
     - docs/accessibility.md
 - Reference:
