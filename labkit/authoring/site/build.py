@@ -64,7 +64,7 @@ class SiteBuild:
             run = record_notebook(read_document(notebook), self._copy / "notebooks")
         except LabkitError as error:
             self.problems.append(f"cannot run {notebook.name}: {error}")
-            self._say(f"{notebook.stem}: failed")
+            self._say(f"{notebook.stem}: failed; the reason follows at the end")
             return
         keep_run(run, notebook, self.runs)
         self._say(f"{notebook.stem}: ran in {time.monotonic() - started:.0f} s")

@@ -48,7 +48,11 @@ def record_notebook(document: Mapping[str, Any], folder: Path) -> Run:
         environment.pop("KUBECONFIG", None)
         environment.pop("DOCKER_CONTEXT", None)
         environment["DOCKER_CONFIG"] = str(Path(environment["LABKIT_HOME"]).with_name("docker"))
-        with closing(Kernel(folder, environment)) as kernel:
+        try:
+            kernel = Kernel(folder, environment)
+        except RuntimeError as error:  # jupyter_client's report of a kernel that died or is silent
+            raise CommandError(f"its Jupyter kernel did not start: {error}") from None
+        with closing(kernel):
             recorder = _Recorder(kernel)
             for cell in document["cells"]:
                 if cell["cell_type"] == "code":
@@ -64,6 +68,8 @@ class _Recorder:
         self.run = Run(time.strftime("%Y-%m-%d"))
         self._kernel, self._client = kernel, kernel.client
         self._docked = ""
+        self._asked_at = 0.0
+        """When the latest snapshot was requested."""
         self._displays: dict[str, JsonDict] = {}
         self._messages: dict[str, list[tuple[float, JsonDict]]] = defaultdict(list)
         self._snapshots: dict[str, JsonDict] = {}
@@ -97,8 +103,10 @@ class _Recorder:
 
     def _add_moment(self, cell_id: str, widget: str) -> None:
         if snapshot := self._settled_snapshot(widget):
-            moment = Moment(cell_id, snapshot, self._messages.pop(widget, []))
-            self.run.views.setdefault(widget, []).append(moment)
+            messages = self._messages[widget]
+            self.run.views.setdefault(widget, []).append(Moment(cell_id, snapshot, messages))
+            # What arrived while the snapshot was taken may be missing from it.
+            self._messages[widget] = [entry for entry in messages if entry[0] >= self._asked_at]
 
     def finish(self) -> None:
         """Give each background job's panel what the job has printed since, and leave the views."""
@@ -160,6 +168,7 @@ class _Recorder:
 
     def _snapshot(self, widget: str) -> JsonDict | None:
         """Return a view's snapshot, or None if the widget is no view or cannot give one."""
+        self._asked_at = time.monotonic()
         widths = _DOCK_WIDTHS if widget == self._docked else _WIDTHS
         self._send(widget, {"type": "snapshot", "widths": widths})
         return self._snapshots.pop(widget, None)

@@ -152,6 +152,7 @@ export class Explorer {
     const isSameSwarm = piece.meta.swarm && piece.meta.swarm === this.trace?.meta.swarm;
     if (!isSameSwarm) this.ring.clearServers();
     this.playback.trace = new Trace(piece);
+    this.playback.at = Math.min(this.playback.at, this.playback.last); // a long trace comes in pages
     this.replay.load(piece.replay);
     if (!this.isPlain) this.replay.stop();
     this.drawControls();
