@@ -94,7 +94,6 @@ def test_questions_are_answered_by_keyboard_before_the_output_appears(page: Any)
     result = page.locator("details.answer").first
     page.get_by_role("radio", name="the first").press("Space")
     expect(result.locator(".output").first).to_be_hidden()
-    page.keyboard.press("Tab")  # the cell's button that copies it
     page.keyboard.press("Tab")
     page.keyboard.press("Enter")
     expect(result.locator(".output").first).to_have_text("last")

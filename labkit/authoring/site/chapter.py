@@ -30,6 +30,8 @@ _TRY_IN_LAB = (
     f'<p class="aside">A recording cannot do what this text invites you to try. '
     f'For that, <a href="#{RUN_IT}">run the chapter for real</a>.</p>'
 )
+_NEEDS_TERMINAL = "This command needs a terminal."
+_NO_TERMINAL = '<p class="aside">In the lab, a terminal opens here. It was not recorded.</p>'
 _NOTEBOOK_ONLY = re.compile(
     r"^\*\*(?:Other engines|How to work)\.\*\* .+?(?:\n\n|\Z)", re.MULTILINE | re.DOTALL
 )
@@ -148,7 +150,11 @@ class ChapterText:
     def _outputs(self, cell_id: str) -> list[str]:
         blocks = []
         for output in self._run.outputs.get(cell_id, []):
-            widget = output.get("data", {}).get(WIDGET, {}).get("model_id", "")
+            data = output.get("data", {})
+            if data.get("text/plain", "").startswith(_NEEDS_TERMINAL):
+                blocks.append(_NO_TERMINAL)  # the rest tells how to reach a lab that is gone
+                break
+            widget = data.get(WIDGET, {}).get("model_id", "")
             if not _outcome_in(output):
                 blocks.append(self._figures.of_widget.get(widget) or output_html(output))
         return [self._embed(html) for html in blocks if html]

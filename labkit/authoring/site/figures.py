@@ -19,6 +19,7 @@ from labkit.views.common.page import Scene, recording_page
 __all__ = ["Figures"]
 
 _MAX_DELAY_MS = 1000
+_ABOUT_ACTIONS = "It has buttons that change the lab only where such a step was recorded."
 
 
 class Figures:
@@ -42,12 +43,14 @@ class Figures:
             path = f"views/{name}-{number}.html"
             address = posixpath.relpath(path, directory)
             view_class = pkgutil.resolve_name(moments[0].snapshot["class"])
-            scenes = [Scene(moments[0].snapshot, caption)]
+            has_actions = moments[0].snapshot["layouts"][-1]["state"].get("actions")
+            opening = f"{caption} {_ABOUT_ACTIONS}" if has_actions and steps else caption
+            scenes = [Scene(moments[0].snapshot, opening)]
             for before, moment in pairwise(moments):
                 step = steps_by_id.get(moment.cell)
                 if moment.cell == before.cell:  # the view, left to itself
                     start, messages = before.snapshot, _with_delays(moment.messages)
-                    scenes[0] = Scene(moment.snapshot, caption, start, messages, waits=True)
+                    scenes[0] = Scene(moment.snapshot, opening, start, messages, waits=True)
                 elif scene := _scene(before, moment, step, run.commands.get(moment.cell, [])):
                     self.after_cell[moment.cell] = _frame(address, len(scenes), scene)
                     scenes.append(scene)

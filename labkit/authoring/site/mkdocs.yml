@@ -7,7 +7,7 @@ theme:
   name: material
   font: false  # The site loads nothing from other hosts, so it works in a room without internet.
   icon: {logo: material/flask-outline}
-  features: [content.code.copy, navigation.footer, navigation.tabs, search.highlight, toc.integrate]
+  features: [navigation.footer, navigation.tabs, search.highlight, toc.integrate]
   palette:
     - {media: "(prefers-color-scheme: light)", scheme: default, primary: custom, accent: custom}
     - {media: "(prefers-color-scheme: dark)", scheme: slate, primary: custom, accent: custom}
@@ -17,6 +17,6 @@ markdown_extensions:
   - admonition
   - attr_list
   - md_in_html
-  - pymdownx.highlight
+  - pymdownx.highlight: {pygments_lang_class: true}
   - pymdownx.superfences
   - toc: {permalink: true}

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 __all__ = ["OverlayView", "make"]
 
 _WIDE_PX = 780
+_MIN_SCENE_PX = 460  # below it, labels would overlap, so the picture is scaled down
 _NO_VTEP: JsonDict = {"device": "", "is_up": False, "is_attached": False, "entries": []}
 
 
@@ -64,7 +65,9 @@ class OverlayView(PacketsView):
         return state | {"scene": self._scene if state["journey"] else None}
 
     def _draw_scene(self, journey: JsonDict, *, is_narrow: bool) -> JsonDict:
-        return pane_scene(journey, self._room.width) if is_narrow else overlay_scene(journey)
+        if not is_narrow:
+            return overlay_scene(journey)
+        return pane_scene(journey, max(self._room.width, _MIN_SCENE_PX))
 
     def _follow_captures(self, path: TunnelPath) -> None:
         """Go on to a capture that has ended since, if it has a packet in the same tunnel."""

@@ -86,7 +86,10 @@ class PacketsView {
     const listed = root.querySelector(".lkpk-list");
     if (listed) {
       listed.scrollTop = scroll;
-      listed.querySelector("[aria-selected=true]")?.scrollIntoView?.({ block: "nearest", container: "nearest" });
+      // Only the list scrolls. In some browsers, scrollIntoView would also move the page around the view.
+      const row = listed.querySelector("[aria-selected=true]")?.getBoundingClientRect();
+      const box = listed.getBoundingClientRect();
+      if (row) listed.scrollTop += Math.min(0, row.top - box.top) + Math.max(0, row.bottom - box.bottom);
     }
     const successor = focused?.isConnected ? focused : root.querySelector(`[data-key="${focused?.dataset.key}"]`);
     successor?.focus({ preventScroll: true });
