@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from unicodedata import normalize
 
-from labkit.base.errors import InvalidParameter
+from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.listing import abbreviate
 from labkit.base.sanitize import for_terminal
 from labkit.base.text_files import read_settings
@@ -51,7 +51,10 @@ def is_published_before(version: str) -> bool:
 
     Its text and its checks are frozen, and read our commands' output as that release printed it.
     """
-    course = course_files()
+    try:
+        course = course_files()
+    except CommandError:  # the grader's sandbox has no course, which would show the solutions
+        return False
     if course.name != SOURCE:
         return False
     try:

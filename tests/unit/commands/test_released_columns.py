@@ -14,6 +14,7 @@ import labkit
 from labkit.commands.lab.capture import table_of
 from labkit.commands.surface import BufferSurface
 from labkit.commands.swarm import raft
+from labkit.coursefiles import course_directory
 from labkit.coursefiles.course_copy import MARK
 
 PACKAGE = Path(labkit.__file__).parent
@@ -60,14 +61,17 @@ def test_every_module_that_prints_a_table_is_listed():
             assert module in RELEASED
 
 
-@pytest.fixture(params=["without a list", "0.7.0", "0.8.0", "0.10.0"])
+@pytest.fixture(params=["in the grader", "without a list", "0.7.0", "0.8.0", "0.10.0"])
 def is_early(request, tmp_path, monkeypatch):
     """Enter a copy of a published course, and return whether it is from before 0.8."""
+    monkeypatch.chdir(tmp_path)
+    if request.param == "in the grader":  # it has labkit's package, but no course
+        monkeypatch.setattr(course_directory, "__file__", str(tmp_path / "labkit/files/module.py"))
+        return False
     (tmp_path / MARK).write_text("{}")
     (tmp_path / ".course").mkdir()
     if request.param != "without a list":
         (tmp_path / ".course/published.json").write_text(json.dumps({"labkit": request.param}))
-    monkeypatch.chdir(tmp_path)
     return request.param in ("without a list", "0.7.0")
 
 
