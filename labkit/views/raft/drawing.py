@@ -10,7 +10,7 @@ from typing import Any
 from labkit.views.common.diagram import BAD, PLAIN, WORK
 from labkit.views.common.svg import Drawing, fit
 from labkit.views.raft.election import election_steps
-from labkit.views.raft.messages import ROLE_COLOURS, message_colour, message_name
+from labkit.views.raft.messages import ROLE_COLOURS, field_of, message_colour, message_name
 from labkit.views.raft.trace import (
     Flight,
     RaftTrace,
@@ -310,7 +310,8 @@ def _arrow(
         x1, y1 = left, y1 + (y2 - y1) * (left - x1) / (x2 - x1)
     if x2 > right:
         x2, y2 = right, y1 + (y2 - y1) * (right - x1) / (x2 - x1)
-    quiet = message_name(flight.message) == "heartbeat" or flight.message[0] == "AppendReply"
+    is_reply = field_of(flight.message, "kind") == "AppendReply"
+    quiet = is_reply or message_name(flight.message) == "heartbeat"
     faint = 0.25 if later else 0.5 if quiet else 1.0
     colour = message_colour(flight.message)
     dash = ' stroke-dasharray="4 3"' if flight.lost else ""

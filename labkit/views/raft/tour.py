@@ -17,7 +17,7 @@ from labkit.views.common.diagram import BAD, PLAIN, WORK, region
 from labkit.views.common.frames import Placed, ShapePool
 from labkit.views.common.svg import Drawing, Shapes, text_on
 from labkit.views.raft.code import TOUR_CODE
-from labkit.views.raft.messages import ROLE_COLOURS, message_colour, message_name
+from labkit.views.raft.messages import ROLE_COLOURS, field_of, message_colour, message_name
 from labkit.views.raft.trace import RaftTrace, role_of
 
 __all__ = ["ROLE_COLOURS", "describe_tour", "draw_tour", "is_tour", "tour_state"]
@@ -297,17 +297,17 @@ def _messages(trace: RaftTrace, pool: ShapePool) -> Iterator[_Message]:
 def _envelope(message: list[Any], angle: float, *, is_lost: bool) -> Shapes:
     """Draw a message with its name and content, and an arrowhead in its direction."""
     shapes, name, colour = Shapes(), message_name(message), message_colour(message)
-    content = f"term {message[1]}"
+    content = f"term {field_of(message, 'term')}"
     if name == "heartbeat":
         name, content = "AppendEntries", "heartbeat"
     elif name == "AppendEntries":
-        entries = message[5]
+        entries = field_of(message, "entries")
         content = f"entry {entries[0][0]}"
         if len(entries) > 1:
             content = f"entries {entries[0][0]}\N{EN DASH}{entries[-1][0]}"
     elif name == "success":
-        content = f"has entry {message[4]}"
-    half_width = 58 if message[0] in ("Vote", "VoteReply", "Append") else 46
+        content = f"has entry {field_of(message, 'index')}"
+    half_width = 58 if field_of(message, "kind") in ("Vote", "VoteReply", "Append") else 46
     reach = min(half_width / abs(math.cos(angle)), 20 / max(abs(math.sin(angle)), 0.01))
     shapes.raw(
         f'<g opacity="{0.75 if is_lost else 1}"><path d="M{reach - 8:.1f} 0h20m-6 -7l8 7l-8 7" '

@@ -10,11 +10,12 @@ from bisect import bisect_right
 from collections import OrderedDict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 from labkit.base.types import JsonDict
 from labkit.views.raft.code import event_code
-from labkit.views.raft.messages import message_name
+from labkit.views.raft.messages import field_of, message_name
 
 __all__ = [
     "Flight",
@@ -78,7 +79,7 @@ class TraceNarrator:
         received = None
         if event["kind"] == "deliver":
             received = self._messages.get((detail["from"], detail["id"]))
-            if received and not received[0].endswith("Reply"):
+            if received and not field_of(received, "kind").endswith("Reply"):
                 self._last_requests[node, detail["from"]] = received
         elif event["kind"] == "send":
             received = self._last_requests.get((node, detail["to"]))
@@ -180,25 +181,28 @@ class TraceNarrator:
         return f"{server} sends to {other}: {content}."
 
     def _content(self, message: list[Any]) -> str:
-        kind, term, rest = message[0], message[1], message[3:]
-        name = message_name(message)
+        read = partial(field_of, message)
+        kind, term, name = read("kind"), read("term"), message_name(message)
         if kind == "Vote":
-            return f"{name} for term {term}; last log entry {rest[0]} of term {rest[1]}"
+            last_entry = f"{read('last_index')} of term {read('last_term')}"
+            return f"{name} for term {term}; last log entry {last_entry}"
         if kind == "VoteReply":
-            result = "granted" if rest[0] else "rejected"
-            return f"{'pre-vote' if rest[1] else 'vote'} {result}, term {term}"
+            result = "granted" if read("granted") else "rejected"
+            return f"{'pre-vote' if read('pre') else 'vote'} {result}, term {term}"
         if kind == "Append":
-            entries, commit = rest[2], rest[3]
+            entries, commit = read("entries"), read("commit")
             if not entries:
                 return f"AppendEntries (heartbeat), term {term}, commit index {commit}"
             first, last = entries[0][0], entries[-1][0]
             content = f"entry {first}" if first == last else f"entries {first} to {last}"
-            after = f" after an entry of term {rest[1]}" if rest[0] else ""
+            after = f" after an entry of term {read('prev_term')}" if read("prev_index") else ""
             return f"AppendEntries with {content}{after}; term {term}, commit index {commit}"
         if kind == "AppendReply":
-            if rest[0]:
-                return f"success, the logs match up to entry {rest[1]}"
-            return f"AppendEntries rejected at entry {rest[1]}; retry after entry {rest[2]}"
+            index = read("index")
+            if read("ok"):
+                return f"success, the logs match up to entry {index}"
+            hint = read("hint_index")
+            return f"AppendEntries rejected at entry {index}; retry after entry {hint}"
         return f"{name}, term {term}"
 
     def _changed(self, node: int, before: JsonDict, event: Mapping[str, Any]) -> str:
