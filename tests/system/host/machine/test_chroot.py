@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+import uuid
 from pathlib import Path
 
 import pytest
@@ -22,16 +23,17 @@ from pathlib import Path
 from labkit.base.paths import LabPaths
 from labkit.host.isolation.anchor import run_on_host, start_anchor, stop_anchor
 from labkit.host.isolation.probe import probe
-paths = LabPaths(Path("/srv/home"), Path("/srv/run"))
+own = sys.argv[1]
+paths = LabPaths(Path(own, "home"), Path(own, "run"))
 paths.prepare()
 host = start_anchor(paths, "default", probe(paths))
 (paths.host_data() / "layer").write_text("seen through the lab's name")
 climb = (
-    "import os; os.mkdir('/srv/q'); os.chroot('/srv/q'); [os.chdir('..') for _ in range(64)];"
-    "os.chroot('.'); print(os.path.exists('/srv/marker'))"
+    f"import os; os.mkdir('{own}/q'); os.chroot('{own}/q'); [os.chdir('..') for _ in range(64)];"
+    f"os.chroot('.'); print(os.path.exists('{own}/marker'))"
 )
 for argv in (
-    ["cat", "/srv/marker"],
+    ["cat", f"{own}/marker"],
     ["cat", "/var/lib/docker/layer"],
     [sys.executable, "-c", climb],
 ):
@@ -46,15 +48,17 @@ def test_a_lab_host_started_in_a_chroot_stays_inside_it(paths: LabPaths, kind: s
     tree = paths.home / "tree"
     inner = tree if kind == "mount point" else tree / "machine"
     inner.mkdir(parents=True)
+    # The tree has all of the machine's directories, because any of them may hold this checkout.
+    own = f"/chroot-{uuid.uuid4().hex[:8]}"
     script = f"""
         mount --make-rprivate / && mount -t tmpfs tree {tree} && mkdir -p {inner} &&
         for folder in $(ls /); do
-            test -d /$folder && test ! -L /$folder && test $folder != srv || continue
+            test -d /$folder && test ! -L /$folder || continue
             mkdir -p {inner}/$folder && mount --rbind /$folder {inner}/$folder || exit 1
         done
         find / -maxdepth 1 -type l -exec cp -P {{}} {inner}/ ';'
-        mkdir -p {inner}/srv && echo inside >{inner}/srv/marker &&
-        exec chroot {inner} "$0" -c "$1"
+        mkdir {inner}{own} && echo inside >{inner}{own}/marker &&
+        exec chroot {inner} "$0" -c "$1" {own}
     """
     command = ["unshare", "--mount", "sh", "-c", script, sys.executable, INSIDE]
     environment = {**os.environ, "PYTHONPATH": str(Path(labkit.__file__).parents[1])}
