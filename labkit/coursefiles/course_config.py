@@ -16,6 +16,13 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.text_files import describe_unusual_whitespace, read_settings, read_text
 from labkit.coursefiles.course_directory import COURSE_FILE, SOURCE, builtin_course
 from labkit.coursefiles.image_sources import ImageSources, parse_sources
+from labkit.coursefiles.part_numbers import (
+    THIS_VERSION,
+    UNSTATED_VERSION,
+    Version,
+    current_part,
+    parse_version,
+)
 from labkit.coursefiles.precedence import replacements
 
 __all__ = [
@@ -44,11 +51,15 @@ UPGRADE_NOTICE = "this course needs a newer labkit than 0.4.0; upgrade labkit"
 course with one that it cannot read. An unknown key stops it before that, and is printed."""
 _KEYS = (
     "id title page image_lock image_mirror image_bundle share_progress timezone files weeks "
-    "sections routes prerequisites topics personal_seeds agents_file incident_question"
+    "sections routes prerequisites topics personal_seeds agents_file incident_question "
+    "part_numbers"
 )
 _MAX_QUESTION_POINTS = 100
 _SECTION_KEYS = "title about date due draft chapters exercises files"
 _MISPLACED = "move it above the first line that begins with ["
+_TODAYS_NUMBERS = (
+    f'to use the numbers of today, begin the file with: part_numbers = "{THIS_VERSION}"'
+)
 _TYPES = {
     str: "text in quotes",
     bool: "true or false, without quotes",
@@ -266,7 +277,7 @@ def load_course(root: Path) -> Course:
         identifier,
         title,
         sections,
-        _read_routes(top.table("routes"), list(chapters)),
+        _read_routes(top, chapters),
         prerequisites,
         topics,
         top.path("page", page) if page else None,
@@ -431,11 +442,20 @@ def _resolve(
     return paths
 
 
-def _read_routes(tables: _Table, numbers: list[str]) -> dict[str, Route]:
-    routes = {}
+def _read_routes(top: _Table, chapters: Mapping[str, Path]) -> dict[str, Route]:
+    version = parse_version(top.get("part_numbers", str) or UNSTATED_VERSION)
+    if version is None:
+        raise top.error("part_numbers", "must be a version of labkit", _TODAYS_NUMBERS)
+    builtin_chapters: Container[Path] = ()
+    if top.file.parent.resolve() != builtin_course():
+        builtin_chapters = available(builtin_course(), "chapters").values()
+    routes, tables = {}, top.table("routes")
     for name in tables.values:
         table = tables.table(name, "title about chapters default exercises")
-        places = _read_places(table, numbers)
+        places = _read_places(table, list(chapters))
+        for number, parts in places.items():
+            if parts and chapters[number] in builtin_chapters:
+                places[number] = _current_parts(table, number, parts, version)
         routes[name] = Route(
             table.get("title", str) or f"{name.capitalize()} route",
             tuple(places),
@@ -446,6 +466,18 @@ def _read_routes(tables: _Table, numbers: list[str]) -> dict[str, Route]:
             has_exercises=table.get("exercises", bool) is not False,
         )
     return routes
+
+
+def _current_parts(route: _Table, number: str, parts: list[int], version: Version) -> list[int]:
+    """Return today's numbers of the parts that a route takes of one of labkit's chapters."""
+    current = []
+    for part in parts:
+        current_number = current_part(number, part, version)
+        if current_number is None:
+            cause = f"labkit {version[0]}.{version[1]} had no part {number}.{part}"
+            raise route.error("chapters", cause, _TODAYS_NUMBERS)
+        current.append(current_number)
+    return current
 
 
 def _read_places(route: _Table, numbers: list[str]) -> dict[str, list[int]]:

@@ -1,4 +1,4 @@
-"""The commit of each earlier version, for the tests of what its users stored."""
+"""The commit or tag of each earlier version, for the tests of what its users stored."""
 
 RELEASES = {
     "0.1.0": "774c4c38",
@@ -8,10 +8,11 @@ RELEASES = {
     "0.5.0": "94ad93c5",
     "0.6.0": "1eae78a9",
     "0.7.0": "09cc69e6",
+    "0.8.0": "faf89b9e",
 }
 LAST_RELEASE = list(RELEASES.values())[-1]
-LAST_TWO = dict(list((RELEASES | {"0.8.0": "faf89b9e"}).items())[-2:])
-"""The releases whose published courses run here. 0.8.0 is out, although it is still our number."""
+LAST_TWO = dict(list(RELEASES.items())[-2:])
+"""The releases whose published courses run here."""
 
 
 def since(version: str) -> list[str]:

@@ -24,6 +24,7 @@ from labkit.coursefiles.editions import EDITIONS_DIRECTORY, EDITIONS_FILE
 from labkit.coursefiles.image_lock import LOCK_NAME
 from labkit.coursefiles.links import links_in, supporting_files
 from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
+from labkit.coursefiles.part_numbers import THIS_VERSION
 from labkit.judging.exercise import Exercise
 
 __all__ = ["add_chapter", "add_exercise", "create_course", "take_over", "write_course"]
@@ -41,6 +42,7 @@ image_lock = "images.lock"
 share_progress = false  # whether hand-ins include progress, for the class report
 personal_seeds = true  # whether each student's copy draws its own variant of the exercises
 agents_file = "{agents_file}"  # students get it as AGENTS.md; edit it, or delete this line
+part_numbers = "{version}"  # a route's "08.2" means the part with that number in this labkit
 # incident_question = 2  # points for explaining each exercise's incident, which you mark by hand
 # timezone = "America/Chicago"  # of the dates below; without it, this machine's
 """
@@ -108,7 +110,7 @@ def write_course(folder: Path, schedule: str, pages: dict[str, str]) -> None:
     files = {folder / name: text for name, text in pages.items()}
     files[folder / LOCK_NAME] = read_text(builtin_course() / "notebooks" / LOCK_NAME)
     files[folder / _AGENTS_FILE] = read_text(builtin_course() / "notebooks" / _AGENTS_FILE)
-    head = _HEAD.format(name=_course_id(folder), agents_file=_AGENTS_FILE)
+    head = _HEAD.format(name=_course_id(folder), agents_file=_AGENTS_FILE, version=THIS_VERSION)
     files[folder / COURSE_FILE] = head + schedule
     if not (folder / ".gitignore").exists():
         files[folder / ".gitignore"] = (
