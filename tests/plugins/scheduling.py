@@ -29,6 +29,8 @@ INDEPENDENT = (
 GROUPS = {
     "tests/system/grading/test_course_commands.py": 6,
     "tests/wire/test_drills.py": 16,
+    "tests/wire/test_incidents.py": 12,
+    "tests/wire/test_lazy_repairs.py": 12,
     "tests/wire/test_project.py": 8,
 }
 """The number of units in each file whose independent tests would take one worker too long."""

@@ -1,10 +1,13 @@
 """The parts of `make test-every-part`, which together contain every test, and those of a release.
 
 A part should take under 30 minutes on two cores. Give one that takes longer more shards.
+`python3 -m tests.tools.parts release` (or `all`) prints their names, for the workflows' matrix.
 """
 
 from __future__ import annotations
 
+import argparse
+import json
 import shlex
 from dataclasses import dataclass, replace
 
@@ -98,7 +101,13 @@ BROWSER = ("packages-browser", ".venv/.site")
 NOT_SYSTEM = f"unit sim wire notebooks browser platforms readme {REAL_TOOLS}"
 # Outside tests/unit, only these run commands that they read from README or the manual.
 DOCUMENTED = "notebooks/test_documented_commands.py"
-ELSEWHERE = f"{DOCUMENTED} notebooks/test_upgrade.py"
+UPGRADE = "notebooks/test_upgrade.py"
+# What guards a mark: each variant in a lab, each variant in the grader, and the recorded answers.
+VARIANTS = "wire/test_incidents.py wire/test_lazy_repairs.py"
+VARIANT_MARKS = "notebooks/test_incident_levels.py"
+ANSWERS = "notebooks/test_exercise_answers.py"
+NOT_WIRE = f"{DRILLS} {PROJECT} {OWN_KERNEL} {VARIANTS}"
+NOT_NOTEBOOKS = f"{DOCUMENTED} {UPGRADE} {VARIANT_MARKS} {ANSWERS}"
 # The other comparisons with recorded answers need no lab, and are among the unit tests.
 RECORDED = (
     "wire/test_buildkit.py::test_dockerfiles_build_as_docker_engine_was_recorded_building_them "
@@ -118,17 +127,21 @@ RELEASE = [
     *map(lessons, SETTINGS),
     Part("readme", pytest("readme", workers=0), unread=MANUAL + OTHER_TESTS),
     Part("recorded", pytest(RECORDED)),
-    *shards(2, Part("upgrade", pytest("notebooks/test_upgrade.py"), unread=PROSE + OTHER_TESTS)),
+    *shards(2, Part("upgrade", pytest(UPGRADE), unread=PROSE + OTHER_TESTS)),
+    *shards(3, Part("variants", pytest(VARIANTS), unread=NOT_FOR_LABS)),
+    *shards(4, Part("variant-marks", pytest(VARIANT_MARKS), unread=PROSE + OTHER_TESTS)),
+    *shards(2, Part("answers", pytest(ANSWERS), unread=PROSE + OTHER_TESTS)),
 ]
 PARTS = [
     *RELEASE,
     *shards(3, Part("system", pytest(".", without=NOT_SYSTEM))),
-    *shards(4, Part("wire", pytest("wire", without=f"{DRILLS} {PROJECT} {OWN_KERNEL}"))),
+    *shards(4, Part("wire", pytest("wire", without=NOT_WIRE))),
     *shards(5, Part("drills", pytest(DRILLS))),
     *shards(2, Part("project", pytest(PROJECT))),
-    *shards(10, Part("notebooks", f"{pytest('notebooks', without=ELSEWHERE)} -m 'not online'")),
+    *shards(8, Part("notebooks", f"{pytest('notebooks', without=NOT_NOTEBOOKS)} -m 'not online'")),
     *shards(4, Part("browser", pytest("browser", without=HUB), targets=BROWSER, unread=())),
     Part("site", "make site CHAPTERS=01", programs=(), unread=()),
+    Part("dist", "make dist", programs=(), unread=()),
     Part("hub", pytest(HUB, workers=0), programs=("hub",), targets=("packages-browser",)),
     *shards(2, Part("real-tools", pytest(REAL_TOOLS), programs=REAL_PROGRAMS)),
     *shards(5, Part("rootless", course("--online", "chapter rehearsal milestone"))),
@@ -148,3 +161,9 @@ PARTS = [
     Part("kernel", "make kernel", programs=()),
     *shards(5, Part("own-kernel", pytest(OWN_KERNEL), targets=("kernel",))),
 ]
+SELECTIONS = {"release": RELEASE, "all": PARTS}
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description="Print the names of parts as a JSON list.")
+    parser.add_argument("selection", choices=SELECTIONS)
+    print(json.dumps([part.name for part in SELECTIONS[parser.parse_args().selection]]))

@@ -1,11 +1,18 @@
-"""The parts leave out no file, and a part is repeated only when its result no longer counts."""
+"""The workflows leave out no test, and a part is repeated only when its result no longer counts."""
 
+import json
+import os
 import shlex
+import subprocess
+import sys
+import tempfile
+from collections import defaultdict
 from itertools import combinations, product
 from pathlib import Path
 from typing import get_args, get_type_hints
 
 import pytest
+import yaml
 
 from tests.plugins.scheduling import read_journal
 from tests.tools import run_parts
@@ -13,24 +20,65 @@ from tests.tools.parts import PARTS, RELEASE, Part
 from tests.tools.run_parts import ROOT, Result, journal_of
 from tests.tools.settings import LESSONS, SETTINGS, Setting, settings_of
 
+WORKFLOWS = ROOT / ".github/workflows"
+TEST_FILES = {str(path.relative_to(ROOT)) for path in ROOT.glob("tests/**/test_*.py")}
+
 
 @pytest.fixture(autouse=True)
 def results(tmp_path, monkeypatch):
     monkeypatch.setattr(run_parts, "RESULTS", tmp_path)
 
 
-def test_every_test_file_is_in_a_part():
-    remaining = {path.relative_to(ROOT) for path in ROOT.glob("tests/**/test_*.py")}
-    assert remaining
-    for part in PARTS:
-        words = shlex.split(part.command) if part.is_pytest and "--tier" not in part.command else []
-        named = {Path(word) for word in words if word.startswith("tests/")}
-        ignored = {Path(word.partition("=")[2]) for word in words if word.startswith("--ignore=")}
-        for file in list(remaining):
-            places = {file, *file.parents}
-            if places & named and not places & ignored:
-                remaining.remove(file)
-    assert remaining == set()
+def files_run_whole(parts):
+    """Return the test files of which these parts together run every test, whatever its tier."""
+    by_markers = defaultdict(set)
+    for part in parts:
+        words = shlex.split(part.command)
+        if not part.is_pytest or "--tier" in words or "-k" in words:
+            continue
+        arguments = words[words.index("pytest") + 1 :]
+        named = [word for word in arguments if word.startswith("tests/")]
+        ignored = [word.partition("=")[2] for word in arguments if word.startswith("--ignore=")]
+        markers = arguments[arguments.index("-m") + 1] if "-m" in arguments else ""
+        by_markers[markers] |= files_in(named) - files_in(ignored)
+    return by_markers[""] | (by_markers["online"] & by_markers["not online"])
+
+
+def files_in(paths):
+    prefixes = tuple(f"{Path(path)}/" for path in paths)
+    return {file for file in TEST_FILES if f"{file}/".startswith(prefixes)}
+
+
+def parts_of_workflow(name):
+    """Return the parts in a workflow's matrix, from the command that GitHub runs to fill it."""
+    caller = yaml.safe_load((WORKFLOWS / name).read_text())["jobs"]["parts"]
+    jobs = yaml.safe_load((ROOT / caller["uses"]).read_text())["jobs"]
+    assert jobs["run"]["strategy"]["matrix"] == {
+        "part": "${{ fromJSON(needs.list.outputs.names) }}"
+    }
+    with tempfile.NamedTemporaryFile("r") as output:
+        environment = {"GITHUB_OUTPUT": output.name, "SELECTION": caller["with"]["selection"]}
+        environment["PATH"] = f"{Path(sys.executable).parent}:{os.defpath}"
+        script = jobs["list"]["steps"][-1]["run"]
+        subprocess.run(["sh", "-ec", script], cwd=ROOT, env=environment, check=True)
+        return run_parts.select(json.loads(output.read().removeprefix("names=")))
+
+
+def test_the_nightly_workflow_runs_every_test():
+    parts = parts_of_workflow("nightly.yml")
+    assert parts == PARTS
+    assert files_run_whole(parts) == TEST_FILES != set()
+
+
+def test_the_release_workflow_runs_every_variant_and_every_recorded_answer():
+    parts = parts_of_workflow("release.yml")
+    assert parts == RELEASE
+    assert files_run_whole(parts) >= {
+        "tests/wire/test_incidents.py",
+        "tests/wire/test_lazy_repairs.py",
+        "tests/notebooks/test_incident_levels.py",
+        "tests/notebooks/test_exercise_answers.py",
+    }
 
 
 @pytest.mark.parametrize(("status", "state", "runs"), [(0, "passed", 2), (1, "FAILED", 4)])
