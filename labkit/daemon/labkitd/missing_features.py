@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
 _LOG = logging.getLogger("labkit.daemon")
 _POLL_S = 2.0
+_REPORTS_FIREWALL = ("/v1/status", "/v1/doctor")
 _STARTS_PROCESS = re.compile(r"/(containers/create|boxes|programs)\Z")
 
 
@@ -47,16 +48,22 @@ class MissingFeatures:
         return self._engine.plumbing is None or bool(self._engine.plumbing.rules_error)
 
     def attach(self, app: web.Application) -> None:
-        """Follow the requests of `app`, and hold those back that a running build will serve."""
+        """Follow the requests of `app`, and hold those back that a running build will serve.
+
+        Loading the modules takes half a minute on a busy machine, which is longer than many
+        clients wait. So only a request whose result depends on them waits for that.
+        """
 
         @web.middleware
         async def follow(request: web.Request, handler: Handler) -> web.StreamResponse:
             if needs_firewall(request.method, request.path):
                 await self._wait_for_build()
+                await asyncio.shield(self._use_modules())
                 self.were_needed = True
+            elif request.path in _REPORTS_FIREWALL:
+                await asyncio.shield(self._use_modules())
             elif self._engine.plumbing is None and request.method == "POST":
                 self.were_needed |= bool(_STARTS_PROCESS.search(request.path))
-            await asyncio.shield(self._use_modules())
             return await handler(request)
 
         if self.lacks_any:
