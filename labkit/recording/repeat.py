@@ -22,11 +22,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
 
-from labkit.base.errors import CommandError
+from labkit.base.errors import CommandError, LabkitError
 from labkit.base.polling import wait_until
 from labkit.client.ownership.files import stamp
 from labkit.grader_mode import is_grading
-from labkit.judging.state.inventory import selected_inventory
+from labkit.judging.state.inventory import selected_engines, selected_inventory
 from labkit.lesson_labs.labs import current_lab
 from labkit.recording.capture import INTERRUPTED
 from labkit.recording.exported_manifests import portable_data
@@ -37,6 +37,7 @@ from labkit.toolbox.scratch import scratch_directory
 _MAX_COMMAND_S = 600.0
 _MAX_UNFINISHED_S = 10.0
 _MAX_PAUSE_S = 1.0
+_POLL_S = 0.2
 _START_S = 3.0
 """How much longer than for the student a client, or a container's program, may take to start."""
 
@@ -130,9 +131,42 @@ def _changed(
             if not any(is_within(path, [directory]) for path in _mounted()):
                 shutil.rmtree(directory, ignore_errors=True)
         yield
-        mounted = _mounted()
-        if any(is_within(str(path), mounted) for path in paths.values()):
-            time.sleep(_START_S)  # a container that has just started has yet to read them
+        _wait_for_readers(paths.values())
+
+
+def _wait_for_readers(paths: Collection[Path]) -> None:
+    """Wait until the containers that mount these files have exited, or have finished starting.
+
+    Nothing tells when a program has read its files for the last time. One that still uses the CPU
+    may not have got to them yet, and neither may a script that pauses for a moment.
+    """
+    previous: dict[str, int] = {}
+    active_at = time.monotonic()
+
+    def have_settled() -> bool:
+        nonlocal previous, active_at
+        try:
+            cpu_times = _cpu_times_ns(paths)
+        except LabkitError:  # the lab is busy, or a container was removed meanwhile
+            return False
+        if cpu_times != previous:
+            previous, active_at = cpu_times, time.monotonic()
+        return not cpu_times or time.monotonic() - active_at >= _START_S
+
+    wait_until(have_settled, _MAX_UNFINISHED_S, every_s=_POLL_S)
+
+
+def _cpu_times_ns(paths: Collection[Path]) -> dict[str, int]:
+    """Return the CPU time of each running container that mounts one of these files, by its ID."""
+    times = {}
+    for engine in selected_engines():
+        for container in engine.get("/containers/json"):
+            binds = [mount["Source"] for mount in container["Mounts"] if mount["Type"] == "bind"]
+            if any(is_within(str(path), binds) for path in paths):
+                query = {"stream": "0", "one-shot": "1"}
+                stats = engine.get(f"/containers/{container['Id']}/stats", query)
+                times[container["Id"]] = stats["cpu_stats"]["cpu_usage"]["total_usage"]
+    return times
 
 
 def _put_back(path: str, written: str, data: bytes | None, is_executable: bool) -> None:

@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from typing import Any, NamedTuple
 
 from labkit.base.errors import LabkitError
@@ -84,11 +85,27 @@ def selected_inventory() -> Inventory:
     paths = LabPaths.from_environment()
     if not paths.lab_socket.exists():  # a lab that has never run is empty
         return Inventory({}, is_complete=not paths.host_data("default").exists())
-    docker, lab = (
-        BoundedHttpClient(partial(connect_unix, socket), timeout_s=3.0)
-        for socket in (paths.docker_socket, paths.lab_socket)
-    )
-    return take_inventory(docker, lab)
+    return take_inventory(_client(paths.docker_socket), _client(paths.lab_socket))
+
+
+def selected_engines() -> list[BoundedHttpClient]:
+    """Return the selected lab's running engines, without starting it. Raises LabkitError."""
+    paths = LabPaths.from_environment()
+    if not paths.lab_socket.exists():
+        return []
+    docker, lab = _client(paths.docker_socket), _client(paths.lab_socket)
+    return list(_engines(docker, lab, lab.get("/v1/activity")).values())
+
+
+def _client(socket: Path) -> BoundedHttpClient:
+    return BoundedHttpClient(partial(connect_unix, socket), timeout_s=3.0)
+
+
+def _engines(
+    docker: BoundedHttpClient, lab: BoundedHttpClient, activity: dict[str, Any]
+) -> dict[str, BoundedHttpClient]:
+    running = [name for name, status in activity["nodes"].items() if status == "running"]
+    return {name: lab.behind(f"/v1/engines/{name}") for name in running} | {"default": docker}
 
 
 def _digest(*values: Any) -> str:
@@ -97,8 +114,7 @@ def _digest(*values: Any) -> str:
 
 def _items(docker: BoundedHttpClient, lab: BoundedHttpClient) -> Iterator[Item]:
     activity = lab.get("/v1/activity")
-    running = [name for name, status in activity["nodes"].items() if status == "running"]
-    engines = {name: lab.behind(f"/v1/engines/{name}") for name in running} | {"default": docker}
+    engines = _engines(docker, lab, activity)
     for name, engine in reversed(engines.items()):
         yield from _engine_items(engine, "" if name == "default" else f" on {name}")
     if activity["has_kubernetes"]:
