@@ -13,6 +13,7 @@ import sys
 import sysconfig
 import venv
 from contextlib import closing
+from pathlib import Path
 
 import nbformat
 import pytest
@@ -20,14 +21,18 @@ from nbformat.v4 import new_code_cell, new_markdown_cell, new_notebook
 
 from labkit.authoring.course.walkthrough import Walkthrough
 from labkit.base.polling import wait_until
+from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.course_directory import course_files
-from labkit.outline.lesson import source_of
+from labkit.coursefiles.notebook_file import read_document
+from labkit.outline.lesson import read_lesson, source_of
 from labkit.progress.store import chosen_route, parts_done, steps_done
 from labkit.sandbox.temporary_lab import temporary_lab
 from labkit.tutor.chapter_checks import load_lesson
 from tests.support.releases import LAST_RELEASE, LAST_TWO, RELEASES
+from tests.support.seed import COPY_SEED, with_copy_seed
 
 from .conftest import ROOT, installed_programs
+from .incidents import incidents_of
 from .kernel import Kernel
 from .terminal_student import TerminalStudent
 
@@ -79,6 +84,18 @@ answers = [step.gap.text for step in lesson.steps if step.gap and step.id in sou
 progress = {"steps": steps_done(number), "parts": sorted(parts_done(number))}
 progress["route"] = chosen_route()
 print(json.dumps({"sources": sources, "answers": answers, "part": part.id, **progress}))
+"""
+
+# It runs on the release's own code too.
+MODEL_ANSWER = """
+import json, sys
+from labkit.practice.drills.incident import drill_of
+from labkit.practice.drills.incident_solution import evidence_cells, repair_cells
+
+name, seed = sys.argv[1:]
+drill = drill_of(name, int(seed))
+evidence = evidence_cells(name, drill)[-1]
+print(json.dumps({"variant": drill.names[0], "evidence": evidence, "repair": repair_cells(drill)}))
 """
 
 
@@ -210,54 +227,109 @@ def code_cells(path):
     return [cell for cell in nbformat.read(path, 4).cells if cell.cell_type == "code"]
 
 
-def work_on(student, cells, *, types_last=False):
-    """Run cells of a solution, and return the points that Check then gives."""
-    for cell in cells:
-        if types_last and cell is cells[-1]:
-            student.answer(cell.id, cell.source)
+def points_by_check(student):
+    return {check["name"]: check["score"] for check in student.check()["checks"]}
+
+
+def work_until_the_repair(student, solution, evidence, *, types_last):
+    """Do the first levels, start the incident, and record its evidence."""
+    answers = {cell.id: cell.source for cell in code_cells(solution) if is_answer(cell)}
+    ids = [cell.id for cell in student.notebook.cells if cell.cell_type == "code"]
+    earlier_ids = ids[: ids.index("incident")]
+    for cell_id in earlier_ids:
+        if types_last and cell_id == earlier_ids[-1]:
+            student.answer(cell_id, answers[cell_id])
         else:
-            student.run(cell.id, cell.source)
-    return student.check()["score"]
+            student.run(cell_id, answers.get(cell_id))
+    student.run("incident")
+    student.run("incident-evidence", evidence)
 
 
-@pytest.mark.timeout(900)
+def is_answer(cell):
+    return cell.metadata.get("nbgrader", {}).get("solution")
+
+
+def run_repair(student, sources):
+    position = [cell.id for cell in student.notebook.cells].index("incident-repair")
+    student.run("incident-repair", sources[0])
+    for offset, source in enumerate(sources[1:], 1):
+        cell = new_code_cell(source)
+        student.notebook.cells.insert(position + offset, cell)
+        student.run(cell.id)
+
+
+def grade(name, archive, python, out):
+    """Return the row of grades.csv that a hand-in gets in the current directory's course."""
+    submissions = Path(f"{out}-submissions")
+    submissions.mkdir()
+    shutil.copy(archive, submissions / "ada.zip")
+    labkit(f"grade {name} --submissions {submissions} --out {out}", python)
+    [row] = csv.DictReader(Path(out, "grades.csv").read_text("utf-8-sig").splitlines())
+    return row
+
+
+def contents(*paths):
+    return {path: path.read_bytes() for path in paths if path.is_file()}
+
+
+@pytest.mark.timeout(1500)
 @pytest.mark.parametrize(
     ("name", "is_published"), [("07-volumes", True), ("16-deployments", False)]
 )
-def test_a_student_finishes_the_exercise_that_they_began(
+def test_a_student_keeps_their_variant_and_their_marks_in_mid_incident(
     name, is_published, released, tmp_path, monkeypatch
 ):
+    """The evidence and the repair are the release's, so they fit only the variant that it built."""
     monkeypatch.setenv("LABKIT_LESSON_LABS", "on")
+    course, copy = tmp_path / "cs340", with_copy_seed(tmp_path / "copy")
     if is_published:
         labkit("course new cs340", released)
-        labkit("course publish ../published --until all", released, "cs340")
+        labkit("course publish ../published --until all", released, course)
     labkit("course copy copy" + " --from published --trust" * is_published, released)
-    path = tmp_path / "copy/exercises" / name / f"{name}.ipynb"
-    cells = code_cells(released.parents[2] / "exercises" / name / "solution.ipynb")
-    cells = [cell for cell in cells if not cell.source.startswith(("%check", "%handin"))]
-    opening, begun, remaining = cells[:2], cells[2:-2], cells[-2:]
+    monkeypatch.chdir(course if is_published else tmp_path)
+    path = copy / "exercises" / name / f"{name}.ipynb"
+    original = released.parents[2] / "exercises" / name
+    [incident] = incidents_of(original)
+    model = json.loads(run(released, "-Pc", MODEL_ANSWER, incident, str(COPY_SEED)))
     with monkeypatch.context() as patch:
         patch.setattr(sys, "executable", str(released))
         student = TerminalStudent(path, is_real=False)
         with closing(student.kernel):
             where = student.kernel.run("import labkit; labkit.__file__").text
             assert str(released.parents[2]) in where
-            points = work_on(student, opening + begun, types_last=is_published)
+            solution = original / "solution.ipynb"
+            work_until_the_repair(student, solution, model["evidence"], types_last=is_published)
+            points = points_by_check(student)
+            assert student.include()["gaps"] == []
+        student.hand_in()
+    assert [check for check in points if not points[check]] == ["incident_repair"]
+    half_done = shutil.move(path.with_suffix(".zip"), tmp_path / "half-done.zip")
+    assert float(grade(name, half_done, released, "before")["score"]) == sum(points.values())
     work = code_cells(path)
+    files = contents(course / "course.toml", *path.parent.glob("drill-*/**/*"))
 
     labkit("down")
     if is_published:
-        labkit("course publish ../published --until all", cwd="cs340")
-    labkit("course copy copy")
+        labkit("course publish ../published --until all")
+    labkit(f"course copy {copy}")
     assert code_cells(path) == work  # the text may have been corrected
+    assert list(path.parent.glob("*.ipynb")) == [path]
+    assert contents(*files) == files
+    assert float(grade(name, half_done, sys.executable, "after")["score"]) == sum(points.values())
     with closing(TerminalStudent(path, is_real=False)) as student:
         # A new kernel lacks the variables, so the student repeats the cells that set them.
-        work_on(student, opening + [cell for cell in begun if " = %" in cell.source])
-        assert wait_until(lambda: student.check()["score"] >= points > 0, 60, every_s=3)
-        work_on(student, remaining)
+        for cell in [*work[:2], *(cell for cell in work[2:] if " = %" in cell.source)]:
+            student.run(cell.id)
+        student.run("incident")
+        assert wait_until(lambda: points_by_check(student) == points, 60, every_s=3)
+        run_repair(student, model["repair"])
+        assert wait_until(lambda: all(points_by_check(student).values()), 90, every_s=3)
         assert student.include()["gaps"] == []
     receipt = student.hand_in()
-    assert receipt["score"] == receipt["max"] > points, str(receipt)
+    assert receipt["score"] == receipt["max"], str(receipt)
+    row = grade(name, path.with_suffix(".zip"), sys.executable, "finished")
+    assert float(row["score"]) == float(row["max"])
+    assert model["variant"] in row.values()
 
 
 def assert_full_marks(folder, python):
@@ -266,12 +338,26 @@ def assert_full_marks(folder, python):
     assert float(row["score"]) == float(row["max"]) > 0
 
 
+def parts_on_route(folder, name):
+    """Return the IDs of the single parts that a course's route takes."""
+    course, ids = load_course(folder), []
+    for number, taken in course.routes[name].parts.items():
+        lesson = read_lesson(number, read_document(course.chapters[number]))
+        ids += [part.id for part in lesson.parts if part.number in taken]
+    return ids
+
+
 def test_the_course_that_the_release_generated_is_published_again_unchanged(released):
-    """It lists every chapter, in that release's order."""
+    """It lists every chapter, in that release's order. The instructor has added a route."""
     labkit("course new cs340", released)
+    with open("cs340/course.toml", "a") as file:
+        file.write('\n[routes.own]\nchapters = ["08.2", "08.3", "15.3"]\n')
     labkit("course publish ../published --until all", released, "cs340")
+    parts = parts_on_route(Path("published/.course"), "own")
     labkit("course check", cwd="cs340")
     labkit("course publish ../published --until all", cwd="cs340")
+    assert len(parts) == 3
+    assert parts_on_route(Path("published/.course"), "own") == parts
 
 
 @pytest.fixture(scope="module", params=LAST_TWO)
