@@ -152,7 +152,7 @@ def start_page(course: Path, copy: Path | None = None, notice: str = "") -> str:
     # JupyterLab's course panel shows the rest, but other editors have only this page.
     has_handouts = any(section.files for section in config.sections)  # the panel lacks those
     lines += [
-        "<details open>" if has_handouts else "<details>",
+        "<details open>" if has_handouts or not config.chapters else "<details>",
         "<summary>All chapters, and your progress</summary>",
     ]
     lines += _routes_section(navigation, contents)
@@ -181,6 +181,8 @@ def _upgrade_lines(course: Path) -> list[str]:
 
 def _continue_lines(navigation: Navigation, contents: list[ContentsLine]) -> list[str]:
     """Return where to go on: one line, or one for each route while they differ."""
+    if not navigation.chapters:
+        return ["This course has no chapter yet. Its exercises are listed below.", ""]
     verb = "Continue" if last_part() or any(entry.done for entry in contents) else "Start"
     upcoming = {
         route.title: _upcoming(navigation, _on_route(contents, route))

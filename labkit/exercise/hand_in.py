@@ -37,7 +37,7 @@ from labkit.grading.reports.result import Result
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.grading.submissions.original import original_exercise
 from labkit.grading.submissions.receipt import PROGRESS_FILE, RECEIPT_FILE, Receipt
-from labkit.grading.submissions.written import written_questions
+from labkit.grading.submissions.written import written_answers, written_questions
 from labkit.judging.checks import hidden_points
 from labkit.judging.exercise import Exercise
 from labkit.judging.report import Report
@@ -134,6 +134,12 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
             f"The notebook itself seems to hold {secret}. If it is a real one, remove it from the "
             "cell or its output, and hand in again."
         )
+    for answer in written_answers(exercise, parse_notebook(saved), work.files):
+        if not (answer.text or answer.pictures):
+            outcome.warnings.append(
+                f"A written answer is empty, and is worth {answer.points:g}. Double-click its "
+                "cell, write your answer, and hand in again."
+            )
     records = []
     if progress := progress_to_send(path.parent):
         data, outcome.progress = progress

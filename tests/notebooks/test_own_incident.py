@@ -148,6 +148,8 @@ def test_a_class_is_graded_by_variant_also_after_a_new_edition(own_lab, tmp_path
         (tmp_path / name / SEED_FILE).write_text(f"{seed}\n")
         labkit(f"course copy {name} --from published --trust")
 
+    assert "finished every chapter" not in Path("ada/start.md").read_text()
+
     def begin(name):
         student = TerminalStudent(
             tmp_path / name / "exercises/31-till/31-till.ipynb", is_real=False
@@ -182,10 +184,12 @@ def test_a_class_is_graded_by_variant_also_after_a_new_edition(own_lab, tmp_path
         assert "already built" in ben.run("incident").text
         assert ben.check()["score"] == 1
     for student, points, answer in ((ada, 4, "Not DNS."), (ben, 1, "Not the network.")):
+        assert "A written answer is empty" in str(student.hand_in())
         document = json.loads(student.path.read_text())
         next(cell for cell in document["cells"] if cell["id"] == ANSWER_ID)["source"] = answer
         student.path.write_text(json.dumps(document))
-        assert student.hand_in()["score"] == points
+        receipt = student.hand_in()
+        assert (receipt["score"], receipt["warnings"]) == (points, [])
         student.path.with_suffix(".zip").rename(f"handed-in/{student.path.parts[-4]}.zip")
 
     labkit("grade exercises/31-till --submissions ../handed-in --out ../grades", cwd=course)

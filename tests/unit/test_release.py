@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from labkit import __version__
+from labkit.base import source_identity
 from labkit.base.errors import Unsupported
 from labkit.base.paths import LabPaths
 from labkit.base.source_identity import lab_identity
@@ -25,6 +26,16 @@ def test_the_version_is_stated_in_one_file() -> None:
     assert "version" not in settings["project"]
     source = ROOT / settings["tool"]["scikit-build"]["metadata"]["version"]["input"]
     assert f'__version__ = "{__version__}"' in source.read_text()
+
+
+def test_the_course_in_a_wheel_is_no_part_of_the_labs_identity(tmp_path, monkeypatch) -> None:
+    """A graded notebook cannot see it, and would take its own lab for an outdated one."""
+    monkeypatch.setattr(source_identity, "_ROOT", str(tmp_path))
+    (tmp_path / "cli.py").touch()
+    hidden = lab_identity()
+    (tmp_path / "coursefiles/builtin").mkdir(parents=True)
+    (tmp_path / "coursefiles/builtin/checks.py").touch()
+    assert lab_identity() == hidden
 
 
 def test_nothing_advises_installing_labkit_from_pypi() -> None:

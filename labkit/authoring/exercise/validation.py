@@ -16,7 +16,6 @@ from labkit.base.text_files import read_text
 from labkit.coursefiles.notebook_file import Notebook, public_notebook, read_notebook
 from labkit.coursefiles.seed_cell import DRAWN_SEEDS
 from labkit.grading.needs import unmet_needs
-from labkit.grading.replay.saved_outputs import output_text
 from labkit.grading.runner import Grader, default_seed
 from labkit.grading.self_check import describe_losses, prepare_images
 from labkit.grading.submissions.given_cells import notebook_seed, restore_given_cells
@@ -25,7 +24,7 @@ from labkit.grading.submissions.written import written_questions, written_soluti
 from labkit.judging.checks import replaced_checks, total_weight
 from labkit.judging.exercise import PLANTED, Exercise
 from labkit.judging.report import format_points
-from labkit.practice.drills.incident_trial import PROVEN, prove
+from labkit.practice.drills.incident_trial import PROBLEM, prove
 from labkit.practice.drills.variants import Offer
 
 __all__ = ["Finding", "structural_mistakes", "validate_exercise"]
@@ -115,15 +114,17 @@ def _try_variant(grader: Grader, offer: Offer, name: str) -> Finding:
         arguments = (offer.incident.name, offer.seed_of(name), limits.cell_s * lab.time_factor)
         source = f"from {prove.__module__} import prove\nprove{arguments!r}"
         outcome = lab.session.run(source, (limits.total_s + _TRIAL_S) * lab.time_factor)
+        problem = lab.answers().get(PROBLEM)
     finally:
         lab.close()
-    lines = output_text(outcome.outputs).strip().splitlines()
-    if lines[-1:] == [PROVEN]:
+    if problem == "":
         return Finding(True, f"{label}: shows its symptom, fails unrepaired, passes repaired")
-    if outcome.is_interrupted or outcome.ending:
-        return Finding(False, f"{label}: it exceeded a limit in exercise.toml", tuple(lines))
-    lines += [f"{out['ename']}: {out['evalue']}" for out in outcome.outputs if "ename" in out]
-    return Finding(False, f"{label}: {''.join(lines[:1])}", tuple(lines[1:]))
+    if problem is None:
+        errors = [f"{out['ename']}: {out['evalue']}" for out in outcome.outputs if "ename" in out]
+        has_raised = errors and not outcome.is_interrupted
+        problem = errors[0] if has_raised else "it exceeded a limit in exercise.toml"
+    summary, *details = problem.splitlines()
+    return Finding(False, f"{label}: {summary}", tuple(details))
 
 
 def _run(grader: Grader, label: str, notebook: Notebook, expected: float) -> Finding:

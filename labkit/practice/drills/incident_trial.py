@@ -9,29 +9,31 @@ from pathlib import Path
 
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.polling import wait_until
+from labkit.coursefiles.answers import record
 from labkit.judging.checks import Verdict
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.incident import evidence_of, own_drill
 from labkit.practice.drills.runner import Runner
 
-__all__ = ["PROVEN", "prove"]
+__all__ = ["PROBLEM", "prove"]
 
-PROVEN = "It shows its symptom and its evidence, fails unrepaired, and passes repaired."
+PROBLEM = "problem"
+"""The key of the answer with which the result leaves the sandbox."""
 _SETTLE_S = 30.0
 _OUTPUT_LINES = 8
 
 
 def prove(name: str, seed: int, cell_s: float) -> None:
-    """Build, judge and repair a seed's variant. Print PROVEN, or else what is wrong."""
+    """Build, judge and repair a seed's variant. Record what is wrong, or "", as PROBLEM."""
     try:
         with closing(Runner(own_drill(name, seed), Path.cwd())) as runner:
             _build(runner, cell_s)
             _require_secret_evidence(runner)
             _repair(runner)
     except LabkitError as error:
-        print(error.message)
+        record(PROBLEM, error.message)
     else:
-        print(PROVEN)
+        record(PROBLEM, "")
 
 
 def _build(runner: Runner, cell_s: float) -> None:
@@ -69,13 +71,14 @@ def _require_secret_evidence(runner: Runner) -> None:
 
 def _repair(runner: Runner) -> None:
     try:
-        runner.repair()
+        output = runner.repair()
     except CommandError as error:
         raise CommandError(f"the repair does not run: {error.message}") from error
     wait_until(lambda: runner.drill.is_solved(runner.world), _SETTLE_S, every_s=0.5)
     if not (verdict := _verdict(runner)).passed:
+        details = f"expected: {verdict.expected}\nobserved: {verdict.found}"
         raise CommandError(
-            f"it fails after its repair\nexpected: {verdict.expected}\nobserved: {verdict.found}"
+            f"it fails after its repair\n{details}" + _quoted("The repair printed", output)
         )
 
 

@@ -18,10 +18,9 @@ from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.variants import find_offer
 from tests.notebooks.incidents import EXERCISES, incidents_of
-from tests.support.releases import RELEASES
+from tests.support.releases import since
 
 PINNED = Path(__file__).with_name("released_variants.txt").read_text().splitlines()
-WITH_INCIDENTS = {"0.8.0": "faf89b9e"} | dict(list(RELEASES.items())[7:])
 each_exercise = pytest.mark.parametrize("folder", EXERCISES, ids=lambda folder: folder.name)
 
 
@@ -50,7 +49,7 @@ def test_an_exercise_lists_the_variants_of_each_of_its_incidents(folder):
 
 @each_exercise
 @pytest.mark.long
-@pytest.mark.parametrize("commit", WITH_INCIDENTS.values())
+@pytest.mark.parametrize("commit", since("0.8.0"))
 def test_a_released_notebook_keeps_its_lists(folder, commit):
     """If this fails, restore the list, and run `labkit exercise edition` with --add or --retire."""
     notebook = parse_notebook(released_file(commit, folder, f"{folder.name}.ipynb"))
