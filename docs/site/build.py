@@ -14,11 +14,11 @@ from pathlib import Path
 
 import yaml
 
-from labkit.authoring.site.build import SiteBuild, site_build
-from labkit.authoring.site.course import CoursePages
-from labkit.authoring.site.figures import Figures
-from labkit.authoring.site.pages import HOME, Pages
-from labkit.authoring.site.run import kept_run
+from labkit.authoring.course.site.build import SiteBuild, site_build
+from labkit.authoring.course.site.course_pages import CoursePages
+from labkit.authoring.course.site.figures import Figures
+from labkit.authoring.course.site.pages import HOME, Pages
+from labkit.authoring.course.site.run import kept_run
 from labkit.base.errors import LabkitError
 from labkit.coursefiles.course_config import load_course
 

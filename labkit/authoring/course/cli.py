@@ -369,7 +369,7 @@ def site(call: Call) -> int:
     if not find_spec("material") or not find_spec("ipykernel"):
         hint = "install labkit with its extra [site]; in its clone, run `make .venv/.site`"
         raise CommandError("cannot build a site without MkDocs Material and ipykernel", hint=hint)
-    from labkit.authoring.site.build import build_course_site
+    from labkit.authoring.course.site.build import build_course_site
 
     whole, out, names = _own_course(), Path(call.args[0]), call.args[1:]
     if names and call.flags["no-run"]:

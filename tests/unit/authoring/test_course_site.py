@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from labkit.authoring.course.cli import main
-from labkit.authoring.site.outputs import output_html
-from labkit.authoring.site.route import cells_of_parts
-from labkit.authoring.site.run import Run, keep_run, kept_run
+from labkit.authoring.course.site.outputs import output_html
+from labkit.authoring.course.site.route import cells_of_parts
+from labkit.authoring.course.site.run import Run, keep_run, kept_run
 from labkit.base.errors import Conflict, LabkitError
 from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.course_directory import builtin_course

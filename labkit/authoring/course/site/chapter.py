@@ -8,11 +8,11 @@ from collections.abc import Mapping, Sequence
 from html import escape
 from typing import Any
 
-from labkit.authoring.site.figures import Figures
-from labkit.authoring.site.outputs import output_html
-from labkit.authoring.site.pages import Pages
-from labkit.authoring.site.recorder import WIDGET
-from labkit.authoring.site.run import Run
+from labkit.authoring.course.site.figures import Figures
+from labkit.authoring.course.site.outputs import output_html
+from labkit.authoring.course.site.pages import Pages
+from labkit.authoring.course.site.recorder import WIDGET
+from labkit.authoring.course.site.run import Run
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.pictures import source_with_pictures
 from labkit.outline.lesson import Lesson, Step

@@ -12,10 +12,10 @@ from html import escape
 from pathlib import Path
 
 from labkit.authoring.course.publish import write_preview
-from labkit.authoring.site.course import CoursePages
-from labkit.authoring.site.pages import HOME, Menu, Pages
-from labkit.authoring.site.recorder import record_notebook
-from labkit.authoring.site.run import keep_run
+from labkit.authoring.course.site.course_pages import CoursePages
+from labkit.authoring.course.site.pages import HOME, Menu, Pages
+from labkit.authoring.course.site.recorder import record_notebook
+from labkit.authoring.course.site.run import keep_run
 from labkit.base.errors import CommandError, Conflict, LabkitError
 from labkit.base.stored_file import replace_file
 from labkit.base.text_files import read_settings, read_text

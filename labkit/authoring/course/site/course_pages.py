@@ -8,10 +8,10 @@ from html import escape
 from pathlib import Path
 from urllib.parse import quote
 
-from labkit.authoring.site.chapter import RUN_IT, Cell, ChapterText, code_block
-from labkit.authoring.site.pages import Menu, Pages
-from labkit.authoring.site.route import cells_of_parts
-from labkit.authoring.site.run import Run, kept_run
+from labkit.authoring.course.site.chapter import RUN_IT, Cell, ChapterText, code_block
+from labkit.authoring.course.site.pages import Menu, Pages
+from labkit.authoring.course.site.route import cells_of_parts
+from labkit.authoring.course.site.run import Run, kept_run
 from labkit.base.text_files import read_text
 from labkit.coursefiles.course_config import Course
 from labkit.coursefiles.links import AGENTS, links_in, supporting_files

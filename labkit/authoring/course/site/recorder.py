@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any
 
 from labkit.authoring.course.kernel import Kernel
+from labkit.authoring.course.site.run import Moment, Run, has_changed
 from labkit.authoring.course.walkthrough import is_broken
-from labkit.authoring.site.run import Moment, Run, has_changed
 from labkit.base.cell_phase import DISPLAY_PREFIX
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict

@@ -6,7 +6,7 @@ import re
 from collections.abc import Container, Sequence
 from itertools import pairwise
 
-from labkit.authoring.site.chapter import Cell
+from labkit.authoring.course.site.chapter import Cell
 from labkit.coursefiles.markup import source_of
 from labkit.outline.lesson import Lesson
 

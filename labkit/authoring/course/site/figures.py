@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from html import escape
 from itertools import pairwise
 
-from labkit.authoring.site.pages import Pages
-from labkit.authoring.site.run import Moment, Run, has_changed
+from labkit.authoring.course.site.pages import Pages
+from labkit.authoring.course.site.run import Moment, Run, has_changed
 from labkit.base.types import JsonDict
 from labkit.coursefiles.action_marks import matches
 from labkit.outline.lesson import Step

@@ -6,7 +6,7 @@ import base64
 import re
 from html import escape
 
-from labkit.authoring.site.recorder import without_colours
+from labkit.authoring.course.site.recorder import without_colours
 from labkit.base.types import JsonDict
 from labkit.views.common.style import CSS
 
