@@ -9,7 +9,7 @@ import pytest
 
 from labkit.recording import repeat
 
-pytestmark = [pytest.mark.namespaces, pytest.mark.busybox]
+pytestmark = [pytest.mark.namespaces, pytest.mark.busybox, pytest.mark.clean_home]
 
 
 def docker(*args):

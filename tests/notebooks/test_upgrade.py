@@ -117,13 +117,27 @@ def clone_at(commit, folder):
     return folder
 
 
+def link_or_copy(source, target):
+    try:
+        os.link(source, target)
+    except OSError:  # another file system, or another user's file
+        shutil.copy2(source, target)
+
+
 def install(clone):
     """Install a clone as `make lab` does, but with this environment's dependencies."""
     venv.create(clone / ".venv", symlinks=True, clear=True)
     python = clone / ".venv/bin/python"
     run(sys.executable, "-m", "pip", "--python", python, "install", "--no-deps", "-e", clone)
     [packages] = clone.glob(".venv/lib/*/site-packages")
-    (packages / "dependencies.pth").write_text(sysconfig.get_path("purelib"))
+    # A .pth file would not do: the grader's sandbox sees only its own environment.
+    for source in Path(sysconfig.get_path("purelib")).iterdir():
+        if "labkit" in source.name or source.name == "__pycache__" or source.suffix == ".pth":
+            continue
+        if source.is_dir():
+            shutil.copytree(source, packages / source.name, copy_function=link_or_copy)
+        else:
+            link_or_copy(source, packages / source.name)
     assert run(python, "-Pc", "import labkit; print(labkit.__file__)").startswith(str(clone))
     return python
 
