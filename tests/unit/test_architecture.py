@@ -333,6 +333,7 @@ def test_only_the_store_reads_and_writes_progress() -> None:
         "labkit.exam.assignment",
         "labkit.exercise.instant",
         "labkit.exercise.kept_points",
+        "labkit.practice.drills.incident_trial",
         "labkit.practice.project.findings",
         "labkit.progress.store",
         "labkit.recording.exercise_history",

@@ -29,6 +29,7 @@ ALLOWED = {
         assignment.judge_task exam_release.release_exam supervised._copy_exercise
         exercise_history.make_exports_portable repeat._in_a_copy
         scaffold.repeat_course seeds.write_deliveries template.create_exercise
+        new_edition._keep
     """,
     "the path is the lab's (base/lab_files.py), or in another directory of labkit's own": """
         course_sources._download_once course_sources._load course_sources.remove_downloaded_bundles
@@ -44,6 +45,7 @@ ALLOWED = {
         lesson_targets._say_once node_contexts.select_lesson_context
         kept_points.with_kept_points relapse._write relapse.remove solution_files.save
         last_check.remember_check hint_counts.count_hint incident_records.save_incident
+        variants_command._start cli._remove
         incident_setup._files_set_aside incident_setup._put_back
         course_copy.remember_copy course_copy._create labs.save labs._create_copy_id
         trash._drop_files trash._describe environment.create_environment own_kernel.has_consent
@@ -67,7 +69,7 @@ ALLOWED = {
         origin.update_copy publish.publish_changes result.save result.write_atomically
     """,
     "it reads the file, and keeps what the user put there": """
-        edition_archive.pack
+        edition_archive.pack editions.label_handouts new_edition.begin_edition
         editions.record_edition generated_page._keep_earlier generated_page.write_page
         learner_copy._sync_notebook learner_copy._write marks.write_marks released_ids._write
         scaffold._append_entry scaffold.take_over written_marks.save

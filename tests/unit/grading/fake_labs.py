@@ -43,7 +43,7 @@ class FakeLab:
     def daemon_pid(self):
         return 0
 
-    def world(self, seed=0, variants=None):
+    def world(self, seed=0, variants=None, exercise=None):
         return World(*self.clients(), answers=self.answers, seed=seed)
 
     def state(self):

@@ -92,7 +92,9 @@ def test_work_on_the_last_release_is_graded_unchanged(tmp_path, name, release):
 
 def assert_is_graded_unchanged(tmp_path, name, edition):
     exercise = Exercise.load(course_files() / "exercises" / name)
-    solution = {c["metadata"]["nbgrader"]["grade_id"]: c for c in edition["solution"]["cells"]}
+    # The cell with an incident's worked variants is only in the solution.
+    graded = [cell for cell in edition["solution"]["cells"] if "nbgrader" in cell["metadata"]]
+    solution = {cell["metadata"]["nbgrader"]["grade_id"]: cell for cell in graded}
     blank = edition["notebook"]["cells"]
     copied = [solution.get(cell["metadata"]["nbgrader"]["grade_id"], cell) for cell in blank]
     edited = [*blank, {"cell_type": "code", "source": "mine = 1"}]
