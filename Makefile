@@ -79,10 +79,11 @@ $(VENV)/bin/python:
 	@$(PYTHON) -m venv $(VENV) || { rm -rf $(VENV); echo "python3-venv is missing: make setup" >&2; exit 1; }
 
 # One stamp for each extra of pyproject.toml, so that a student's installation stays small.
+# `dev` includes the other two.
 $(VENV)/.lab $(VENV)/.dev $(VENV)/.site: $(VENV)/.%: pyproject.toml $(LOCK) $(INSTALLED)
 	@$(CHECK_PYTHON)
 	@$(PYTHON) -B -m labkit.setup.environment $(VENV) $* $(INSTALL_OPTIONS)
-	@touch $@ $(VENV)/.lab
+	@touch $@ $(VENV)/.lab $(if $(filter dev,$*),$(VENV)/.site)
 
 lock: $(VENV)/bin/python # renew constraints.txt: the newest versions that pyproject.toml allows
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade uv
@@ -199,8 +200,8 @@ dist: $(VENV)/bin/python # an sdist and, built from it, a manylinux abi3 wheel, 
 	PATH="$(abspath $(BIN)):$$PATH" auditwheel repair --wheel-dir dist build/dist/*.whl
 	cp build/dist/*.tar.gz dist/
 
-site: packages $(VENV)/.site ## the manual and the executed course, in build/site; CHAPTERS="01 04" executes only those
-	PATH="$(abspath $(BIN)):$$PATH" $(BIN)/python docs/site/build.py $(CHAPTERS)
+site: packages $(VENV)/.site ## the recorded course and the manual, in build/site; CHAPTERS="01 04" runs only those again
+	PATH="$(abspath $(BIN)):$$PATH" $(BIN)/python docs/site/build.py $(CHAPTERS) $(if $(REPOSITORY),--url "$(REPOSITORY)")
 
 screenshots: packages-browser $(VENV)/.dev # make docs/img and docs/samples again, in JupyterLab
 	$(PYTEST) -q tests/browser/screenshots.py
