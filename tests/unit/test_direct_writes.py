@@ -29,7 +29,7 @@ ALLOWED = {
         assignment.judge_task exam_release.release_exam supervised._copy_exercise
         exercise_history.make_exports_portable repeat._in_a_copy
         scaffold.repeat_course seeds.write_deliveries template.create_exercise
-        new_edition._keep
+        new_edition._keep pages.add_file pages.add_text
     """,
     "the path is the lab's (base/lab_files.py), or in another directory of labkit's own": """
         course_sources._download_once course_sources._load course_sources.remove_downloaded_bundles
@@ -67,6 +67,7 @@ ALLOWED = {
         grade_directory.save_progress grade_directory.save_roster grade_directory.save_settings
         grade_directory.save_statuses learner_copy.set_machine_notice origin.take_course
         origin.update_copy publish.publish_changes result.save result.write_atomically
+        build.write run.keep_run
     """,
     "it reads the file, and keeps what the user put there": """
         edition_archive.pack editions.label_handouts new_edition.begin_edition
