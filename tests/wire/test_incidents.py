@@ -18,12 +18,18 @@ from .test_drills import in_lab, lab  # noqa: F401  # fixtures
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.busybox, pytest.mark.slow]
 
+
+def drill_with(incident, variant):
+    offer = Offer(incident, tuple(incident.variants))
+    return offer.drill(offer.seed_of(variant))
+
+
 # Those that only an earlier edition lists are still graded.
-VARIANTS = [
-    pytest.param(Offer(incident, tuple(incident.variants)), name, id=name)
+VARIANTS = {
+    name: drill_with(incident, name)
     for incident in INCIDENTS.values()
     for name in incident.variants
-]
+}
 
 
 @contextlib.contextmanager
@@ -44,10 +50,10 @@ def own_control_plane(runner):
 
 
 @pytest.mark.timeout(400)
-@pytest.mark.parametrize(("offer", "name"), VARIANTS)
-def test_a_variant_shows_its_evidence_and_is_repaired(offer, name, tmp_path):
+@pytest.mark.parametrize("name", VARIANTS)
+def test_a_variant_shows_its_evidence_and_is_repaired(name, tmp_path):
     """This is also how `drill --like` builds it: without the exercise's other cells."""
-    drill = offer.drill(offer.seed_of(name))
+    drill = VARIANTS[name]
     if "upstream-kubernetes" in drill.needs and not installed_programs():
         pytest.skip("needs the upstream Kubernetes programs")
     evidence = evidence_of(drill)

@@ -7,7 +7,7 @@ import pytest
 from labkit.base.polling import wait_until
 from labkit.client.lesson_labs import use
 from labkit.client.shutdown import take_down
-from labkit.practice.drills.incident import drill_of, evidence_of
+from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.runner import Runner
 
 from .test_drills_across_a_stop import own, practice  # noqa: F401  # fixtures
@@ -51,11 +51,11 @@ def failing(runners, condition, wait_s):
 def test_the_evidence_and_the_repair_outlast_a_stop(batch, practice, tmp_path):  # noqa: F811
     with ExitStack() as stack:
         runners = {}
-        for variant in VARIANTS:
-            if variant.id.startswith(BATCHES[batch]):
-                runner = stack.enter_context(closing(Runner(drill_of(*variant.values), tmp_path)))
+        for name, drill in VARIANTS.items():
+            if name.startswith(BATCHES[batch]):
+                runner = stack.enter_context(closing(Runner(drill, tmp_path)))
                 runner.build()
-                runners[variant.id] = runner
+                runners[name] = runner
         take_down(practice.paths)
         use(practice)
         without_evidence = failing(runners, shows_evidence, 20)

@@ -10,7 +10,7 @@ from labkit.base.polling import wait_until
 from labkit.client.lesson_labs import use
 from labkit.client.shutdown import take_down
 from labkit.kubeapi.programs import installed_programs
-from labkit.practice.drills.incident import drill_of, evidence_of
+from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.model import App
 from labkit.practice.drills.runner import Runner
 
@@ -20,7 +20,6 @@ from .test_lesson_labs import own  # noqa: F401  # a fixture
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.id_range, pytest.mark.slow]
 
-INCIDENT_AND_SEED = {variant.id: variant.values for variant in VARIANTS}
 SETTLE_S = 90
 IN_LOGS_OR_EVENTS = {
     "pods": ["pod-shared-volume", "pod-liveness-port", "release-failed-job", "release-stuck"],
@@ -50,7 +49,7 @@ OUTSIDE = {
 
 
 def build(stack, variant, parent):
-    drill = drill_of(*INCIDENT_AND_SEED[variant])
+    drill = VARIANTS[variant]
     if "upstream-kubernetes" in drill.needs and not installed_programs():
         pytest.skip("needs the upstream Kubernetes programs")
     runner = stack.enter_context(closing(Runner(drill, parent)))

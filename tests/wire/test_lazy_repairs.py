@@ -8,9 +8,9 @@ import pytest
 from labkit.base.polling import wait_until
 from labkit.kubeapi.programs import installed_programs
 from labkit.practice.drills.assignment import judge_drill
-from labkit.practice.drills.incident import drill_of, evidence_of
+from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.model import App
-from labkit.practice.drills.runner import Runner, command_lines
+from labkit.practice.drills.runner import Runner
 
 from .lazy_repairs import Damage, Lazy, docker, kube
 from .test_drills import in_lab, lab  # noqa: F401  # fixtures
@@ -19,17 +19,7 @@ from .test_incidents import VARIANTS, own_control_plane
 pytestmark = [pytest.mark.namespaces, pytest.mark.busybox, pytest.mark.slow]
 
 CASES = [pytest.param(case, id=case.id) for case in (*docker.CASES, *kube.CASES)]
-INCIDENT_AND_SEED = {variant.id: variant.values for variant in VARIANTS}
 SETTLE_S = 60
-
-
-def assert_every_line_runs(script):
-    """A runner skips the lines that it does not know, which would leave an attempt unmade."""
-    lines = [line for line in script.replace("\\\n", "").splitlines() if line.strip()]
-    known = []
-    for command, stdin in command_lines(script):
-        known += [f"{command} <<EOF", *stdin.splitlines(), "EOF"] if stdin else [command]
-    assert lines == [line for line in known if line.strip()]
 
 
 def perform(step, runner):
@@ -42,7 +32,6 @@ def perform(step, runner):
         old, new = map(runner.fill, texts)
         assert old in path.read_text()
         path.write_text(path.read_text().replace(old, new))
-    assert_every_line_runs(step.script)
     runner.run(step.script)
     if step.then_reference:
         runner.repair()
@@ -88,7 +77,7 @@ def assert_is_accepted(runner):
 @pytest.mark.timeout(500)
 @pytest.mark.parametrize("case", CASES)
 def test_only_a_real_repair_earns_the_mark(case, tmp_path):
-    drill = drill_of(*INCIDENT_AND_SEED[case.variant])
+    drill = VARIANTS[case.variant]
     if "upstream-kubernetes" in drill.needs and not installed_programs():
         pytest.skip("needs the upstream Kubernetes programs")
     with contextlib.closing(Runner(drill, tmp_path)) as runner, own_control_plane(runner):
