@@ -198,3 +198,19 @@ def test_an_incident_can_be_started_again_in_a_cell_and_in_a_terminal(room):
     room.run(f"{repair}\nlabkit exam finish; cp *.zip ../in")
     marks, review = room.marks()
     assert (marks, "ada" in review) == ({"ada": "4"}, False), review
+
+
+def test_an_instructors_own_incident_can_be_a_task(room):
+    room.run("labkit exercise new till --incident till", ".")
+    seed = room.begin("./till").seed("ada", "task-1")
+    drill = drill_of("till", seed, folder=room.root / "till")
+    path = room.root / "ada/task-1/task-1.ipynb"
+    notebook = nbformat.read(path, 4)
+    cell = next(cell for cell in notebook.cells if cell.source == "# YOUR CODE HERE")
+    cell.source = f"answer('evidence', {evidence_of(drill).answer!r})"
+    nbformat.write(notebook, path)
+    room.run("jupyter execute --allow-errors --inplace task-1/task-1.ipynb")
+    assert "The incident has started again" in room.run("labkit drill incident till --again")
+    room.run("labkit exam finish; cp *.zip ../in")
+    marks, review = room.marks()
+    assert (marks, "ada" in review) == ({"ada": "1"}, False), review
