@@ -184,7 +184,8 @@ def test_raft_is_that_of_the_members(api, chance):
     _, text = render_static("raft", api)
     api.json("POST", "/v1/chaos", {"action": "heal"})
     election = trace.settled_election()
-    assert election.caption(0) == f"{winner['name']} won term {winner['term']} with 3 of 5 votes."
+    outcome = f"In the end, {winner['name']} won term {winner['term']} with 3 of 5 votes."
+    assert election.caption(0) == outcome
     assert election.caption(0) in text
     for flight in election.flights():
         crosses = (trace.name(flight.sender) in minority) != (

@@ -450,8 +450,8 @@ def election_piece(piece: Mapping[str, Any]) -> JsonDict | None:
     if state is None or len(state["config"][0]) < 2:
         return None
     outcome = (
-        f"{trace.name(winner)} won term {state['term']} with {quorum(state['config'])} of "
-        f"{len(state['config'][0])} votes."
+        f"In the end, {trace.name(winner)} won term {state['term']} with "
+        f"{quorum(state['config'])} of {len(state['config'][0])} votes."
     )
     return {**election, "meta": piece["meta"] | {"outcome": outcome}, "entries": piece["entries"]}
 

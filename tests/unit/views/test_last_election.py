@@ -26,7 +26,7 @@ def test_an_old_election_and_an_old_cut_are_still_shown():
     trace = RaftTrace.of(recorder.page(-1, 10))
     assert trace.cuts(0) == {(1, 9), (9, 1)}
     election = trace.settled_election()
-    assert election.caption(0) == f"S{event.node} won term 1 with 2 of 3 votes."
+    assert election.caption(0) == f"In the end, S{event.node} won term 1 with 2 of 3 votes."
     assert election.says[0].startswith(f"S{event.node} times out")
 
 
