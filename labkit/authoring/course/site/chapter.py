@@ -30,6 +30,10 @@ _TRY_IN_LAB = (
     f'<p class="aside">A recording cannot do what this text invites you to try. '
     f'For that, <a href="#{RUN_IT}">run the chapter for real</a>.</p>'
 )
+_ACT_BELOW = (
+    '<p class="aside">This page cannot run the cell. '
+    "Act in the view below it, which then plays a recording.</p>"
+)
 _NEEDS_TERMINAL = "This command needs a terminal."
 _NO_TERMINAL = '<p class="aside">In the lab, a terminal opens here. It was not recorded.</p>'
 _NOTEBOOK_ONLY = re.compile(
@@ -126,7 +130,7 @@ class ChapterText:
 
     def _fold_title(self, step: Step) -> str:
         if step.gap:
-            return "Think of your answer, then show ours"
+            return "You can type only in the lab. Think of your answer, then show ours"
         if step.question or (step.actions and step.id in self._figures.after_cell):
             return "Show what happened"
         return ""
@@ -135,6 +139,7 @@ class ChapterText:
         figure = self._figures.after_cell.get(step.id, "")
         blocks = [code_block(step.shown)]
         if step.actions and figure:  # it opens before the action, so it gives nothing away
+            blocks.insert(0, self._embed(_ACT_BELOW))
             blocks.append(self._embed(f'<div class="action">{figure}</div>'))
         if title := self._fold_title(step):
             blocks.append(self._embed(f'<details class="answer"><summary>{title}</summary>'))

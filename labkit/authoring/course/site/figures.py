@@ -19,7 +19,8 @@ from labkit.views.common.page import Scene, recording_page
 __all__ = ["Figures"]
 
 _MAX_DELAY_MS = 1000
-_ABOUT_ACTIONS = "It has buttons that change the lab only where such a step was recorded."
+_ACTIONS_BELOW = "The buttons that change the lab appear further down, at the steps that use them."
+_NO_ACTIONS = "The buttons that change the lab are left out."
 
 
 class Figures:
@@ -39,12 +40,13 @@ class Figures:
         self.after_cell: dict[str, str] = {}
         """The docked view, for each later cell that changed it."""
         steps_by_id = {step.id: step for step in steps}
+        about_actions = _ACTIONS_BELOW if any(step.actions for step in steps) else _NO_ACTIONS
         for number, (widget, moments) in enumerate(run.views.items(), 1):
             path = f"views/{name}-{number}.html"
             address = posixpath.relpath(path, directory)
             view_class = pkgutil.resolve_name(moments[0].snapshot["class"])
             has_actions = moments[0].snapshot["layouts"][-1]["state"].get("actions")
-            opening = f"{caption} {_ABOUT_ACTIONS}" if has_actions and steps else caption
+            opening = f"{caption} {about_actions}" if has_actions and steps else caption
             scenes = [Scene(moments[0].snapshot, opening)]
             for before, moment in pairwise(moments):
                 step = steps_by_id.get(moment.cell)
