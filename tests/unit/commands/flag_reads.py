@@ -17,7 +17,8 @@ import labkit
 _ROOT = Path(labkit.__file__).parent.parent
 _FOLLOWED = re.compile(
     r"labkit\.(commands(?!\.grammar)|completion|notebook\.terminal|authoring\.\w+\.cli"
-    r"|gradebook\.(cli|grade_cli)|exercise\.(hand_in|rehearsal))"
+    r"|authoring\.exercise\.variants_command|gradebook\.(cli|grade_cli)"
+    r"|exercise\.(hand_in|rehearsal))"
 )
 Symbol = tuple[str, str]
 
