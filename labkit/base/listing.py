@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-__all__ = ["abbreviate"]
+__all__ = ["abbreviate", "join_names"]
 
 
 def abbreviate(names: Sequence[str], limit: int = 3) -> str:
@@ -13,3 +13,10 @@ def abbreviate(names: Sequence[str], limit: int = 3) -> str:
     if len(names) > limit:
         text += f" and {len(names) - limit} more"
     return text
+
+
+def join_names(names: Sequence[str]) -> str:
+    """Return all names of a list as a sentence has them: "a, b and c"."""
+    if len(names) < 2:
+        return "".join(names)
+    return f"{', '.join(names[:-1])} and {names[-1]}"

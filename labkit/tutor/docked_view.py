@@ -28,11 +28,8 @@ class DockedView:
             undock(f"part {self._part} was left")
         self._part = part
         state = self._state
-        if (
-            not has_frontend()
-            or part != state.journal.part
-            or (step and _DOCKS.search(step.source))
-        ):
+        opens_its_own = step is not None and _DOCKS.search(step.source)
+        if opens_its_own or part != state.journal.part or not has_frontend():
             return
         steps = state.lesson.steps
         line = ""

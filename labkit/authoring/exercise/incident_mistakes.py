@@ -21,9 +21,10 @@ from labkit.practice.drills.scene import Incident
 from labkit.practice.drills.scripts import command_lines
 from labkit.practice.drills.variants import Offer, find_offer
 
-__all__ = ["incident_mistakes", "offers_of"]
+__all__ = ["NAME", "incident_mistakes", "offers_of"]
 
-_NAME = re.compile(r"[a-z0-9][a-z0-9-]{0,59}")
+NAME = re.compile(r"[a-z0-9][a-z0-9-]{0,59}")
+"""The name of an incident or of a variant."""
 _PLACEHOLDER = re.compile(r"<(?!node>)[a-z_]+>")
 _SAMPLE_SEEDS = range(1, 6)
 
@@ -96,7 +97,7 @@ def _declaration_mistakes(offer: Offer) -> Iterator[str]:
 def _name_mistakes(incident: Incident) -> Iterator[str]:
     names = Counter(variant.name for scene in incident.scenes for variant in scene.variants)
     for name in (incident.name, *names):
-        if not _NAME.fullmatch(name):
+        if not NAME.fullmatch(name):
             yield f"{name!r} cannot be a name: use lowercase letters, digits and hyphens"
         if names[name] > 1:
             yield f"two variants are named {name}"

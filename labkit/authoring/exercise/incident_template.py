@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
+from labkit.authoring.exercise.incident_mistakes import NAME
 from labkit.authoring.exercise.new_edition import variants_table
 from labkit.authoring.toml_text import toml_lines
 from labkit.base.errors import InvalidParameter, NotFound
@@ -57,7 +57,7 @@ _BLANK = "# YOUR CODE HERE"
 
 def own_incident_files(name: str, incident: str) -> dict[str, str]:
     """Return the files of the exercise `name`, with a new incident. Raises InvalidParameter."""
-    if not re.fullmatch(r"[a-z0-9][a-z0-9-]{0,59}", incident):
+    if not NAME.fullmatch(incident):
         raise InvalidParameter(
             f"an incident cannot be named {incident!r}",
             hint="use lowercase letters, digits and hyphens",

@@ -7,6 +7,7 @@ import re
 from collections.abc import Callable, Collection
 from difflib import get_close_matches
 
+from labkit.base.listing import join_names
 from labkit.commands.advice.messages import first_match
 from labkit.commands.advice.typed_line import closest
 
@@ -92,8 +93,7 @@ def explain_unknown_fields(kind: str, unknown: list[str], fields: _Fields) -> st
             suggestions.append(names[similar[0]])
         if not similar or len(unknown) == 1:
             unresolved.append(parent)
-    joined = " and ".join(filter(None, (", ".join(suggestions[:-1]), *suggestions[-1:])))
-    question = f"did you mean {joined}?" if suggestions else ""
+    question = f"did you mean {join_names(suggestions)}?" if suggestions else ""
     if not unresolved:
         return question
     pointer = f"kubectl explain {unresolved[0]} lists the fields"

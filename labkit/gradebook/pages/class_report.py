@@ -160,9 +160,8 @@ def _variant_rows(grades: Sequence[Result], min_students: int) -> list[tuple[str
             mean_points = f"{mean} of {format_points(points[0]['max'])}"
             mean_points += _counted(len(points), len(students))
         if len(hints) >= min_students:
-            mean_hints = format_points(statistics.fmean(hints)) + _counted(
-                len(hints), len(students)
-            )
+            mean_hints = format_points(statistics.fmean(hints))
+            mean_hints += _counted(len(hints), len(students))
         if len(students) >= min_students:
             rows.append((variant, len(students), mean_points, mean_hints))
     return rows

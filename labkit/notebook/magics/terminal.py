@@ -27,7 +27,7 @@ from labkit.client.inherited import TARGET_VARIABLES
 from labkit.commands.surface import Surface
 from labkit.notebook.jupyter.request import ENVIRONMENT, ROUTE
 from labkit.notebook.magics.one_shot import without_tty
-from labkit.views.common.output import show
+from labkit.views.common.output import NEEDS_TERMINAL, show
 from labkit.views.common.style import with_style
 
 __all__ = ["MIME", "Server", "find_server", "open_terminal", "paste_line"]
@@ -245,9 +245,9 @@ def _create_session(
 
 def _show_paste(line: str, reason: str) -> None:
     show(
-        f"This command needs a terminal. Paste this line into one:\n\n  {line}\n\n({reason})",
+        f"{NEEDS_TERMINAL}\n\n  {line}\n\n({reason})",
         with_style(
-            "<div>This command needs a terminal. Paste this line into one:</div>"
+            f"<div>{NEEDS_TERMINAL}</div>"
             f"<pre class='lk-paste'>{escape(line)}</pre>"
             f"<span class='lk-note'>{escape(reason)}</span>"
         ),

@@ -36,7 +36,6 @@ from labkit.recording.incident_restarts import restart_line
 __all__ = [
     "OTHER_ENGINE",
     "REPAIRED_VARIANTS",
-    "START_AGAIN",
     "debrief",
     "describe_loss",
     "drill_of",

@@ -16,6 +16,7 @@ from pathlib import Path
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
 from labkit.client.ownership import history
 from labkit.commands.grammar.tree import Call
+from labkit.coursefiles.course_panel import START_AGAIN
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.grader_mode import is_grading
 from labkit.grading.exercise_lookup import find_exercise
@@ -30,7 +31,6 @@ from labkit.practice.drills import session
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import (
     OTHER_ENGINE,
-    START_AGAIN,
     evidence_key,
     evidence_of,
 )

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from labkit.base.listing import abbreviate, join_names
 from labkit.views.cluster.causes import News, news_of
 from labkit.views.cluster.rows import Row, Rows, node_name, of_kind, task_name, tasks_of
 
@@ -48,9 +49,8 @@ class Moment:
 
 def _format_change(template: str, subjects: list[str]) -> str:
     subjects.sort(key=lambda name: (len(name), name))  # web.2 before web.10
-    more = len(subjects) - _NAMES_MAX
-    names = [*subjects[:_NAMES_MAX], *([f"{more} more"] if more > 0 else [])]
-    listed = " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
+    is_long = len(subjects) > _NAMES_MAX
+    listed = abbreviate(subjects, _NAMES_MAX) if is_long else join_names(subjects)
     return template.replace("{}", listed, 1)
 
 

@@ -112,6 +112,7 @@ def still(state: Mapping[str, Any], lines: int = 0) -> str:
     """Return the frame `start` as an SVG document, with the last `lines` captions."""
     title, facts = state["title"], " · ".join(state["facts"])
     width = state.get("width", WIDTH)
+    columns = 124 * (width - 124) // (WIDTH - 124)  # of a caption, beside its time
     drawing = Drawing(width, title, facts)
     drawing.heading(_PAD, 26, title, facts, 16)
     frame = Frame(*state["frames"][state["start"]])
@@ -121,9 +122,7 @@ def still(state: Mapping[str, Any], lines: int = 0) -> str:
     before = state["frames"][max(0, state["start"] + 1 - lines) : state["start"] + 1]
     for _, time, say, *_ in before if lines else [frame]:
         drawing.text(_PAD, y, time, size=11.5, classes="m s")
-        for line in wrap(
-            say, 124 * (width - 124) // (WIDTH - 124), max_lines=3, break_on_hyphens=False
-        ) or [""]:
+        for line in wrap(say, columns, max_lines=3, break_on_hyphens=False) or [""]:
             drawing.text(_PAD + 96, y, line, size=12)
             y += 18
     return drawing.document(y)

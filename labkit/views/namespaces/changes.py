@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from labkit.base.listing import join_names
 from labkit.base.types import JsonDict
 from labkit.views.namespaces.walls import WORDS, room_key
 
@@ -103,5 +104,4 @@ def _rooms(group: Group, kinds: Sequence[str]) -> list[str]:
 
 
 def _listed(kinds: Sequence[str]) -> str:
-    *others, last = (WORDS[kind] for kind in kinds)
-    return f"{', '.join(others)} and {last}" if others else last
+    return join_names([WORDS[kind] for kind in kinds])

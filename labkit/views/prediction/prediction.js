@@ -6,7 +6,7 @@ import CSS from "./prediction.css" with { type: "text" };
 const NOTES = { open: "Choose before you run the next cell.", chosen: "Saved. Now try it, and compare." };
 
 // Renders `code` and *emphasis* as the notebook's Markdown does. No other markup is supported.
-export function renderInline(text) {
+function renderInline(text) {
   const nodes = [];
   let last = 0;
   for (const match of text.matchAll(/`([^`]+)`|\*(\S|\S[^*]*\S)\*/g)) {

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from labkit.base.listing import join_names
 from labkit.base.types import JsonDict
 from labkit.views.raft.messages import field_of, message_colour, message_name
 from labkit.views.raft.trace import Flight, RaftTrace, role_of
@@ -111,9 +112,7 @@ def _replies(trace: RaftTrace, replies: Sequence[Flight], agreement: str) -> str
             if field_of(reply.message, "granted") == is_granted
         ]
         if names:
-            *others, last = sorted(names)
-            subject = f"{', '.join(others)} and {last}" if others else last
-            sentences.append(f"{subject} {verb}.")
+            sentences.append(f"{join_names(sorted(names))} {verb}.")
     return " ".join(sentences)
 
 

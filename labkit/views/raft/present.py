@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from labkit.base.listing import join_names
 from labkit.base.types import JsonDict
 from labkit.views.common.actions import action
 from labkit.views.raft.trace import quorum, role_of
@@ -100,8 +101,7 @@ class Present:
         return "leader" if leaders == [node] else self._name(node)
 
     def _listed(self, nodes: Iterable[int]) -> str:
-        *others, last = sorted(map(self._name, nodes)) or ["no server"]
-        return f"{', '.join(others)} and {last}" if others else last
+        return join_names(sorted(map(self._name, nodes))) or "no server"
 
     def _cut(self, cut: Mapping[str, Any]) -> None:
         self._cuts |= {frozenset((a, b)) for a in cut["from"] for b in cut["to"]}

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from labkit.base.listing import join_names
 from labkit.coursefiles.check_scores import latest_scores
 
 __all__ = ["BUILD_STAGES", "STEPS", "SourceStep", "spoiler_warning"]
@@ -64,7 +65,6 @@ def spoiler_warning(step: SourceStep) -> str:
             if (scores.get(check) or 0) < points:
                 open_stages.append(str(stage))
         if open_stages:
-            *others, last = open_stages
-            numbers = f"stages {', '.join(others)} and {last}" if others else f"stage {last}"
-            return f"gives away {numbers} of the exercise {build}"
+            noun = "stages" if len(open_stages) > 1 else "stage"
+            return f"gives away {noun} {join_names(open_stages)} of the exercise {build}"
     return ""

@@ -19,6 +19,7 @@ from labkit.outline.lesson import Lesson, Step
 from labkit.outline.question import question_before
 from labkit.tutor.predictions import Outcome
 from labkit.tutor.why_question import why_html
+from labkit.views.common.output import NEEDS_TERMINAL
 from labkit.views.common.style import as_code
 
 __all__ = ["RUN_IT", "Cell", "ChapterText", "code_block"]
@@ -34,7 +35,6 @@ _ACT_BELOW = (
     '<p class="aside">This page cannot run the cell. '
     "Act in the view below it, which then plays a recording.</p>"
 )
-_NEEDS_TERMINAL = "This command needs a terminal."
 _NO_TERMINAL = '<p class="aside">In the lab, a terminal opens here. It was not recorded.</p>'
 _NOTEBOOK_ONLY = re.compile(
     r"^\*\*(?:Other engines|How to work)\.\*\* .+?(?:\n\n|\Z)", re.MULTILINE | re.DOTALL
@@ -156,7 +156,7 @@ class ChapterText:
         blocks = []
         for output in self._run.outputs.get(cell_id, []):
             data = output.get("data", {})
-            if data.get("text/plain", "").startswith(_NEEDS_TERMINAL):
+            if data.get("text/plain", "").startswith(NEEDS_TERMINAL):
                 blocks.append(_NO_TERMINAL)  # the rest tells how to reach a lab that is gone
                 break
             widget = data.get(WIDGET, {}).get("model_id", "")

@@ -40,7 +40,7 @@ _RBAC = "rbac.authorization.k8s.io"
 
 
 def first_loss(*losses: Loss) -> Loss:
-    """Return the `loss` of a shop_scene, which reports the first of these that has happened."""
+    """Return the `loss` of a scene, which reports the first of these that has happened."""
 
     def loss(app: App) -> str:
         with suppress(Missing), recording():  # such as a node that is down
