@@ -688,7 +688,8 @@ def has_hook(world: Attempt) -> Verdict:
 # The one Pod of `kiosk` now has a probe and a hook. Which disturbances still lose requests?
 @chapter.step("crash and rollout").outcome
 def _(world: Attempt) -> str | None:
-    rows = dict(re.findall(r"^(crash|rollout) +(\w+)", world.output, re.MULTILINE))
+    # The gap tells a row from the line below the table that begins with "crash not noticed yet".
+    rows = dict(re.findall(r"^(crash|rollout)  +(\w+)", world.output, re.MULTILINE))
     if rows.get("crash") != "failed":
         return None
     if rows.get("rollout") == "failed":

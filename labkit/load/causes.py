@@ -229,6 +229,8 @@ class _Attribution:
         has_crashed = any(abs(at - start) < _REPORT_S for item in last for at, _ in item.crashes)
         if not (is_node_down or has_crashed or any(state.is_stopping for state in states)):
             return Cause("unready")
+        if is_node_down or has_crashed:  # a replica that a rollout has just stopped was no reserve
+            states = [state for state in states if not state.is_stopping] or states
         if len(states) == 1:
             return Cause("one-replica", states[0].name)
         if len({state.node for state in states}) == 1 and (is_node_down or are_stopping):

@@ -99,6 +99,12 @@ def test_an_outage_is_explained_by_the_replicas_that_served_last(before, during,
     assert kinds(record_of({1: before, 10: during}), refused(11, A), victims=["a"]) == [kind]
 
 
+@pytest.mark.parametrize("failed", [CRASHED, down(A)])
+def test_a_replica_that_was_replaced_just_before_a_failure_does_not_count(failed):
+    record = record_of({1: [A, B], 8: [A, stopping(B)], 9: [A], 10: [failed]})
+    assert kinds(record, refused(11, A), victims=["a"]) == ["one-replica"]
+
+
 def test_a_node_that_has_returned_explains_no_loss():
     restarted = A._replace(crashes=1)
     record = record_of({1: [A, B], 10: [down(A), B], 20: [restarted, B]})

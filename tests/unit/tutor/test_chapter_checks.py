@@ -1,11 +1,13 @@
 """A chapter's checks file is read with its notebook, and refused if it does not fit."""
 
 import json
+from types import SimpleNamespace
 
 import pytest
 
 from labkit.base.errors import InvalidParameter
 from labkit.coursecopy.learner_copy import copy_course
+from labkit.coursefiles.course_directory import builtin_course
 from labkit.judging.expectations import expect_command
 from labkit.tutor.chapter_checks import load_lesson
 
@@ -52,3 +54,16 @@ def test_a_learners_copy_has_no_checks(tmp_path, monkeypatch):
 def test_a_sleep_is_compared_by_its_duration():
     assert expect_command(["/bin/sleep", "24h"], "sleep 1d").passed
     assert not expect_command(["sleep", "1"], "sleep 1d").passed
+
+
+def test_the_capstone_reads_a_disturbances_row_and_not_the_causes_below_it():
+    output = """\
+DISTURBANCE   RESULT     ANSWERED   FAILED   WHY
+crash         failed     56         196      190 × only one replica; 6 × crash not noticed yet
+rollout       survived   461        0
+
+crash not noticed yet (crash): Pod kiosk-1 got requests until the crash was noticed.
+"""
+    lesson = load_lesson("20", builtin_course() / "notebooks/20-capstone.ipynb")
+    [step] = [step for step in lesson.steps if "--disturb crash,rollout" in step.source]
+    assert step.read_outcome(SimpleNamespace(output=output)) == "a crash, but not a rollout"
