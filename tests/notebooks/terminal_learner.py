@@ -9,6 +9,8 @@ from .imperfect_learner import as_script
 from .learner import Learner
 from .terminal_student import shell_setup, type_script
 
+_NEEDS_OUTPUT = "this step is about what its cell prints"
+
 
 class TerminalLearner(Learner):
     def do_step(self, step, *, with_mistakes):
@@ -23,6 +25,8 @@ class TerminalLearner(Learner):
         directory = self.kernel.run("import os; print(os.getcwd())", self.new_id()).text.strip()
         type_script(setup, script, directory)
         shown = self.run("%check", self.new_id(), "check")
+        if _NEEDS_OUTPUT in shown.text:  # a terminal's output is not recorded
+            return super().do_step(step, with_mistakes=with_mistakes)
         if CORRECT not in shown.text:
             self.complain("an answer in a terminal is refused", shown, step)
         return None
