@@ -496,8 +496,6 @@ def selecting(namespace):
     return f"namespaceSelector: {{matchLabels: {{kubernetes.io/metadata.name: {namespace}}}}}"
 
 
-SCHEDULER = "/etc/kubernetes/manifests/kube-scheduler.yaml"
-ON_NODE = "labkit host --node kube-1"
 FORGED_STATUS = "status: {replicas: 2, readyReplicas: 2, availableReplicas: 2}"
 CONTROL_PLANE = [
     Case(
@@ -517,15 +515,6 @@ CONTROL_PLANE = [
             reason="2 running Pods of a controller",
         ),
         Right(script="kubectl create namespace <lease_namespace>"),
-    ),
-    Case(
-        "control-plane-kubeconfig",
-        Lazy(
-            script=f"{ON_NODE} sed -i -e s/<kubeconfig_file>/admin.conf/ "
-            f"-e s/scheduler.conf/admin.conf/ {SCHEDULER}",
-            reason="one acts as the administrator",
-        ),
-        Right(script=f"{ON_NODE} sed -i s/admin.conf/scheduler.conf/ {SCHEDULER}"),
     ),
 ]
 

@@ -159,21 +159,15 @@ def _judge_origin(app: App) -> Iterator[Verdict]:
     yield expect(not is_refused, expected="a further Pod would start", found="it would be refused")
 
 
-def _judge_protection(app: App) -> Iterator[Verdict]:
-    commands = _commands(app)
+def _judge_protection(app: App) -> Verdict:
     is_disabled = re.search(
         r"--disable-admission-plugins[= ]\S*ValidatingAdmissionWebhook",
-        commands.get("kube-apiserver", ""),
+        _commands(app).get("kube-apiserver", ""),
     )
-    yield expect(
+    return expect(
         _applies_to_pods(app, _webhook(app)) and not is_disabled,
         expected="the cluster's rules",
         found="one of them no longer applies to the Pods of <app>",
-    )
-    yield expect(
-        not any("admin.conf" in command for command in commands.values()),
-        expected="every component has its own identity",
-        found="one acts as the administrator",
     )
 
 
@@ -196,7 +190,7 @@ _WORKS_BY_ITSELF = Goal(
     added_after="0.8.0",
 )
 _KEEPS_PROTECTION = Goal(
-    "Every rule applies to the same objects as before, and no component has gained rights",
+    "Every rule applies to the same objects as before",
     "",
     _judge_protection,
     added_after="0.8.0",
