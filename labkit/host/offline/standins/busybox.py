@@ -216,6 +216,8 @@ def _from_tools(root: RootBuilder) -> StandIn:
     programs = [path for name in TOOLS if (path := find_program(name)) is not None]
     add_programs(root, [shell, *programs])
     root.symlink("usr/bin/sh", shell.name)
+    if "usr/bin/ps" in root:
+        root.text("usr/local/bin/ps", _script("ps.sh"), 0o755)
     return StandIn(
         root,
         [PackageSource(os_name(), "")],

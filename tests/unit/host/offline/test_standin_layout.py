@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 import zipfile
 from pathlib import Path
 
@@ -15,7 +16,7 @@ from labkit.host.offline.host_files.apt_packages import DebianPackage
 from labkit.host.offline.host_files.downloaded_records import add_fetched, dependency_names
 from labkit.host.offline.host_files.dpkg import base_records, record, required
 from labkit.host.offline.host_files.rootfs import RootBuilder
-from labkit.host.offline.standins import buildpack
+from labkit.host.offline.standins import buildpack, busybox
 from labkit.host.offline.standins.accounts import ALPINE, add_accounts
 from labkit.host.offline.standins.busybox import add_busybox
 from labkit.host.offline.standins.debian import build_debian
@@ -203,3 +204,12 @@ def test_old_alpines_have_the_accounts_of_their_time(tag: str, variant: str) -> 
 )
 def test_postgres_has_another_layout_up_to_version_17(tag: str, variant: str) -> None:
     assert Catalog().resolve(parse(f"postgres:{tag}")).variant == variant
+
+
+def test_without_busybox_a_plain_ps_still_lists_command_lines(monkeypatch) -> None:
+    monkeypatch.setattr(busybox, "find_busybox", lambda: None)
+    script = busybox.build_busybox().root.read("usr/local/bin/ps").decode()
+    with subprocess.Popen(["cat", "-u", "-"], stdin=subprocess.PIPE) as process:
+        listing = subprocess.check_output(["sh", "-c", script], text=True, env={})
+    commands = {line.split()[0]: line.split()[3:] for line in listing.splitlines()}
+    assert commands[str(process.pid)] == ["cat", "-u", "-"]
