@@ -24,7 +24,7 @@ def _fold(states: dict[int, State], cuts: list[Mapping[str, Any]], events: Itera
         if event.kind == "cut":
             cuts.append(event.detail)
         elif event.kind == "heal":
-            cuts.clear()
+            cuts[:] = event.detail.get("remaining", ())
         if event.changes:
             states[event.node] = {**states.get(event.node, {}), **event.changes}
 

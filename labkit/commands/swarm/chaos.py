@@ -32,7 +32,13 @@ TABLE = Tree(
             "chaos:inject_fault",
             operands=(1, None),
         ),
-        Command("heal", "", "Remove all network faults", "chaos:inject_fault", operands=(0, 0)),
+        Command(
+            "heal",
+            "[SIDE...]",
+            "Remove all network faults, or those between sides",
+            "chaos:inject_fault",
+            operands=(0, 2),
+        ),
         *(
             Command(word, "NODE|leader", text, "chaos:inject_fault", operands=(1, 1))
             for word, text in (

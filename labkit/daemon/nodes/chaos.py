@@ -165,10 +165,17 @@ class Chaos:
 
     async def _notify_raft_view(self, entry: JsonDict) -> None:
         admin = self._fleet.steering()
+        if entry["error"] or entry["action"] not in ("heal", "partition"):
+            return
+        member_ids = {row["name"]: row["id"] for row in await admin.table()}
         if entry["action"] == "heal":
-            await admin.tell("heal", {})
-        elif entry["action"] == "partition" and not entry["error"]:
-            member_ids = {row["name"]: row["id"] for row in await admin.table()}
+            remaining = [
+                {"from": [member_ids[wire["from"]]], "to": [member_ids[wire["to"]]]}
+                for wire in self._fleet.link_faults.bad()
+                if wire["cut"] and {wire["from"], wire["to"]} <= member_ids.keys()
+            ]
+            await admin.tell("heal", {"remaining": remaining} if remaining else {})
+        else:
             side_a, side_b = await self._sides(entry["nodes"])
             detail = {
                 "from": sorted(member_ids[name] for name in side_a if name in member_ids),
@@ -217,8 +224,11 @@ class Chaos:
         self._fleet.link_faults.cut(*await self._sides(nodes))
         await self._fleet.apply_link_faults(notes)
 
-    async def _heal(self, _nodes: list[str], _amount: str, notes: list[str]) -> None:
-        self._fleet.link_faults.heal()
+    async def _heal(self, nodes: list[str], _amount: str, notes: list[str]) -> None:
+        if nodes:
+            self._fleet.link_faults.mend(await self._pairs(nodes))
+        else:
+            self._fleet.link_faults.heal()
         await self._fleet.apply_link_faults(notes)
 
     async def _slow(self, nodes: list[str], amount: str, notes: list[str]) -> None:
@@ -313,7 +323,7 @@ _Run = Callable[[Chaos, list[str], str, list[str]], Awaitable[None]]
 
 ACTIONS: dict[str, tuple[_Run, tuple[int, int], bool]] = {
     "partition": (Chaos._partition, (1, 2), False),
-    "heal": (Chaos._heal, (0, 0), False),
+    "heal": (Chaos._heal, (0, 2), False),
     "kill": (Chaos._kill, (1, 1), False),
     "restart": (Chaos._restart, (1, 1), False),
     "pause": (Chaos._pause, (1, 1), False),

@@ -100,7 +100,7 @@ export class Trace {
         lost: true,
       });
     } else if (event.kind === "heal") {
-      this.cuts.push([at, new Set()]);
+      this.cuts.push([at, new Set((detail.remaining ?? []).flatMap(linksOf))]);
     } else if (event.kind === "cut") {
       this.cuts.push([at, new Set([...this.cutAt(at), ...linksOf(detail)])]);
     }

@@ -129,7 +129,7 @@ class TraceNarrator:
             "write": f"{server} has synced its log and term to disk.",
             "apply": f"{server} applies committed entries.",
             "change": f"The state of {server} changes.",
-            "heal": "The network is repaired.",
+            "heal": "A link is repaired." if "remaining" in detail else "The network is repaired.",
         }
         if kind == "remove" or (kind == "crash" and before.get("left")):
             return f"{server} is no longer a member of the cluster."
@@ -377,7 +377,8 @@ class RaftTrace:
         for event in earlier + self.events[: at + 1]:
             detail = event["detail"]
             if event["kind"] == "heal":
-                cut_pairs.clear()
+                remaining = detail.get("remaining", ())
+                cut_pairs = {(a, b) for cut in remaining for a in cut["from"] for b in cut["to"]}
             elif event["kind"] == "cut":
                 pairs = {(a, b) for a in detail["from"] for b in detail["to"]}
                 cut_pairs |= pairs | ({(b, a) for a, b in pairs} if detail.get("both") else set())

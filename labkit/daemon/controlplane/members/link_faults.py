@@ -58,6 +58,11 @@ class LinkFaults:
         """Remove all link faults."""
         self._wires.clear()
 
+    def mend(self, links: Iterable[tuple[str, str]]) -> None:
+        """Remove the faults of some links, each given as its source and its target."""
+        for link in links:
+            self._wires.pop(link, None)
+
     def forget(self, node: str) -> None:
         """Remove the link faults of a deleted node."""
         self._wires = {pair: wire for pair, wire in self._wires.items() if node not in pair}
