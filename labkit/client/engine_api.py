@@ -351,7 +351,8 @@ class EngineApi:
             undo = "run `docker context use default`" if self.context_name else "unset DOCKER_HOST"
             hint = (
                 f"node {self.lab_node} is stopped or removed, as `labkit nodes` shows; "
-                f"to return to the lab host, {undo}"
+                f"`labkit nodes start {self.lab_node}` starts a stopped one. "
+                f"To return to the lab host instead, {undo}"
             )
         elif self.address.startswith("unix://"):
             hint = "start the lab with: labkit up"
