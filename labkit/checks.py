@@ -39,7 +39,7 @@ from labkit.judging.state.world import ExecResult, World
 from labkit.judging.testbed import JobState, ProcessInfo, Testbed, open_testbed
 from labkit.kubeapi.label_selector import matches as selector_matches
 from labkit.kubeapi.quantity import exact as parse_quantity
-from labkit.outline.lesson import Wait
+from labkit.outline.lesson import Premise, Wait
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.chapter_checks import Chapter
 
@@ -55,6 +55,7 @@ __all__ = [
     "Missing",
     "NotGradableHere",
     "Permission",
+    "Premise",
     "ProcessInfo",
     "Testbed",
     "Verdict",

@@ -43,7 +43,11 @@ GROUPS = {
             terminal="exercise.hand_in:main",
             instead="%handin",
         ),
-        "again": Entry("Start this part, exercise or drill again", magic="exercise:run_again"),
+        "again": Entry(
+            "Start this part, exercise or drill again",
+            magic="exercise:run_again",
+            operands="[--up-to CELL]",
+        ),
         "route": Entry(
             "Choose your route through the course",
             magic="lab:run_route",

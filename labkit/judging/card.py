@@ -118,7 +118,8 @@ class Remark:
             )
         if self.is_folded:
             return _folded(self.sentence.removesuffix(":"), block)
-        return f'<div class="lk-remark">{_line_html(self.sentence)}{block}</div>'
+        sentence = _line_html(self.sentence) if self.sentence else ""
+        return f'<div class="lk-remark">{sentence}{block}</div>'
 
 
 @dataclass(frozen=True)

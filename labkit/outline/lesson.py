@@ -42,6 +42,7 @@ __all__ = [
     "Gap",
     "Lesson",
     "Part",
+    "Premise",
     "Step",
     "Wait",
     "WrongAnswer",
@@ -90,7 +91,7 @@ class Gap:
     setup: str = ""
     requires: Sequence[Mapping[str, Any]] = field(default=(), hash=False)
     checks: tuple[Check, ...] = ()
-    undo_actions: tuple[str | Callable[[Any], None], ...] = ()
+    undo_actions: tuple[str | Callable[[Any], str | None], ...] = ()
     right: tuple[str, ...] = ()
     wrong: tuple[WrongAnswer, ...] = ()
 
@@ -137,6 +138,18 @@ class Wait:
 
 
 @dataclass(frozen=True, slots=True)
+class Premise:
+    """Something that a step assumes of the lab, and that a learner's experiment can end.
+
+    `need` completes the sentence "This step needs …". `holds` receives an `Attempt`, and must be
+    true as soon as the step above has finished: what takes time is for a `Wait`.
+    """
+
+    need: str
+    holds: Callable[[Any], object]
+
+
+@dataclass(frozen=True, slots=True)
 class Step:
     """One code cell that a learner runs, with what is shown after it.
 
@@ -167,6 +180,7 @@ class Step:
     """The why question that follows this step."""
     is_diagnosis: bool = False
     """Whether it stands under a heading `Diagnose: …`, where the learner is to find a cause."""
+    premises: tuple[Premise, ...] = ()
 
     @property
     def title(self) -> str:

@@ -59,6 +59,8 @@ class Attempt(World):
         self.was_output_read = False
         self.last_error = ""
         """The whole output of the check's last command, if that has failed."""
+        self.succeeded: list[str] = []
+        """The commands that have run for the check without an error."""
 
     @property
     def output(self) -> str:
@@ -162,6 +164,12 @@ class Attempt(World):
         return result
 
     def _execute(self, command: str) -> ExecResult:
+        result = self._result_of(command)
+        if not result.exit_code:
+            self.succeeded.append(command)
+        return result
+
+    def _result_of(self, command: str) -> ExecResult:
         program, _, arguments = command.partition(" ")
         if program == "helm":  # as `%helm`: the one on PATH would use the learner's own cluster
             command = f"{shlex.quote(sys.executable)} -m labkit.client.ownership.helm {arguments}"

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from html import escape
 from typing import Any
 
 from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.course_directory import course_files
-from labkit.outline.lesson import Lesson, Part
+from labkit.outline.lesson import Lesson, Part, Step
 from labkit.outline.navigation import Navigation, part_link
 from labkit.progress.store import chosen_route, finished, part_progress, steps_done
 from labkit.views.common.style import OKABE_ITO, as_code, with_style
 
-__all__ = ["Note", "answer_note", "notice", "part_banner"]
+__all__ = ["Note", "answer_note", "notice", "open_task", "part_banner", "reset_note"]
 
 
 class Note:
@@ -59,6 +59,19 @@ def answer_note(answer: str, *, title: str = "Show a solution") -> Note:
         f'<pre class="lk-paste" style="margin:.4em 0">{escape(answer)}</pre></details>'
     )
     return Note(f"→ {title}:\n{answer}", html)
+
+
+def reset_note(text: str, commands: Sequence[str]) -> Note:
+    """Return a remark on what labkit has changed. In a browser it unfolds to the commands."""
+    if not commands:
+        return notice(text)
+    listing = "\n".join(commands)
+    html = (
+        f'<details style="border-left:4px solid {OKABE_ITO["blue"]};padding:.4em 1em">'
+        f'<summary style="cursor:pointer;display:list-item">{as_code(text)}</summary>'
+        f'<pre style="margin:.4em 0;white-space:pre-wrap">{escape(listing)}</pre></details>'
+    )
+    return Note(f"→ {text}", html)
 
 
 def _listed_parts(lesson: Lesson, part: Part) -> list[Part]:
@@ -122,6 +135,8 @@ def finish_text(lesson: Lesson, number: int) -> str:
         current = next(other for other in lesson.parts if other.number == number)
         place = _place(current, _listed_parts(lesson, current))
         text = f"**✓ {place} is finished.** {lead}: {_link(part)}."
+        if task := open_task(lesson, part, done):
+            text = f"**✓ {place} is finished.** Still open: [{task.title}](#cell-id={task.id})."
         if optional and optional[0].number < part.number:
             text += f" That skips {_link(optional[0])}."
         return text
@@ -135,6 +150,16 @@ def finish_text(lesson: Lesson, number: int) -> str:
         lines += [f"- Go deeper with {_link(part)}" for part in optional]
     lines += navigation.next_steps(chapter) if chapter else []
     return "\n".join(f"> {line}" for line in lines)
+
+
+def open_task(lesson: Lesson, part: Part, done: Iterable[str]) -> Step | None:
+    """Return the first task of a part that the learner has reached, or passed, and not solved."""
+    steps, finished_ids = [step for step in lesson.steps if step.part == part.number], set(done)
+    for index, step in enumerate(steps):
+        is_reached = any(other.id in finished_ids for other in steps[max(0, index - 1) :])
+        if step.task and step.id not in finished_ids and is_reached:
+            return step
+    return None
 
 
 def _has_run_to_end(lesson: Lesson, part: int, done: list[str]) -> bool:

@@ -16,14 +16,14 @@ from labkit.coursefiles.notebook_file import read_document
 from labkit.coursefiles.private_content import public_document
 from labkit.judging.checks import Check, CheckOptions, Verdict, check, check_of
 from labkit.judging.expectations import expect_command, expect_image, expect_running
-from labkit.outline.lesson import Lesson, Step, Wait, WrongAnswer, read_lesson
+from labkit.outline.lesson import Lesson, Premise, Step, Wait, WrongAnswer, read_lesson
 from labkit.tutor.attempt import Attempt
 
 __all__ = ["Chapter", "StepChecks", "load_lesson"]
 
 _Requirement = TypeVar("_Requirement", bound=Callable[[Attempt], Any])
 _Outcome = Callable[[Attempt], str | None]
-_Undo = Callable[[Attempt], None]
+_Undo = Callable[[Attempt], str | None]
 
 
 @dataclass
@@ -38,6 +38,7 @@ class StepChecks:
     undo_actions: list[str | _Undo]
     checks: list[Check] = field(default_factory=list)
     read_outcome: _Outcome | None = None
+    premises: Sequence[Premise] = ()
 
     def check(
         self,
@@ -85,7 +86,10 @@ class StepChecks:
             return expect_command(world.container(name).command, command)
 
     def undo(self, function: _Undo) -> _Undo:
-        """Add a function that restores what an attempt changed, where commands do not suffice."""
+        """Add a function that restores what an attempt changed, where commands do not suffice.
+
+        If it replaces something that the learner can see, it returns a sentence that says so.
+        """
         self.undo_actions.append(function)
         return function
 
@@ -116,13 +120,14 @@ class Chapter:
         undo: Sequence[str] = (),
         right: Sequence[str] = (),
         failing: Sequence[str] = (),
+        premises: Sequence[Premise] = (),
     ) -> StepChecks:
         """Describe the cell with this ID, this `#| name:`, or this label, such as "Task 07.1".
 
         `hint` is for `%hint`. `mistakes` maps regular expressions for likely wrong answers to their
         explanations. The commands in `undo` restore what an attempt changed or removed, before the
         cell runs again. For tests, `right` lists answers besides the notebook's own, and `failing`
-        those with which the cell itself fails.
+        those with which the cell itself fails. The cell is held back unless its `premises` hold.
         """
         if cell_id in self.steps:
             raise InvalidParameter(f"the cell {cell_id} is described twice")
@@ -133,6 +138,7 @@ class Chapter:
             [_unindented(typed) for typed in right],
             [WrongAnswer(_unindented(typed)) for typed in failing],
             list(undo),
+            premises=premises,
         )
         return self.steps[cell_id]
 
@@ -215,4 +221,10 @@ def _with_checks(step: Step, checks: StepChecks) -> Step:
             right=tuple(checks.right),
             wrong=tuple(checks.wrong),
         )
-    return replace(step, gap=gap, waits=tuple(checks.waits), read_outcome=checks.read_outcome)
+    return replace(
+        step,
+        gap=gap,
+        waits=tuple(checks.waits),
+        read_outcome=checks.read_outcome,
+        premises=tuple(checks.premises),
+    )

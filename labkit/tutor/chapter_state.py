@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from html import escape
 from typing import TYPE_CHECKING
 
@@ -22,6 +22,8 @@ from labkit.client.ownership.removal import describe
 from labkit.outline.lesson import Lesson, Part, Step, without_task_label
 from labkit.targets.selection import selected_engine
 from labkit.tutor.attempt import Attempt
+from labkit.tutor.banner import show as show_note
+from labkit.tutor.cell_effects import without_views
 from labkit.tutor.edited_files import appended_by, remove_appended
 from labkit.tutor.gaps import judge_gap, undo_gap
 from labkit.tutor.journal import Journal
@@ -66,9 +68,6 @@ class ChapterState:
     """
 
     is_persistent = False
-    repair_advice = (
-        "To repair the lab, run the first cell of this part again and continue from there."
-    )
 
     def __init__(self, shell: InteractiveShell, lesson: Lesson) -> None:
         self.shell = shell
@@ -103,6 +102,7 @@ class ChapterState:
         self._next = index + 1 if self._next == index and not step.ends_chapter else None
         self.journal.attempted.add(step.id)  # it may have been solved outside its cell
         self.journal.done.add(step.id)
+        self.journal.prepared.discard(step.id)
         is_last = all(later.part > step.part for later in steps[index + 1 :])
         if is_last and step.part == self.journal.part:
             self.note_end_of_part()
@@ -166,7 +166,7 @@ class ChapterState:
     def is_solved_already(self, step: Step) -> bool:
         """Return whether a gap of the current part was solved, in its cell or elsewhere."""
         is_current = self.is_persistent and step.part == self.journal.part
-        return is_current and step.id in self.journal.done
+        return is_current and self.journal.is_solved(step)
 
     @contextlib.contextmanager
     def watching_own_cell(self) -> Iterator[None]:
@@ -246,7 +246,8 @@ class ChapterState:
         removed, kept, failed = ownership.remove(self.owner, step.id)
         if step.gap is not None:
             with self.acting(f"{step.id}/undo"):
-                undo_gap(self.shell, step.gap)
+                if note := undo_gap(self.shell, step.gap):
+                    show_note(note)
             if step.gap.undo_actions and (kept or failed):  # the undo may have released them
                 removed += ownership.remove(self.owner, step.id).removed
         if names := describe(removed):
@@ -265,6 +266,7 @@ class ChapterState:
         is_ready = is_ready and (self._fingerprint or "") == self._take_fingerprint()
         self.journal.part, self._next = number, None
         if not is_ready:
+            self.journal.forget_detours()
             self._reset_kernel()
         extension_of(self.shell).require_names(self.lesson.number, self.lesson.parts[0].names)
         if not is_ready:
@@ -275,6 +277,29 @@ class ChapterState:
         ownership.act_for(self.owner, self.lesson.parts[number - 1].id)
         self._next = first
         return rerun
+
+    def run_for_learner(self, steps: Sequence[Step], *, solved: set[str]) -> None:
+        """Run steps of the current part out of sight. Raises CommandError if one fails.
+
+        A gap counts as the learner's work only if it is among those that they had `solved`.
+        """
+        self.is_restoring = True
+        try:
+            with phase("Running the cells above for you") as running:
+                for position, step in enumerate(steps, 1):
+                    running.detail = f"cell {position} of {len(steps)}"
+                    needs_workdir = self.lesson.needs_workdir(step)
+                    self.entry.enter(self.owner, needs_workdir=needs_workdir)
+                    self.prepare_step(step)
+                    self._rerun(step, without_views(step.source))
+                    self.entry.note_directory(is_past_workdir_call=needs_workdir)
+                    self.advance(step)
+                    self.journal.last_step = step.id
+                    if step.gap is not None and step.id not in solved:
+                        self.journal.prepared.add(step.id)
+        finally:
+            self.is_restoring = False
+            self.note_kernel_changes(by_chapter=True)
 
     def _remove_objects(self) -> None:
         self.journal.attempted.clear()

@@ -28,7 +28,7 @@ from labkit.judging.checklist import Checklist
 from labkit.outline.lesson import Gap, Step
 from labkit.progress.store import steps_done
 from labkit.tutor.attempt import Attempt
-from labkit.tutor.banner import answer_note, notice, show
+from labkit.tutor.banner import answer_note, notice, open_task, show
 from labkit.tutor.edited_files import unapplied_files
 from labkit.tutor.feedback import (
     not_judged_card,
@@ -46,10 +46,7 @@ _NO_GAP = "There is no unanswered gap or task below the cell that ran last."
 _NEEDS_OUTPUT = Obstacle(
     "this step is about what its cell prints", "Type your answer into the cell, and run it."
 )
-_PREPARED = Obstacle(
-    "labkit did this step itself, to prepare a later part",
-    "To solve it yourself, click Start again or run `%lab again`.",
-)
+_PREPARED = Obstacle("labkit did this step itself, to prepare a later one")
 
 
 class _Judgement(NamedTuple):
@@ -105,8 +102,9 @@ class Checker:
         if step is None or step.gap is None:
             show(notice(_NO_GAP))
             return
-        if self._is_solved(step):
-            show(notice(f"You solved {step.title}. For another, select or run its cell first."))
+        if self._journal.is_solved(step):
+            another = self._open_tasks() or [Remark("For another, select or run its cell first.")]
+            show(Card("not checked", f"You solved {step.title}.", remarks=another))
             return
         if self.state.is_persistent:  # a spare kernel must not enter the lesson
             findings = self._unapplied_files(step)
@@ -114,14 +112,31 @@ class Checker:
                 show(unapplied_card(findings))
         self._show_next_hint(step, step.gap)
 
-    def accept_repair_above(self, step: Step) -> None:
-        """Judge a wrong answer just above `step` again: it may have been repaired elsewhere."""
+    def _open_tasks(self) -> list[Remark]:
+        """Return a link to the first task that the learner has reached and not solved, if any."""
+        done = steps_done(self.lesson.number)
+        for part in self.lesson.required_parts:
+            if task := open_task(self.lesson, part, done):
+                return [Remark(f"Still open: {task.title}.", cell=task.id)]
+        return []
+
+    def accept_work_above(self, step: Step) -> None:
+        """Judge the open steps that `step` follows: they may have been done outside their cells."""
         index = self.lesson.steps.index(step)
         if index == 0 or not self.state.is_persistent:
             return
         previous = self.lesson.steps[index - 1]
         if previous.id in self._journal.wrong:
             self._accept_if_solved(previous)
+        for skipped in self.verdicts.detours.skipped(step):
+            if skipped.id in self._journal.passed_over:
+                continue
+            if skipped.gap is not None:
+                self._accept_if_solved(skipped)
+            elif self.verdicts.terminal.has_run(skipped.source, self.shell.user_ns):
+                self.state.advance(skipped)
+            if not self._is_solved(skipped):
+                break  # a later gap's requirements may hold only because nothing has happened
 
     def accept_work_done_elsewhere(self) -> None:
         """Judge the open gaps that the learner has reached in the part that they are leaving.
@@ -193,7 +208,9 @@ class Checker:
             show(Card("met", f"You solved {step.title} outside its cell."))
 
     def _was_prepared(self, step: Step) -> bool:
-        """Return whether labkit ran a step to build a later part, and the learner never did."""
+        """Return whether labkit ran a step to prepare a later one, and the learner never did."""
+        if step.id in self._journal.prepared:
+            return True
         is_in_earlier_part = step.part < self._journal.part
         if not (self._is_solved(step) and is_in_earlier_part):
             return False
@@ -201,21 +218,24 @@ class Checker:
 
     def _check_step(self, step: Step, gap: Gap) -> None:
         """Judge a step, and show one card with the verdict or the reason why there is none."""
-        was_solved = self._is_solved(step)
+        was_solved, detours = self._is_solved(step), self.verdicts.detours
         if self._was_prepared(step):
-            show(obstacle_card(_PREPARED, None))
+            show(obstacle_card(_PREPARED, None, detours.button(step)))
             return
         findings = self._unapplied_files(step)
         if findings:
             show(unapplied_card(findings))
             return
-        judgement = self._judge_state(step, gap, wait=True)
+        need = "" if was_solved else detours.unmet_need(step)
+        judgement = self._judge_state(step, gap, wait=not need)
         if judgement.is_met:
             self._journal.last_gap = self._journal.last_step = step.id
             self._show_success(step, judgement.checklist, is_new=not was_solved)
         elif was_solved:
             headline = f"You solved {step.title} earlier, and that still counts. Now:"
-            show(judgement.checklist.card(headline))
+            show(replace(judgement.checklist.card(headline), remarks=self._open_tasks()))
+        elif need:
+            show(detours.card(step, need))
         else:
             self._show_failure(step, gap, judgement)
 
@@ -225,26 +245,26 @@ class Checker:
             show(card, {"labkit": {"solved": step.id}})  # the panel moves it to that cell
             self.verdicts.show_explanation(step)
         else:
-            show(card)
+            show(replace(card, remarks=[*card.remarks, *self._open_tasks()]))
 
     def _show_failure(self, step: Step, gap: Gap, judgement: _Judgement) -> None:
         """Show why a step is not solved. Causes that are not the learner's fault come first."""
         checklist, world = judgement
         evidence = evidence_of(checklist, world)
+        way_back = self.verdicts.detours.button(step)
         if world.was_output_read and gap.checks:
-            show(obstacle_card(_NEEDS_OUTPUT, None))
+            show(obstacle_card(_NEEDS_OUTPUT, None, way_back))
         elif obstacle := self.verdicts.obstacle(step, world, evidence):
-            show(obstacle_card(obstacle, checklist))
+            show(obstacle_card(obstacle, checklist, way_back))
         elif unmet := checklist.first_unmet:
             self.verdicts.unmet_hints[step.id] = unmet.check.hints
             # The step's usual title quotes its first requirement, which may be met.
             headline = f"Not yet: {step.title_with(unmet.check.title)}."
-            skipped = self.verdicts.skipped(step)
-            card = wrong_answer_card(step, headline, checklist, skipped, evidence=evidence)
+            card = wrong_answer_card(headline, checklist, causes=self.verdicts.other_causes(step))
             terminal_failures = self.verdicts.terminal.failure_remarks()
             show(replace(card, remarks=[*terminal_failures, *card.remarks]))
         else:
-            self.verdicts.show_card(not_judged_card(checklist, self.state.repair_advice))
+            self.verdicts.show_card(not_judged_card(checklist, way_back))
 
     def _show_next_hint(self, step: Step, gap: Gap) -> None:
         """Show the hints so far and one more: the general one, then the unmet requirement's."""

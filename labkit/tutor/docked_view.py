@@ -8,7 +8,7 @@ from labkit.cells.execution import execute, record
 from labkit.outline.lesson import Step
 from labkit.tutor.chapter_state import ChapterState
 from labkit.views.common.display import has_frontend
-from labkit.views.common.dock import undock
+from labkit.views.common.dock import docked, undock
 
 _DOCKS = re.compile(r"^%lab view .*--dock\b.*", re.MULTILINE)
 
@@ -19,6 +19,12 @@ class DockedView:
     def __init__(self, state: ChapterState) -> None:
         self._state = state
         self._part = 0
+
+    def reopen(self, step: Step) -> None:
+        """Show the view again that belongs above `step`, if the lab's replacement has closed it."""
+        if not docked:
+            self._part = 0
+        self.follow(step.part, step)
 
     def follow(self, part: int, step: Step | None = None) -> None:
         """Show the view that belongs to `part` before `step`, or where the learner has left it."""

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
@@ -12,7 +13,7 @@ from labkit.coursefiles.writefile_cell import parse_writefile
 from labkit.diagnosis.findings import Finding
 from labkit.outline.lesson import BLANK, Step
 
-__all__ = ["answer_from_file", "appended_by", "edits_file", "remove_appended"]
+__all__ = ["answer_from_file", "appended_by", "edits_file", "keeping_file", "remove_appended"]
 
 _EDITS = re.compile(r"# Task \S+: edit (\w[\w./-]*\w)")
 _MAGIC = re.compile(r"^%(\w.*)", re.MULTILINE)
@@ -46,6 +47,20 @@ def answer_from_file(step: Step) -> str:
         return f"{header}\n{read_text(Path(name))}"
     except (OSError, LabkitError, UnicodeError):
         return ""
+
+
+@contextmanager
+def keeping_file(step: Step) -> Iterator[None]:
+    """Keep the file in which a learner is answering a step, while the block replaces all files."""
+    answer = parse_writefile(answer_from_file(step)) if step.gap is not None else None
+    content = None
+    if answer is not None:
+        with suppress(OSError):
+            content = Path(answer.name).read_bytes()
+    yield
+    if answer is not None and content is not None:
+        with suppress(OSError):  # the trash has it too
+            Path(answer.name).write_bytes(content)
 
 
 def unapplied_files(step: Step, *, since_s: float = 0) -> list[Finding]:

@@ -16,6 +16,8 @@ from labkit.judging.checks import Check, Verdict, expect
 from labkit.judging.error_excerpt import error_excerpt
 from labkit.outline.lesson import Gap
 from labkit.tutor.attempt import Attempt
+from labkit.tutor.banner import Note, reset_note
+from labkit.tutor.cell_effects import command_only_looks
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
@@ -38,12 +40,13 @@ def judge_gap(gap: Gap, world: Attempt, *, wait: bool = True) -> Checklist:
         return evaluate_all(checks, world, stop=True)
 
 
-def undo_gap(shell: InteractiveShell, gap: Gap) -> None:
-    """Restore what an attempt changed or removed. Raises CommandError if a function fails.
+def undo_gap(shell: InteractiveShell, gap: Gap) -> Note | None:
+    """Restore what an attempt changed or removed, and return what the learner must know of that.
 
     A command may fail: after a wrong answer, what it refers to need not exist.
+    Raises CommandError if a function fails.
     """
-    world = Attempt(shell)
+    world, sentences = Attempt(shell), []
     with hidden(shell):
         with contextlib.suppress(Exception):
             execute(shell, gap.undo, shell.user_ns)
@@ -52,10 +55,16 @@ def undo_gap(shell: InteractiveShell, gap: Gap) -> None:
                 world.run(action)
                 continue
             try:
-                action(world)
+                sentence = action(world)
             except Exception as error:
                 reason = error_excerpt(str(error)) or type(error).__name__
                 raise CommandError(f"the last attempt could not be undone\n{reason}") from error
+            if isinstance(sentence, str):
+                sentences.append(sentence)
+    changes = [command for command in world.succeeded if not command_only_looks(command)]
+    if not changes and not sentences:
+        return None
+    return reset_note(" ".join(["Your last try was taken back first.", *sentences]), changes)
 
 
 def _checks_in_metadata(gap: Gap) -> list[Check]:

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import CommandError, LabkitError
 from labkit.cells.execution import Recording, extension_of, record
 from labkit.cells.pipeline import CellRun, Slot, Stage, pipeline_of, request_part
-from labkit.cells.rejection import NotRunError
+from labkit.cells.rejection import CellRejectedError, NotRunError
 from labkit.coursefiles.course_panel import PANEL_CELL
 from labkit.coursefiles.markup import without_marks
 from labkit.judging.card import Card, Remark
@@ -39,6 +39,7 @@ from labkit.tutor.questions import question_of
 from labkit.tutor.verdicts import StepRun, Verdicts
 from labkit.tutor.view_steps import ViewSteps
 from labkit.tutor.waits import WaitTimeoutError, run_wait, with_waits
+from labkit.tutor.way_back import return_to
 from labkit.tutor.why_question import WhyQuestion
 from labkit.views.common import actions
 from labkit.views.common.display import has_frontend
@@ -69,6 +70,13 @@ class UnfilledGap(Exception):
         return [f"This cell was not run: it still contains {BLANK}."]
 
 
+class _Held(CellRejectedError):
+    """The error that keeps the queued cells from running behind one that is held back."""
+
+    def __str__(self) -> str:
+        return "This cell was not run."
+
+
 class _WaitInterrupted(KeyboardInterrupt):
     def _render_traceback_(self) -> list[str]:
         return ["The cell was stopped while it waited."]
@@ -90,8 +98,10 @@ class Guide(Stage):
         self.entry = self.state.entry
         self.verdicts = Verdicts(self.state, tells=tells)
         self.checker = Checker(self.verdicts)
-        self.view_steps = ViewSteps(self.state)
+        self.view_steps = ViewSteps(self.state, self.verdicts.detours)
         self.docked_view = DockedView(self.state)
+        self._held: tuple[str, str] | None = None
+        """The step that was last held back, and the text of its card."""
 
     def install(self) -> None:
         """Add the stage."""
@@ -118,16 +128,31 @@ class Guide(Stage):
         self.view_steps.forget()
         return prepare_part(self.checker, part, again=again)
 
-    def start_again(self) -> None:
-        """Build the current part's starting state again. Raises LabkitError."""
+    def start_again(self, up_to: str = "") -> None:
+        """Build the current part's starting state again, or the state for the step `up_to`.
+
+        Raises LabkitError.
+        """
         if self.verdicts.run is not None:
             self.verdicts.run.exit_stack.close()
         self.entry.enter(self.state.owner)
         self.state.load()
         self.view_steps.forget()
-        enter_part(
-            self.checker, self.state.current_part or self.state.journal.part or 1, again=True
-        )
+        self._held = None
+        if up_to:
+            self.docked_view.reopen(return_to(self.checker, up_to))
+        else:
+            part = self.state.current_part or self.state.journal.part or 1
+            enter_part(self.checker, part, again=True)
+
+    def detour_card(self) -> Card | None:
+        """Return the card for an action in a view that has kept the next step from working."""
+        self.state.save()
+        step, detours = self.state.journal.next_step(self.lesson), self.verdicts.detours
+        if not (self.tells and step and detours.experiments) or self.view_steps.is_in_mid_step:
+            return None
+        need = detours.unmet_need(step)
+        return detours.card(step, need) if need else None
 
     def commands_of(self, step_id: str) -> list[str]:
         """Return the commands of a step's last successful run, for the site's recorder."""
@@ -182,6 +207,8 @@ class Guide(Stage):
         except (KeyboardInterrupt, LabkitError, OSError, WaitTimeoutError) as error:
             run.failure = describe_failure(error)
             cell_run.rejection = cell_run.rejection or NotRunError(run.failure)
+        if run.is_held:
+            cell_run.rejection = cell_run.rejection or _Held()
         cell_run.is_skipped = run.instead is not None
         # Undoing an earlier attempt may have changed a file, which is not this cell's edit.
         run.started_s = time.time() - _FILE_CLOCK_TICK_S
@@ -233,7 +260,12 @@ class Guide(Stage):
         elif report := self.verdicts.judge_trial(step, run.source):
             run.instead = lambda: self.verdicts.accept_trial(step, run.source, report)
         elif not self._is_unfilled(step, run.source):
-            self.checker.accept_repair_above(step)
+            self.checker.accept_work_above(step)
+            if card := self._holding_card(run, step):
+                run.instead, run.is_held = lambda: show(card, {"labkit": {"held": True}}), True
+                return
+            run.is_repeat = step.id in self.state.journal.done
+            self.verdicts.detours.note_run(step)
             self.verdicts.evidence.pop(step.id, None)
             taken = self.view_steps.begin(step)
             self.verdicts.begin_step(taken)
@@ -247,22 +279,37 @@ class Guide(Stage):
             advice = run.advice if step.is_diagnosis or (step.gap and self.tells) else None
             run.recording = run.exit_stack.enter_context(record(self.shell, advice=advice))
 
+    def _holding_card(self, run: StepRun, step: Step) -> Card | None:
+        """Return the card that stops a step that the lab is not ready for, but not twice."""
+        held, self._held = self._held, None
+        is_guided = self.tells and self.state.is_persistent and has_frontend()
+        is_learners_own = step.gap is None and step.is_changed(without_marks(run.source))
+        if self.view_steps.has_taken(step) or is_learners_own or not is_guided:
+            return None
+        card = self.verdicts.detours.blocking(step)
+        if card is not None and held == (step.id, card.text):
+            run.is_doubtful = True
+            return None
+        self._held = (step.id, card.text) if card else None
+        return card
+
     def _run_waits(self, step: Step, when: str) -> None:
         for wait in step.waits:
             if wait.when == when:
                 self._wait(step, wait)
 
     def _wait(self, step: Step, wait: Wait) -> None:
-        """Run a wait. After a wrong answer it may never end, so it is then short and not fatal."""
-        unsolved = self.verdicts.unsolved_above(step)
-        if unsolved is None or unsolved.id not in self.state.journal.attempted:
+        """Run a wait. One that may never end, as after a wrong answer, is short and not fatal."""
+        unsolved, run = self.verdicts.unsolved_above(step), self.verdicts.run
+        follows_wrong_answer = unsolved is not None and unsolved.id in self.state.journal.attempted
+        if not (follows_wrong_answer or (run is not None and run.is_doubtful)):
             run_wait(self.shell, wait)
             return
         try:
             run_wait(self.shell, replace(wait, timeout_s=min(wait.timeout_s, _DOUBTFUL_WAIT_S)))
         except WaitTimeoutError as error:
-            if self.verdicts.run is not None:
-                self.verdicts.run.timeout = str(error)
+            if run is not None:
+                run.timeout = str(error)
 
     def wait_in_cell(self, step_id: str, index: int) -> None:
         """Run a wait that stands within a cell, unless a command before it has failed."""
@@ -332,6 +379,7 @@ class Guide(Stage):
             if error is None and not step.unexpected(recording.statuses):
                 # So that the next part keeps what the learner changed.
                 self.state.journal.done.add(step.id)
+                self.verdicts.detours.note_success(step)
             self.verdicts.report_changed(step)
             return
         if step.gap is None or self.entry.is_inside():  # an answer cannot lead the chapter away

@@ -53,6 +53,17 @@ class Journal:
     lent_ports: dict[str, int] = field(default_factory=dict)
     """The containers that were stopped because an earlier part needed their port, by ID."""
 
+    experiments: list[dict[str, Any]] = field(default_factory=list)
+    """The `Effect` of each action in a view that no step asked for, until it is undone."""
+    passed_over: set[str] = field(default_factory=set)
+    """The steps that the learner has gone past without running them, although they were told."""
+    outdated: set[str] = field(default_factory=set)
+    """The steps whose result may be gone: they failed, or a cell above them has run again."""
+    repeated: str = ""
+    """The last step that changes the lab and was run a second time."""
+    prepared: set[str] = field(default_factory=set)
+    """The gaps in `done` that labkit has filled with the chapter's answer, to get past them."""
+
     @classmethod
     def read(cls, path: Path) -> Journal | None:
         """Return a stored journal, or None if it is missing or damaged."""
@@ -67,6 +78,22 @@ class Journal:
         """Store the journal. Raises OSError."""
         path.parent.mkdir(parents=True, exist_ok=True)
         replace_file(path, json.dumps(vars(self), default=sorted))
+
+    def forget_detours(self) -> None:
+        """Forget what was skipped, repeated or tried, because the part's state is built again."""
+        self.experiments, self.repeated = [], ""
+        self.passed_over, self.outdated, self.prepared = set(), set(), set()
+
+    def is_solved(self, step: Step) -> bool:
+        """Return whether the learner, and not labkit, has done a step."""
+        return step.id in self.done and step.id not in self.prepared
+
+    def next_step(self, lesson: Lesson) -> Step | None:
+        """Return the step below the furthest one that has succeeded or was answered."""
+        steps = [step for step in lesson.steps if step.part == self.part]
+        passed = self.done | self.wrong
+        reached = max((n for n, step in enumerate(steps, 1) if step.id in passed), default=0)
+        return steps[reached] if reached < len(steps) else None
 
     def skipped_before(self, lesson: Lesson, step: Step) -> list[Step]:
         """Return the steps above `step` in its part that have not run."""

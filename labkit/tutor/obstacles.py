@@ -37,7 +37,8 @@ class Obstacle(NamedTuple):
     """Why a step cannot be judged, as a clause, and what to do about it."""
 
     reason: str
-    remedy: str
+    remedy: str = ""
+    """Without one, the card offers the way back to the step."""
     is_certain: bool = True
     """Whether it explains the failure. Otherwise the answer may be wrong too."""
 
@@ -117,6 +118,5 @@ def _later_part(step: Step, journal: Journal) -> Obstacle | None:
         return None
     return Obstacle(
         f"the lab has gone on to part {journal.part}, and may lack what this step assumes",
-        f"To repeat part {step.part} from its start, click Start again or run `%lab again`.",
         is_certain=False,
     )

@@ -34,7 +34,7 @@ def prepare_part(checker: Checker, part: int, *, again: bool) -> list[Step]:
     return state.start_part(part, again=again)
 
 
-def enter_part(checker: Checker, number: int, *, again: bool) -> None:
+def enter_part(checker: Checker, number: int, *, again: bool, shows_banner: bool = True) -> None:
     """Do what a part's first cell does, from another cell."""
     state = checker.state
     part = state.lesson.parts[number - 1]
@@ -43,6 +43,7 @@ def enter_part(checker: Checker, number: int, *, again: bool) -> None:
     state.act_for_learner()
     state.entry.note_directory()
     state.note_kernel_changes(by_chapter=True)
-    done = steps_done(state.lesson.number)
-    show(part_banner(state.lesson, part, done, restored=bool(restored)))
+    if shows_banner:
+        done = steps_done(state.lesson.number)
+        show(part_banner(state.lesson, part, done, restored=bool(restored)))
     prepare_next_images(state, number)

@@ -36,7 +36,7 @@ _SETS_ENVIRONMENT = re.compile(r"^(?:%env |os\.environ)[^#\n]*", re.MULTILINE)
 _BUILD = re.compile(r"^%((docker(?: --context \w+)?) build .*-t (\S+).* (\w+))$", re.MULTILINE)
 _INHERITED = (
     "You began this chapter in an earlier version, and its objects are still there. If a cell does "
-    "not work with it, click Start again or run `%lab again`. Your answers and progress stay."
+    "not work with it, its card offers to start again. Your answers and progress stay."
 )
 
 
@@ -44,7 +44,6 @@ class PersistentState(ChapterState):
     """A state that is built only on request, or if a part needs what the lab does not have."""
 
     is_persistent = True
-    repair_advice = "To start this part again, click Start again or run `%lab again`."
 
     def __init__(self, shell: InteractiveShell, lesson: Lesson) -> None:
         super().__init__(shell, lesson)
@@ -241,6 +240,7 @@ class PersistentState(ChapterState):
             self.reopened, self.journal.part = 0, number
             self.journal.last_step = self.journal.last_gap = ""
             self.journal.needed.clear()
+            self.journal.repeated = ""
         self.save()
         ownership.act_for(self.owner, self.lesson.parts[number - 1].id)
         return rerun

@@ -98,7 +98,7 @@ class Outcome:
         colour = "#0072b2" if self.expected is None else "#009e73" if right else "#d55e00"
         mark = "" if self.expected is None else "✓ " if right else "≠ "
         return (
-            '<div class="lk-spoken" '
+            '<div class="lk-spoken lk-outcome" '
             f'style="border-left:4px solid {colour};padding:.4em 1em;margin:.3em 0">'
             f"<strong>{mark}</strong>{as_code(self.text)}</div>"
         )

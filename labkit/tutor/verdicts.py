@@ -21,12 +21,15 @@ from labkit.tutor.attempt import Attempt
 from labkit.tutor.banner import answer_note, finish_text, notice, show
 from labkit.tutor.cell_identity import Cell
 from labkit.tutor.chapter_state import ChapterState
+from labkit.tutor.detours import Detours
 from labkit.tutor.edited_files import answer_from_file, edits_file, unapplied_files
 from labkit.tutor.feedback import (
     broken_step_card,
+    failed_repeat_card,
     not_judged_card,
     obstacle_card,
     unapplied_card,
+    unsolved_link,
     wrong_answer_card,
 )
 from labkit.tutor.gaps import judge_gap
@@ -58,6 +61,12 @@ class StepRun:
     failure: str = ""
     timeout: str = ""
     """A wait that ran out without stopping the cell."""
+    is_held: bool = False
+    """Whether the lab is not ready for the step, so that a card is shown in its place."""
+    is_repeat: bool = False
+    """Whether the step had succeeded before."""
+    is_doubtful: bool = False
+    """Whether the learner runs it although they were told that the lab is not ready for it."""
     instead: Callable[[], None] | None = None
     """What happens in place of the cell's code."""
     advice: list[str] = field(default_factory=list)
@@ -76,6 +85,7 @@ class Verdicts:
         self.added_cells: deque[tuple[str, Recording]] = deque(maxlen=_ADDED_CELLS)
         """The learner's own cells since the last step. One of them may hold an answer."""
         self.terminal = TerminalRecord(state.owner)
+        self.detours = Detours(state, self.terminal)
         self._misses: dict[str, int] = {}
         self._finished_part = 0
         """A part that was just finished, until that has been shown."""
@@ -136,6 +146,7 @@ class Verdicts:
             self.keep_edited_file(step)
         self.state.journal.wrong.discard(step.id)
         self.state.advance(step)
+        self.detours.note_success(step)
         has_moved = record_last_part(self.lesson.number, step.part)
         has_finished = complete_step(self.lesson, step)
         if has_finished:
@@ -196,23 +207,32 @@ class Verdicts:
 
     def report_broken(self, step: Step, reason: str, report: Checklist | None = None) -> None:
         self.state.mark_disturbed()
-        repair, unsolved = self.state.repair_advice, self.unsolved_above(step)
+        way_back, obstacle = self.detours.button(step), None
         output = self.run.recording.output if self.run and self.run.recording else ""
         with contextlib.suppress(LabkitError):  # such as a context that no longer exists
-            if obstacle := self.obstacle(step, Attempt(self.shell), f"{reason}\n{output}"):
-                reason, repair = f"{obstacle.reason}\n{reason}", obstacle.remedy
-        self.show_card(
-            broken_step_card(
-                step, reason, report, skipped=self.skipped(step), repair=repair, unsolved=unsolved
-            )
-        )
+            obstacle = self.obstacle(step, Attempt(self.shell), f"{reason}\n{output}")
+        if obstacle is not None:
+            reason = f"{obstacle.reason}\n{reason}"
+            way_back = Remark(obstacle.remedy) if obstacle.remedy else way_back
+        elif self.run and self.run.is_repeat and step.gap is None:
+            self.show_card(failed_repeat_card(reason, way_back))
+            return
+        self.show_card(broken_step_card(step, reason, report, [*self._causes(step), way_back]))
 
     def obstacle(self, step: Step, world: Attempt, evidence: str) -> Obstacle | None:
         return find_obstacle(world, self.lesson, step, self.state.journal, evidence)
 
-    def skipped(self, step: Step) -> list[Step]:
-        skipped = self.state.journal.skipped_before(self.lesson, step)
-        return skipped if self.state.has_started else []
+    def _causes(self, step: Step) -> list[Remark]:
+        """Return what the learner has done or left open that may explain a step's failure."""
+        unsolved = self.unsolved_above(step)
+        is_wrong = unsolved is not None and unsolved.id in self.state.journal.attempted
+        links = [unsolved_link(unsolved)] if unsolved and is_wrong else []
+        return [*links, *self.detours.deeds(step)]
+
+    def other_causes(self, step: Step) -> list[Remark]:
+        """Return the causes of a refused answer that lie outside it, with the way back."""
+        causes = self._causes(step)
+        return [*causes, self.detours.button(step)] if causes else []
 
     def check_gap(self, step: Step, gap: Gap, world: Attempt, failure: str) -> bool:
         """Show the verdict on a gap's answer, and return whether it is correct.
@@ -243,10 +263,11 @@ class Verdicts:
             return True
         self.state.mark_disturbed()
         evidence = evidence_of(report, world) if report else world.output
+        way_back = self.detours.button(step)
         if obstacle := self.obstacle(step, world, evidence):
-            self.show_card(obstacle_card(obstacle, report, gap.explain(world.typed)))
+            self.show_card(obstacle_card(obstacle, report, way_back, gap.explain(world.typed)))
         elif report is not None and report.outcome != "unmet":
-            self.show_card(not_judged_card(report, self.state.repair_advice))
+            self.show_card(not_judged_card(report, way_back))
         elif world.typed.strip() == gap.text.strip() and not is_taken:
             # The chapter's own answer fails, so the fault is in the lab.
             reason = failure or "your answer is right, but the lab is not as the cell assumes"
@@ -255,10 +276,10 @@ class Verdicts:
             world.require_engine()
             mistake = gap.explain(world.typed) or (_TAKEN if is_taken else "")
             if self._is_repaired(step):
-                mistake = f"{_REPAIRED} {self.state.repair_advice}"
+                mistake = _REPAIRED
             if unapplied and not mistake:
                 mistake = f"{unapplied[0].text}. Run `{unapplied[0].command}`."
-            self._report_wrong(step, mistake, failure, report, evidence)
+            self._report_wrong(step, mistake, failure, report)
         return False
 
     def _is_repaired(self, step: Step) -> bool:
@@ -269,7 +290,7 @@ class Verdicts:
         return is_deciding and not self.state.journal.done.isdisjoint(repair)
 
     def _report_wrong(
-        self, step: Step, mistake: str, failure: str, report: Checklist | None, evidence: str
+        self, step: Step, mistake: str, failure: str, report: Checklist | None
     ) -> None:
         record_attempt(self.lesson.number, step.id, report)
         self.state.journal.wrong.add(step.id)
@@ -277,16 +298,10 @@ class Verdicts:
         self.unmet_hints[step.id] = unmet.check.hints if unmet else ()
         advice = self.run.advice if self.run else []
         result = "Not yet." if unmet else f"Not yet: {failure}."
-        card = wrong_answer_card(
-            step,
-            result,
-            report,
-            self.skipped(step),
-            mistake,
-            advice,
-            evidence=evidence,
-            unsolved=self.unsolved_above(step),
-        )
+        causes = self.other_causes(step)
+        if not causes and self._is_repaired(step):
+            causes = [self.detours.button(step)]
+        card = wrong_answer_card(result, report, mistake, advice, causes=causes)
         advice.clear()
         self.show_card(replace(card, remarks=[*card.remarks, Remark(_STAYS)]))
         self._misses[step.id] = self._misses.get(step.id, 0) + 1
@@ -331,7 +346,11 @@ class Verdicts:
         has_outcome = (step.read_outcome or step.outcome) and step.id in self.evidence
         if step.question and has_outcome and not self.show_outcome(step, step.outcome):
             return
-        if step.explanation:
+        is_unproven = self.run is not None and self.run.is_doubtful and not step.question
+        if step.explanation and is_unproven and step.gap is None:
+            summary = "<summary>Read the explanation, which assumes the usual state</summary>"
+            show(Markdown(f"<details>{summary}\n\n{step.explanation}\n\n</details>"))
+        elif step.explanation:
             show(Markdown(step.explanation))
 
 

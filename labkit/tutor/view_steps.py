@@ -1,7 +1,16 @@
 """The steps that a learner takes in a view instead of in their cell.
 
-Such a step's cell still runs, because that is what judges the prediction and shows the explanation.
-But each of its commands that the view has run is replaced by that run's output.
+For example, this step of part 11.4 can be taken with the leader's power button:
+
+    #| action: chaos kill leader
+    %lab chaos kill leader
+    %lab raft --short
+
+After the click, JupyterLab still runs the cell, because that is what judges the prediction and
+shows the explanation. But its first line prints the click's output, and kills no second leader.
+
+An action stands for a command of the next step only if the lab was ready for that step. Any other
+action is an experiment, which `detours.py` records.
 """
 
 from __future__ import annotations
@@ -14,10 +23,12 @@ from labkit.coursefiles.action_marks import action_lines, logical_lines, matches
 from labkit.outline.lesson import Step
 from labkit.progress.store import expected_for
 from labkit.tutor.banner import show, unwrapped
+from labkit.tutor.cell_effects import only_looks
 from labkit.tutor.chapter_state import ChapterState
+from labkit.tutor.detours import Detours
 from labkit.tutor.waits import WAIT_CALL
 from labkit.views.common import actions
-from labkit.views.common.actions import ActionResult
+from labkit.views.common.actions import ActionResult, Effect
 
 _TABLE_HEADING = re.compile(r"[A-Z] {3,}[A-Z]")
 _PREDICT_FIRST = (
@@ -29,38 +40,78 @@ _PREDICT_FIRST = (
 @dataclass(eq=False)
 class _Taken:
     result: ActionResult
-    step: str = ""
-    """The step whose cell has shown it. It then counts for no other."""
+    effect: Effect | None
+    step: str
+    """The step of whose commands it is one."""
+    is_shown: bool = False
+    """Whether that step's cell has run since."""
 
 
 class ViewSteps:
-    """The actions since the chapter's last step, and the lines of a step that they stand for."""
+    """The actions that stand for commands of the next step, or of the one that ran last."""
 
-    def __init__(self, state: ChapterState) -> None:
+    def __init__(self, state: ChapterState, detours: Detours) -> None:
         self._state = state
+        self._detours = detours
         self._taken: list[_Taken] = []
         self._reminded: set[str] = set()
+        self._ready_step: Step | None = None
+        """The step that the running action fits, if its premises held when the action began."""
 
-    def objection(self, command: str) -> str:
+    def before_action(self, command: str) -> str:
         """Hold an action back, once, if the question about it has no answer yet."""
-        step = self._next_step()
-        if step is None or not step.question or step.id in self._reminded:
+        step, self._ready_step = self._state.journal.next_step(self._state.lesson), None
+        if step is None or not any(matches(text, command) for text in self._patterns(step)):
             return ""
-        is_asked = any(matches(pattern, command) for pattern in self._patterns(step))
-        if not is_asked or expected_for(self._state.lesson.question_key(step)):
+        if not self._pending and self._detours.unmet_premise(step):
             return ""
-        self._reminded.add(step.id)
-        return _PREDICT_FIRST
+        is_open = step.question and not expected_for(self._state.lesson.question_key(step))
+        if is_open and step.id not in self._reminded and not self._detours.faults:
+            self._reminded.add(step.id)
+            return _PREDICT_FIRST
+        self._ready_step = step
+        return ""
 
-    def note(self, result: ActionResult) -> str:
-        """Remember an action. Return the ID of the next step if this was the last that it needs."""
-        newest = _Taken(result)
-        self._taken = [*(taken for taken in self._taken if not taken.step), newest]
-        step = self._next_step()
-        if step is None or step.gap is not None:
-            return ""
-        claims = self._claims(step).values()
-        return step.id if newest in claims and len(claims) == len(step.actions) else ""
+    def after_action(self, result: ActionResult, effect: Effect | None) -> str:
+        """Record an action. Return the ID of the next step if this was the last that it needs."""
+        step, has_changed_lab = self._ready_step, effect is not None and not result.status
+        effect = self._detours.cancel(effect) if effect and has_changed_lab else None
+        if step is not None and not self._detours.faults:
+            newest = _Taken(result, effect, step.id)
+            self._taken = [*self._pending, newest]
+            claims = self._claims(step).values()
+            if newest in claims:
+                return step.id if len(claims) == len(step.actions) and step.gap is None else ""
+            self._taken.remove(newest)
+        if has_changed_lab:
+            self._abandon_step()
+        if effect and (remaining := self._detours.cancel(effect)):
+            self._detours.experiments += [remaining]
+        return ""
+
+    @property
+    def _pending(self) -> list[_Taken]:
+        return [taken for taken in self._taken if not taken.is_shown]
+
+    @property
+    def is_in_mid_step(self) -> bool:
+        """Whether the view has run commands of a step whose cell has not run yet."""
+        return bool(self._pending)
+
+    def _abandon_step(self) -> None:
+        """Count the actions of a step that was begun and not finished as experiments."""
+        self._detours.experiments += [taken.effect for taken in self._pending if taken.effect]
+        self._taken = [taken for taken in self._taken if taken.is_shown]
+
+    def has_taken(self, step: Step) -> bool:
+        """Return whether a step's cell can go on from the actions that the view has run for it."""
+        with actions.running:  # the learner may not have waited for it
+            count = len(self._claims(step))
+        # Of two equal patterns, we cannot tell for which line of the cell one action stands.
+        is_ambiguous = count < len(step.actions) > len(set(step.actions))
+        if is_ambiguous or (not count and not only_looks(step)):
+            self._abandon_step()
+        return count > 0 and not is_ambiguous
 
     def without_taken(self, step: Step, source: str) -> str:
         """Return a step's source, with a call of `replay` for each command that a view has run.
@@ -70,8 +121,7 @@ class ViewSteps:
         """
         if not step.actions:
             return source
-        with actions.running:  # the learner may not have waited for it
-            claims = self._claims(step)
+        claims = self._claims(step) if self.has_taken(step) else {}
         lines = logical_lines(source)
         positions = action_lines(step.actions, source)
         taken = {position: index for index, position in positions.items() if index in claims}
@@ -85,12 +135,11 @@ class ViewSteps:
         return "".join(lines)
 
     def begin(self, step: Step) -> int:
-        """Forget the actions before a step that runs, and return how many are its own."""
+        """Note that a step's cell runs, and return how many of its commands the view has run."""
         claims = list(self._claims(step).values())
-        last = max(map(self._taken.index, claims), default=len(self._taken))
-        self._taken = [*claims, *self._taken[last + 1 :]]
         for taken in claims:
-            taken.step = step.id
+            taken.is_shown = True
+        self._taken = [*claims, *self._pending]
         return len(claims)
 
     def forget(self) -> None:
@@ -107,14 +156,6 @@ class ViewSteps:
         elif result.output:
             print(result.output)
         report_status(result.command, result.status)
-
-    def _next_step(self) -> Step | None:
-        journal = self._state.journal
-        part = self._state.current_part or journal.part
-        steps = [step for step in self._state.lesson.steps if step.part == part]
-        ids = [step.id for step in steps]
-        below = steps[ids.index(journal.last_step) + 1 :] if journal.last_step in ids else steps
-        return below[0] if below else None
 
     def with_variables(self, command: str) -> str:
         """Return a command or a pattern with the value of each `{variable}` in it."""
@@ -143,7 +184,7 @@ class ViewSteps:
                 start = max(map(self._taken.index, claims.values())) + 1
             for taken in self._taken[start:]:
                 command, status, _ = taken.result
-                is_free = taken.step in ("", step.id) and taken not in claims.values()
+                is_free = taken.step == step.id and taken not in claims.values()
                 has_worked = not step.unexpected([(command, status)])
                 if is_free and has_worked and matches(pattern, command):
                     claims[index] = taken

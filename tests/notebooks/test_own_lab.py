@@ -115,10 +115,11 @@ def test_work_outlasts_typos_kernels_and_parts(setting, request, monkeypatch):
     tab = request.getfixturevalue("tab")
     assert "Not yet" in tab.run("p1", "page", typed="ello")
     assert "SHOP=bakery" in tab.run("volume")
+    assert "You skipped `def shout" in tab.run("use")
     assert "not solved yet: the step “greets” in `page.txt`" in tab.run("use")
     assert "Greet." in tab.add("%hint")
     assert "Correct." in tab.run("page", typed="Howdy")
-    assert "creates `shout` has not run: `def shout" in tab.run("volume", "use")
+    assert "You skipped `def shout" in tab.run("volume", "use")
     tab.run("function")
     tab.restart()
     assert tab.run("use").split() == ["DATA", "bakery", "Howdy"]
@@ -159,7 +160,8 @@ def test_a_chapter_knows_what_was_typed_in_its_terminal(tab):
 
 ACT = """
 from labkit.views.common import actions
-actions.run_action("docker network create side", actions.terminal_environment())["cell"]
+actions.begin_action(command := "docker network create side")
+actions.finish_action({"command": command}, actions.terminal_environment())["cell"]
 """
 
 
@@ -173,6 +175,22 @@ def test_a_step_that_was_taken_in_a_view_is_recorded_and_not_repeated(tab):
         assert "you ran this in the view: docker network create side" in output
         assert {"preparing", "back"}.isdisjoint(output.split())
     assert {"preparing", "back"} <= set(tab.run("last", "act").split())
+
+
+@pytest.mark.long
+def test_starting_again_up_to_a_step_keeps_the_answers_and_gives_no_credit(tab):
+    tab.run("p1")
+    assert "Run what I skipped, and go on: run `%lab again --up-to use`" in tab.run("use")
+    assert "has run. Go on" in tab.add("%lab again --up-to use")
+    assert tab.run("use").split() == ["DATA", "bakery", "Hello"]
+    assert "with your answer" in tab.run("page")  # labkit has filled this gap, so it is still open
+
+    assert "Correct." in tab.run("page", typed="Howdy")
+    tab.add("%docker volume create stray")
+    assert "Part 1 was started again" in tab.add("%lab again --up-to task")
+    assert tab.add("%docker volume ls -q\n!cat page.txt").split() == ["data", "Howdy"]
+    assert "is finished" in tab.run("task", typed="%docker network create front")
+    assert "has no such step" in tab.add("%lab again --up-to nowhere")
 
 
 def test_a_task_is_judged_by_the_state_and_missing_state_is_built(tab):
@@ -249,7 +267,7 @@ def test_the_next_part_runs_the_cells_that_were_skipped_below_the_task(
     closing_cells = [("gone", "%docker rm absent"), ("cleanup", "%docker network rm front")]
     monkeypatch.setitem(globals(), "CELLS", dict(cells[:6] + closing_cells + cells[6:]))
     tab = request.getfixturevalue("tab")
-    tab.run("p1", "page", "volume", typed="Hello")
+    tab.run("p1", "page", "volume", "function", "use", typed="Hello")
     assert "is finished" in tab.run("task", typed="%docker network create front")
     tab.add("%docker volume create mine")
     if has_cleaned_up:

@@ -329,7 +329,7 @@ def test_a_reference_answer_that_fails_is_blamed_on_the_lab_state(notebook):
     notebook.cell("p1")
     shown = notebook.cell("task", "%docker volume create notes")
     assert "your answer is right, but the lab is not as the cell assumes." in shown.text
-    assert "has not run: `%docker volume create data" in shown.text
+    assert "You skipped `%docker volume create data" in shown.text
     assert "✗ it is the only new one" in shown.text
     assert "Not yet" not in shown.text
 

@@ -1,4 +1,4 @@
-"""The command lines of `%check`, `%hint`, `%handin`, `%rehearse` and `%lab judge FILE`."""
+"""The command lines of `%check`, `%hint`, `%handin`, `%rehearse`, `%lab again` and `%lab judge`."""
 
 from labkit.commands.grammar.tree import Command
 
@@ -46,6 +46,16 @@ REHEARSE = Command(
 For more options, see `!labkit rehearse --help`.""",
     "",
     operands=(0, 1),
+)
+AGAIN = Command(
+    "",
+    "[OPTIONS]",
+    "Start this part, exercise or drill again",
+    "",
+    operands=(0, 0),
+    flags="""
+--up-to string | In a chapter, keep your place: prepare the lab for the cell with this ID
+""",
 )
 JUDGE = Command(
     "",

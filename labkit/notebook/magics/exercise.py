@@ -24,7 +24,7 @@ from labkit.cells.unattended import is_unattended
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.flags import Flags
 from labkit.commands.grammar.tree import Command
-from labkit.commands.lab.exercise_tables import CHECK, HANDIN, HINT, REHEARSE
+from labkit.commands.lab.exercise_tables import AGAIN, CHECK, HANDIN, HINT, REHEARSE
 from labkit.coursefiles.course_location import has_exercise
 from labkit.coursefiles.course_panel import IN_SIGHT, PANEL_CELL
 from labkit.coursefiles.editions import edition_folder
@@ -223,12 +223,28 @@ def run_begin(notebook: Notebook, words: list[str], _surface: NotebookSurface) -
     return 0
 
 
+def _start_again_up_to(notebook: Notebook, cell_id: str) -> int:
+    from labkit.tutor.guide import guide_of
+
+    guide = guide_of(notebook.shell)
+    if guide is None or not cell_id:
+        raise InvalidParameter(
+            "%lab again --up-to needs the ID of a cell, in a chapter that has begun",
+            hint="copy the command from the card, or leave out --up-to",
+        )
+    guide.start_again(cell_id)
+    return 0
+
+
 def run_again(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     """Run `%lab again`: start this notebook's drill, part or exercise again."""
-    if words:
-        raise InvalidParameter("%lab again takes no arguments", hint="run it in the lesson")
+    line = parse_command_line("%lab again", AGAIN, words, surface)
+    if line is None:
+        return 0
     if notebook.pipeline.mode == "grader" or is_unattended(notebook.shell):
         return 0  # a cell that was left in the notebook must not cost its marks
+    if line[0].given("up-to"):
+        return _start_again_up_to(notebook, line[0]["up-to"])
     if work := _outside_exercise(notebook, "again"):
         return work(surface)
     if _setup(notebook).history is None:

@@ -13,8 +13,9 @@ from labkit.client.lesson_labs import select
 from labkit.coursefiles.course_panel import TOUR_LAB
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.grading.submissions.given_cells import notebook_seed
+from labkit.judging.card import Card
 from labkit.notebook.magics.exercise_setup import ExerciseSetup
-from labkit.tutor.guide import read_along
+from labkit.tutor.guide import guide_of, read_along
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
@@ -33,6 +34,12 @@ def publish_terminal_cells(shell: InteractiveShell, notebook_name: str) -> None:
             "has_overwritten": bool(work.overwritten),
         }
     shell.display_pub.publish({"application/json": offer})
+
+
+def detour_card(shell: InteractiveShell) -> Card | None:
+    """Return the card to show after an action in a view, if the lesson cannot go on from there."""
+    guide = guide_of(shell)
+    return guide.detour_card() if guide else None
 
 
 def stand_in(shell: InteractiveShell, lab_name: str, notebook_name: str) -> None:

@@ -5,10 +5,12 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.types import JsonDict
 from labkit.views.cluster.drawing import Piece, describe, draw, piece_key
 from labkit.views.cluster.rows import of_kind, tasks_of
 from labkit.views.cluster.state import ClusterHistory, Moment
-from labkit.views.common.actions import action
+from labkit.views.common import faults
+from labkit.views.common.actions import Effect, action
 from labkit.views.common.frames import WIDTH, Frame, Placed, ShapePool, still
 
 if TYPE_CHECKING:
@@ -88,24 +90,27 @@ class ClusterFrames:
         }
 
 
-def _actions(moment: Moment) -> list[dict[str, str]]:
+def _actions(moment: Moment) -> list[JsonDict]:
     """Return the faults and the repairs that apply to each node now."""
+    keys = {node["name"]: key for key, node in of_kind(moment.rows, "nodes").items()}
     offered = []
-    for key, node in sorted(
-        of_kind(moment.rows, "nodes").items(), key=lambda item: item[1]["name"]
-    ):
-        name = node["name"]
+    for name in sorted(keys):
         fault = moment.faults.get(name, "")
-        choices = {"Switch off": ["kill", name], "Cut off": ["partition", name]}
+        choices: dict[str, tuple[str, Effect | None]] = {
+            "Switch off": ("kill", faults.switched_off(name))
+        }
         if fault.startswith("cut off"):
-            choices = {"Switch off": ["kill", name], "Repair all links": ["heal"]}
+            choices["Repair its links"] = ("heal", faults.reconnected(name))
         elif fault == "paused":
-            choices = {"Resume": ["resume", name]}
+            choices = {"Resume": ("resume", faults.resumed(name))}
         elif fault:
-            choices = {"Switch on": ["restart", name]}
-        for label, words in choices.items():
-            on = piece_key(f"nodes/{key}")
-            offered.append(action(label, ["labkit", "chaos", *words], on=on, group=name))
+            choices = {"Switch on": ("restart", faults.switched_on(name))}
+        else:
+            choices["Cut off"] = ("partition", faults.isolated(name))
+        on = piece_key(f"nodes/{keys[name]}")
+        for label, (verb, effect) in choices.items():
+            command = ["labkit", "chaos", verb, name]
+            offered.append(action(label, command, effect, on=on, group=name))
     return offered
 
 

@@ -2,6 +2,7 @@
 
 import { h, newId } from "./base.js";
 import { button, focusedIn } from "./controls.js";
+import { PressFilter } from "./presses.js";
 import CSS from "./actions.css" with { type: "text" };
 
 export const ACTIONS_CSS = CSS;
@@ -19,6 +20,8 @@ export class ActionPanel {
   #shown = "";
   #choices = new Map(); // the chosen action of each menu
   #isRunning = false;
+  #presses = new PressFilter();
+  #disposal = new AbortController();
   #rows = h("div", { class: "lka-rows" });
   #result = h("div", { class: "lka-result", role: "status" });
 
@@ -46,9 +49,21 @@ export class ActionPanel {
       if (object) this.select(object.getAttribute("data-id") ?? object.getAttribute("data-key"));
     });
     model.on("msg:custom", this.#receive);
+    for (const type of ["pointerdown", "pointermove", "keydown"])
+      window.addEventListener(type, (event) => this.#presses.note(/** @type {any} */ (event)), {
+        capture: true,
+        passive: true,
+        signal: this.#disposal.signal,
+      });
+    // In every editor, Shift+Enter is for cells. A browser would press the button that has the focus.
+    this.element.addEventListener(
+      "keydown",
+      (event) => event.key === "Enter" && event.shiftKey && event.preventDefault(),
+    );
   }
 
   dispose() {
+    this.#disposal.abort();
     this.model.off("msg:custom", this.#receive);
   }
 
@@ -64,7 +79,7 @@ export class ActionPanel {
 
   // Runs an offered action. A view may call this from a control in its drawing.
   run(action) {
-    if (this.#isRunning) return;
+    if (this.#isRunning || !this.#presses.admits(action.id, performance.now())) return;
     this.#show({ command: action.command, output: "Running…" }, true);
     this.model.send({ type: "action", id: action.id, view: this.#id });
     this.onRun?.();
@@ -73,9 +88,10 @@ export class ActionPanel {
   #receive = (message) => {
     if (message.type !== "action" || message.view !== this.#id) return;
     this.#show(message, false);
-    // labkit's JupyterLab extension then runs that cell, which judges the step.
-    if (message.cell)
-      this.element.dispatchEvent(new CustomEvent("labkit:step-taken", { bubbles: true, detail: message.cell }));
+    this.#presses.noteEnd(performance.now());
+    // labkit's JupyterLab extension then lets the lesson follow (view_steps.js).
+    const detail = { cell: message.cell, isByKeyboard: this.#presses.isByKeyboard };
+    this.element.dispatchEvent(new CustomEvent("labkit:action-ended", { bubbles: true, detail }));
   };
 
   #show({ command = "", output = "", status = 0, objection = "" }, isRunning) {
@@ -89,7 +105,8 @@ export class ActionPanel {
 
   // Call this after each drawing of the state.
   draw() {
-    const objects = groupBy(this.offered, "on");
+    const listed = this.offered.filter(({ is_unlisted }) => !is_unlisted);
+    const objects = groupBy(listed, "on");
     const general = objects.get("") ?? [];
     objects.delete("");
     if (!objects.has(this.selected) && !this.isPast) this.selected = objects.size === 1 ? [...objects.keys()][0] : "";

@@ -12,6 +12,7 @@ import shlex
 import subprocess
 import threading
 from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
 from typing import Any, NamedTuple, Protocol
 
 from labkit.base.paths import LabPaths
@@ -22,7 +23,17 @@ from labkit.commands.lab.shell import exec_line
 from labkit.commands.terminal import IN_CELL_VARIABLE
 from labkit.exam_journal import STEP_VARIABLE, VIEW_HOME_VARIABLE
 
-__all__ = ["ActionResult", "action", "lesson", "run_action", "running", "terminal_environment"]
+__all__ = [
+    "ActionResult",
+    "Effect",
+    "action",
+    "begin_action",
+    "finish_action",
+    "lesson",
+    "run_command",
+    "running",
+    "terminal_environment",
+]
 
 _PROGRAMS = ("docker", "kubectl", "labkit")
 _TIMEOUT_S = 120
@@ -39,14 +50,42 @@ class ActionResult(NamedTuple):
     output: str
 
 
+@dataclass
+class Effect:
+    """What an action changes in the lab, so that a lesson can name it and take it back.
+
+    For example, the scissors on a link have this effect:
+
+        Effect(
+            did="cut the link between manager-1 and manager-3",
+            breaks="those two to reach each other",
+            undo={"link manager-1 manager-3": ["labkit chaos heal manager-1 manager-3"]},
+        )
+    """
+
+    did: str
+    """The end of a sentence that begins with "You"."""
+    breaks: str = ""
+    """For a fault that would stop any lesson, the end of "The lesson needs"."""
+    undo: dict[str, list[str]] = field(default_factory=dict)
+    """The commands that restore each changed thing, or nothing if the action is irreversible.
+
+    Such a thing has two states, like a switch, so a second action on it cancels the first.
+    A command that begins with `%` is a magic.
+    """
+
+
 class Lesson(Protocol):
-    """What a chapter's tutor does around an action. It is called on the action's thread."""
+    """What a chapter's tutor does around an action."""
 
-    def objection(self, command: str) -> str:
-        """Return why the command should not run yet, or ""."""
+    def before_action(self, command: str) -> str:
+        """Return why the command should not run yet, or "". It is called on the kernel's thread."""
 
-    def note(self, result: ActionResult) -> str:
-        """Return the ID of the cell whose step this action completes, or ""."""
+    def after_action(self, result: ActionResult, effect: Effect | None) -> str:
+        """Return the ID of the cell whose step the action completes, or "".
+
+        It is called on the action's thread.
+        """
 
 
 lesson: list[Lesson] = []
@@ -56,20 +95,33 @@ running = threading.Lock()
 
 
 def action(
-    label: str, argv: Sequence[str], *, on: str = "", group: str = "", menu: str = ""
-) -> dict[str, str]:
+    label: str,
+    argv: Sequence[str],
+    effect: Effect | None = None,
+    *,
+    on: str = "",
+    group: str = "",
+    menu: str = "",
+) -> dict[str, Any]:
     """Return an entry for the list `actions` of a view's state.
 
-    `argv` starts with docker, kubectl or labkit. `on` is the `data-id` or the frame key of a drawn
-    object, which must be selected for the action to show; `group` is then that object's name.
-    Without `on`, `group` is the caption of a row. Actions with the same `menu` become one list to
-    choose from, beside a button with that text.
+    `argv` starts with docker, kubectl or labkit. An action without an `effect` only observes.
+    `on` is the `data-id` or the frame key of a drawn object, which must be selected for the action
+    to show; `group` is then that object's name. Without `on`, `group` is the caption of a row.
+    Actions with the same `menu` become one list to choose from, beside a button with that text.
     """
     if argv[0] not in _PROGRAMS:
         raise ValueError(f"an action cannot run {argv[0]}: only {', '.join(_PROGRAMS)}")
     command = shlex.join(argv)
-    digest = hashlib.sha256(command.encode(errors="replace")).hexdigest()[:16]
-    return dict(id=digest, label=label, command=command, on=on, group=group, menu=menu)  # noqa: C408
+    return {
+        "id": hashlib.sha256(command.encode(errors="replace")).hexdigest()[:16],
+        "label": label,
+        "command": command,
+        "effect": asdict(effect) if effect else None,
+        "on": on,
+        "group": group,
+        "menu": menu,
+    }
 
 
 def terminal_environment() -> dict[str, str]:
@@ -80,21 +132,29 @@ def terminal_environment() -> dict[str, str]:
     return environment | {OWNER_VARIABLE: "", VIEW_HOME_VARIABLE: home}
 
 
-def run_action(command: str, environment: Mapping[str, str]) -> dict[str, Any]:
-    """Run an offered command unless the lesson objects, and return what the view shows of that."""
-    if not running.acquire(blocking=False):
-        return {"objection": "Another action is still running. Try again when it has ended."}
+def begin_action(command: str) -> str:
+    """Return why an offered command cannot run now. If that is "", call `finish_action` next."""
+    if running.locked():
+        return "Another action is still running. Try again when it has ended."
+    objection = lesson[0].before_action(command) if lesson else ""
+    if not objection:
+        running.acquire()
+    return objection
+
+
+def finish_action(offered: Mapping[str, Any], environment: Mapping[str, str]) -> dict[str, Any]:
+    """Run an action that has begun, and return what the view shows of that."""
     try:
-        tutor = next(iter(lesson), None)
-        if tutor and (objection := tutor.objection(command)):
-            return {"objection": objection}
-        result = _run(command, environment)
-        return {**result._asdict(), "cell": tutor.note(result) if tutor else ""}
+        result = run_command(offered["command"], environment)
+        effect = Effect(**offered["effect"]) if offered.get("effect") else None
+        cell = lesson[0].after_action(result, effect) if lesson else ""
+        return {**result._asdict(), "cell": cell}
     finally:
         running.release()
 
 
-def _run(command: str, environment: Mapping[str, str]) -> ActionResult:
+def run_command(command: str, environment: Mapping[str, str]) -> ActionResult:
+    """Run a command of docker, kubectl or labkit as the lesson's terminal would."""
     arguments = shlex.split(command.removeprefix("labkit "))
     try:
         process = subprocess.run(

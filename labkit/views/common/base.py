@@ -17,7 +17,7 @@ import anywidget
 import traitlets
 
 from labkit.base.errors import LabkitError, NotFound, Unsupported
-from labkit.views.common.actions import run_action, terminal_environment
+from labkit.views.common.actions import begin_action, finish_action, terminal_environment
 from labkit.views.common.dock import undock
 from labkit.views.common.linker import link
 from labkit.views.common.still import picture_data, picture_metadata
@@ -266,7 +266,7 @@ class LiveView(View):
                 self._start_polling()
             self._resize(content.get("width"))
         elif content.get("type") == "action":
-            self._in_background(self._act, content.get("id"), view_id)
+            self._begin_action(content.get("id"), view_id)
         elif content.get("type") == "gone":
             with self._lock:
                 self._last_heartbeats.pop(view_id, None)
@@ -279,13 +279,20 @@ class LiveView(View):
             self._pane.width = width
             self._in_background(self.refresh)
 
-    def _act(self, action_id: object, view_id: str) -> None:
-        offered = self.state.get("actions", ())
-        command = next((entry["command"] for entry in offered if entry["id"] == action_id), "")
-        if command and not self._stopped.is_set():
-            reply = run_action(command, self._environment)
+    def _begin_action(self, action_id: object, view_id: str) -> None:
+        actions = () if self._stopped.is_set() else self.state.get("actions", ())
+        offered = next((entry for entry in actions if entry["id"] == action_id), None)
+        if offered is None:
+            objection = "That action is no longer offered, because the lab has changed."
         else:
-            reply = {"objection": "That action is no longer offered, because the lab has changed."}
+            objection = begin_action(offered["command"])
+        if objection:
+            self.send({"objection": objection, "type": "action", "view": view_id})
+        else:
+            self._in_background(self._act, offered, view_id)
+
+    def _act(self, offered: Mapping[str, Any], view_id: str) -> None:
+        reply = finish_action(offered, self._environment)
         self.refresh()
         self.send({**reply, "type": "action", "view": view_id})
 

@@ -14,7 +14,7 @@ from typing import Any
 from labkit.base.types import JsonDict
 from labkit.targets.selection import selected_engine
 from labkit.views.common import diagram
-from labkit.views.common.actions import action
+from labkit.views.common.actions import Effect, action
 from labkit.views.common.frames import Frame, Placed, ShapePool
 from labkit.views.common.svg import Shapes, fit
 from labkit.views.layers.stack import MERGED_Y, draw_stack, extra_height, label_width, size_of
@@ -73,7 +73,7 @@ class Experiment:
         elif before.keys() - after.keys():  # such as a new container of the same name
             self._change = None
 
-    def _actions(self, data: Data, files: Data) -> Iterator[dict[str, str]]:
+    def _actions(self, data: Data, files: Data) -> Iterator[JsonDict]:
         context = [] if data["context"] == self._selected_node else ["--context", data["context"]]
         run, top = ["docker", *context, "exec", data["name"]], data["layers"][-1]["number"]
         for path in self.paths:
@@ -82,8 +82,10 @@ class Experiment:
             if not entry["layer"] or (entry["layer"] == top and not entry["hidden"]):
                 continue
             append = ["sh", "-c", f"printf x >> {shlex.quote(path)}"]
-            yield action("Append one byte", [*run, *append], on=f"file:{path}", group=path)
-            yield action("Delete the file", [*run, "rm", path], on=f"file:{path}", group=path)
+            file, on = f"{path} in {data['name']}", f"file:{path}"
+            appended, deleted = Effect(f"appended a byte to {file}"), Effect(f"deleted {file}")
+            yield action("Append one byte", [*run, *append], appended, on=on, group=path)
+            yield action("Delete the file", [*run, "rm", path], deleted, on=on, group=path)
 
 
 def _holder(entry: Entry) -> int:

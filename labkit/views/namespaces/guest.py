@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from labkit.views.common.actions import action
+from labkit.views.common.actions import Effect, action
 
 __all__ = ["GUEST", "find_guest", "guest_actions"]
 
@@ -24,10 +24,11 @@ def find_guest(groups: Sequence[Group]) -> Group | None:
     return None
 
 
-def guest_actions(neighbour: str, groups: Sequence[Group]) -> list[dict[str, str]]:
+def guest_actions(neighbour: str, groups: Sequence[Group]) -> list[dict[str, Any]]:
     """Return the actions that start the guest beside the container `neighbour`, or remove it."""
     if find_guest(groups):
-        return [action(f"Remove {GUEST}, to choose again", ["docker", "rm", "-f", GUEST])]
+        effect = Effect(f"removed the container {GUEST}")
+        return [action(f"Remove {GUEST}, to choose again", ["docker", "rm", "-f", GUEST], effect)]
     if any(group["name"] == GUEST for group in groups):
         return []
     options = {
@@ -40,5 +41,7 @@ def guest_actions(neighbour: str, groups: Sequence[Group]) -> list[dict[str, str
     actions = []
     for label, option in options.items():
         argv = ["docker", "run", "-d", "--name", GUEST, *option, "busybox", *_COMMAND]
-        actions.append(action(label, argv, group=f"Start a container {GUEST} that shares"))
+        did = f"started a container {GUEST} that shares {label}"
+        effect = Effect(did, undo={GUEST: [f"docker rm -f {GUEST}"]})
+        actions.append(action(label, argv, effect, group=f"Start a container {GUEST} that shares"))
     return actions

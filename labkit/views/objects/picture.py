@@ -1,4 +1,4 @@
-"""The objects view's state: a workload's frames, and the moves of manual control."""
+"""The objects view's state: a workload's frames."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.types import JsonDict
-from labkit.views.common.actions import action
 from labkit.views.common.frames import describe, still
 from labkit.views.objects.drawing import Layout
+from labkit.views.objects.moves import moves
 from labkit.views.objects.records import kind_of, name_of
 from labkit.views.objects.related import links_of
-from labkit.views.objects.state import Moment, moments
+from labkit.views.objects.state import moments
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -83,27 +83,6 @@ def objects_state(past: Mapping[str, Any], width: int = _WIDTH_MAX) -> JsonDict:
         "follows": True,
         "step_ms": 1500,
         "slow_ms": 0 if history[-1].is_manual else 600,  # a move needs the present state
-        "actions": _actions(history[-1], namespace) if past.get("is_measured", True) else [],
+        "actions": moves(history[-1], namespace) if past.get("is_measured", True) else [],
         "error": "",
     }
-
-
-def _actions(now: Moment, namespace: str) -> list[dict[str, str]]:
-    """Return what can be done now. Wrong moves are offered too: the judge explains them."""
-    scope = [] if namespace == "default" else ["-n", namespace]
-    actions = []
-    for uid, obj in now.objects.items():
-        name = name_of(obj)
-        if kind_of(obj) == "ReplicaSet" and now.is_manual:
-            label = f"Create a Pod of {name}"
-            actions.append(action(label, ["labkit", "control", "create", name, *scope]))
-        if kind_of(obj) != "Pod" or obj["is_ending"]:
-            continue
-        for node in sorted(now.nodes) if now.is_manual and not obj["facts"]["node"] else ():
-            command = ["labkit", "control", "bind", name, node, *scope]
-            actions.append(action(f"Assign to {node}", command, on=uid, group=name))
-        command = ["kubectl", "delete", "pod", name, "--wait=false", *scope]
-        actions.append(action("Delete", command, on=uid, group=name))
-    if now.is_manual:
-        actions.append(action("Switch the controllers on", ["labkit", "control", "on"]))
-    return actions

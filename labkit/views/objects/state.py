@@ -65,7 +65,7 @@ def moments(past: Mapping[str, Any]) -> Iterator[Moment]:
         else:
             current[name] = change
         if "is_right" in change:
-            mark = "✓ Right:" if change["is_right"] else "✗ The controller would not do that:"
+            mark = "✓ Right:" if change["is_right"] else "An accident, not a controller’s move:"
             verdict = f"{mark} {change['reason']}"
         elif say and (change.get("is_request") or kind_of(change) == "Lease"):
             verdict = ""

@@ -2,16 +2,32 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from labkit.base.types import JsonDict
-from labkit.views.common.actions import action
+from labkit.views.common.actions import Effect, action
 from labkit.views.overlay.tunnel import DEFAULT_MAC, TunnelPath, default_hosts, settings_of
 
 __all__ = ["tunnel_actions", "tunnel_change"]
 
 
-def tunnel_actions(path: TunnelPath, seen_intact: set[tuple[str, int]]) -> list[dict[str, str]]:
+class _Switch(NamedTuple):
+    """A command that breaks or mends a piece of a tunnel, with its name in two tenses."""
+
+    label: str
+    did: str
+    argv: list[str]
+
+
+class _Piece(NamedTuple):
+    is_intact: bool
+    breaking: _Switch
+    mending: _Switch
+
+
+def tunnel_actions(path: TunnelPath, seen_intact: set[tuple[str, int]]) -> list[JsonDict]:
     """Return the ways to break one piece of the tunnel, or else to mend it, and to send a ping.
 
     `seen_intact` collects the pieces that the view has seen working. Only those can be mended: a
@@ -19,14 +35,21 @@ def tunnel_actions(path: TunnelPath, seen_intact: set[tuple[str, int]]) -> list[
     """
     breaks, repairs = [], []
     for end, peer in ((path.near, path.far), (path.far, path.near)):
-        switches = _switches(end, peer) if end["device"] else ()
-        for number, (is_intact, label, argv) in enumerate(switches):
-            command = ["labkit", "host", "--node", end["context"], *argv]
+        node, run = end["node"], ["labkit", "host", "--node", end["context"]]
+        pieces = _pieces(end, peer) if end["device"] else ()
+        for number, (is_intact, breaking, mending) in enumerate(pieces):
+            switch, inverse = (breaking, mending) if is_intact else (mending, breaking)
+            effect = Effect(
+                f"{switch.did} on {node}",
+                "the tunnel to work" if is_intact else "",
+                {f"tunnel {node} {number}": [shlex.join([*run, *inverse.argv])]},
+            )
+            label, command = f"{node}: {switch.label}", [*run, *switch.argv]
             if is_intact:
-                seen_intact.add((end["node"], number))
-                breaks.append(action(f"{end['node']}: {label}", command, menu="Break"))
-            elif (end["node"], number) in seen_intact:
-                repairs.append(action(f"Mend {end['node']}: {label}", command))
+                seen_intact.add((node, number))
+                breaks.append(action(label, command, effect, menu="Break"))
+            elif (node, number) in seen_intact:
+                repairs.append(action(f"Mend {label}", command, effect))
     node = path.near["context"]
     capture = ["labkit", "capture", "--overlay", "--all-hops", f"{node}/{path.sender}"]
     capture += ["icmp", "or", "arp", "--"]
@@ -34,23 +57,25 @@ def tunnel_actions(path: TunnelPath, seen_intact: set[tuple[str, int]]) -> list[
     return [*(repairs or breaks), action("Send a ping", [*capture, *ping, path.target])]
 
 
-def _switches(end: JsonDict, peer: JsonDict) -> Iterator[tuple[bool, str, list[str]]]:
-    """Yield whether each piece of an end is intact, and the label and command that change that."""
+def _pieces(end: JsonDict, peer: JsonDict) -> Iterator[_Piece]:
     device, bridge = end["device"], end["bridge"]
     link = ["ip", "link", "set", device]
-    if end["is_up"]:
-        yield True, f"switch {device} off", [*link, "down"]
-    else:
-        yield False, f"switch {device} on", [*link, "up"]
-    if end["is_attached"]:
-        yield True, f"detach {device} from {bridge}", [*link, "nomaster"]
-    else:
-        yield False, f"attach {device}", [*link, "master", bridge]
-    entry = [DEFAULT_MAC, "dev", device, "dst", peer["host"]]
-    if peer["host"] in default_hosts(end):
-        yield True, "delete the default entry", ["bridge", "fdb", "del", *entry]
-    else:
-        yield False, "add the default entry", ["bridge", "fdb", "append", *entry]
+    yield _Piece(
+        end["is_up"],
+        _Switch(f"switch {device} off", f"switched {device} off", [*link, "down"]),
+        _Switch(f"switch {device} on", f"switched {device} on", [*link, "up"]),
+    )
+    yield _Piece(
+        end["is_attached"],
+        _Switch(f"detach {device} from {bridge}", f"detached {device}", [*link, "nomaster"]),
+        _Switch(f"attach {device}", f"attached {device}", [*link, "master", bridge]),
+    )
+    fdb, entry = ["bridge", "fdb"], [DEFAULT_MAC, "dev", device, "dst", peer["host"]]
+    yield _Piece(
+        peer["host"] in default_hosts(end),
+        _Switch("delete the default entry", "deleted the default entry", [*fdb, "del", *entry]),
+        _Switch("add the default entry", "added the default entry", [*fdb, "append", *entry]),
+    )
 
 
 def tunnel_change(before: Sequence[JsonDict], after: Sequence[JsonDict]) -> JsonDict | None:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import product
 from typing import Any
 
 from labkit.base.listing import join_names
 from labkit.base.types import JsonDict
-from labkit.views.common.actions import action
+from labkit.views.common import faults
+from labkit.views.common.actions import Effect, action
 from labkit.views.raft.trace import quorum, role_of
 
 __all__ = ["Present"]
@@ -52,39 +54,69 @@ class Present:
         keys = [self._name(node) for node, _ in news if node != _NETWORK]
         return {"keys": keys, "say": " ".join(sentence for _, sentence in news)}
 
-    def actions(self) -> list[dict[str, str]]:
-        """Return the faults and the repairs that apply now. They are attached to servers' names."""
-        offered = []
-        for node in self._members():
-            name = self._name(node)
-            for label, words, details in self._actions_on(node):
-                argv = ["labkit", "chaos", *words]
-                offered.append(action(label, argv, on=name, group=name) | details)
-        return [*offered, action("Repair all links", ["labkit", "chaos", "heal"])]
+    def actions(self) -> list[JsonDict]:
+        """Return the faults and the repairs that apply now. They are attached to servers' names.
 
-    def _actions_on(self, node: int) -> Iterable[tuple[str, list[str], dict[str, str]]]:
-        """Yield labels and commands. `control` names the picture's button for the same action."""
+        `control` names the picture's button for the same action.
+        """
+        offered: list[JsonDict] = []
+        for node in self._members():
+            offered += self._power_actions(node)
+            offered += self._link_actions(node) if self._states[node]["up"] else ()
+        cut = [(self._name(first), self._name(second)) for first, second in self._cuts]
+        heal = action("Repair all links", ["labkit", "chaos", "heal"], faults.mended(sorted(cut)))
+        return [*offered, heal]
+
+    def _action(
+        self, node: int, label: str, words: list[str], effect: Effect | None, **details: str
+    ) -> JsonDict:
+        name = self._name(node)
+        return action(label, ["labkit", "chaos", *words], effect, on=name, group=name) | details
+
+    def _power_actions(self, node: int) -> Iterator[JsonDict]:
         state, name, target = self._states[node], self._name(node), self._target(node)
+        power = f"power {name}"
         if not state["up"]:
-            yield "Switch on", ["restart", name], {"control": f"power {name}"}
+            effect = faults.switched_on(name)
+            yield self._action(node, "Switch on", ["restart", name], effect, control=power)
             return
-        yield "Switch off", ["kill", target], {"control": f"power {name}"}
+        effect = faults.switched_off(name, is_paused=state["paused"])
+        yield self._action(node, "Switch off", ["kill", target], effect, control=power)
         if state["paused"]:
-            yield "Resume", ["resume", name], {}
+            yield self._action(node, "Resume", ["resume", name], faults.resumed(name))
         else:
-            yield "Pause", ["pause", target], {}
+            yield self._action(node, "Pause", ["pause", target], faults.paused(name))
+
+    def _link_actions(self, node: int) -> Iterator[JsonDict]:
+        name, target = self._name(node), self._target(node)
         others = [other for other in self._members() if other != node]
         linked = [other for other in others if frozenset((node, other)) not in self._cuts]
-        for other in linked:
+        for other in others:
+            link = (name, self._name(other))
+            control = f"link {name} {link[1]}"
+            if other not in linked:
+                label, words = f"Mend the link to {link[1]}", ["heal", *sorted(link)]
+                mend = self._action(node, label, words, faults.mended([link]), control=control)
+                yield mend | {"is_unlisted": True}  # the list has "Repair all links" instead
+                continue
             # The leader comes first, whichever end the learner has chosen.
             ends = sorted((target, self._target(other)), key=lambda end: (end != "leader", end))
-            details = {"menu": "Cut", "control": f"link {name} {self._name(other)}"}
-            yield f"link to {self._name(other)}", ["partition", *ends], details
+            label, words = f"link to {link[1]}", ["partition", *ends]
+            yield self._action(node, label, words, faults.cut([link]), menu="Cut", control=control)
         if len(linked) > 1:
-            yield "all its links", ["partition", target], {"menu": "Cut"}
+            effect = faults.cut(self._links_from([node]), name)
+            yield self._action(node, "all its links", ["partition", target], effect, menu="Cut")
         for other in linked if len(others) > 2 else ():
-            label = f"it and {self._name(other)} from the rest"
-            yield label, ["partition", f"{name},{self._name(other)}"], {"menu": "Cut"}
+            partner = self._name(other)
+            effect = faults.cut(self._links_from([node, other]), f"{name} and {partner}")
+            label, words = f"it and {partner} from the rest", ["partition", f"{name},{partner}"]
+            yield self._action(node, label, words, effect, menu="Cut")
+
+    def _links_from(self, side: list[int]) -> list[faults.Link]:
+        """Return the working links between some servers and the rest."""
+        rest = [node for node in self._members() if node not in side]
+        links = [link for link in product(side, rest) if frozenset(link) not in self._cuts]
+        return [(self._name(near), self._name(far)) for near, far in links]
 
     def _members(self) -> list[int]:
         nodes = [
@@ -117,7 +149,9 @@ class Present:
             self._news = {_NETWORK: sides if len(detail["from"]) == 1 else "The network is split."}
         elif kind == "heal":
             self._cuts.clear()
-            self._news = {_NETWORK: "All links work."}
+            for cut in detail.get("remaining", ()):
+                self._cut(cut)
+            self._news = {_NETWORK: "A link works again." if self._cuts else "All links work."}
         elif "role" not in before or self._states[node].get("left"):
             return  # a server that joins or leaves
         elif kind in _FAULTS:

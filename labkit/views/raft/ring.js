@@ -18,8 +18,8 @@ export class Ring {
     this.servers = s("g", { class: "nodes" });
     this.flights = s("g", { class: "fly" });
     this.element = emptyPicture(`0 0 ${this.width} ${RING_HEIGHT}`, "Servers");
-    this.scissors = s("g");
-    this.element.append(this.links, this.servers, this.flights, this.scissors);
+    this.linkButtons = s("g");
+    this.element.append(this.links, this.servers, this.flights, this.linkButtons);
     this.element.addEventListener("click", ({ target }) => {
       const control = target.closest("[data-control]");
       if (control) onControl(control.dataset.control);
@@ -45,7 +45,7 @@ export class Ring {
 
   drawFlights(moment) {
     const places = placesOf(moment.trace.nodesAt(moment.at), this);
-    const buttons = linksToCut(moment, places).map(({ place }) => place);
+    const buttons = linksWithButton(moment, places).map(({ place }) => place);
     const markup = moment.step ? stepMarkup(moment, places) : flightsMarkup(moment, places, buttons);
     // Replacing the same markup would restart the arrows' animation.
     if (markup !== this.flightsMarkup) this.flights.innerHTML = this.flightsMarkup = markup;
@@ -60,7 +60,7 @@ export class Ring {
       this.groups.delete(node);
     }
     fill(this.links, linksMarkup(places, trace.cutAt(at)));
-    fill(this.scissors, linksToCut(moment, places).map(scissors).join(""));
+    fill(this.linkButtons, linksWithButton(moment, places).map(linkButton).join(""));
     for (const [node, place] of places) {
       const group = this.groups.get(node) ?? this.addGroup(node);
       const server = trace.state(node, at);
@@ -102,25 +102,32 @@ function spread(values, size, margin) {
   return values.map((value) => (extent < 0.01 ? size / 2 : margin + ((value - low) / extent) * (size - 2 * margin)));
 }
 
-function scissors({ place: [x, y], control, ends }) {
-  const title = `Cut the link between ${ends.join(" and ")}`;
+// The button on a link: scissors, or a cross that mends it.
+function linkButton({ place: [x, y], control, ends, isCut }) {
+  const title = `${isCut ? "Mend" : "Cut"} the link between ${ends.join(" and ")}`;
+  const [kind, colour] = isCut ? ["lkr-mend", "#D55E00"] : ["lkr-cut", "var(--fg)"];
   const blades = "M-3 2.5L4 -6M3 2.5L-4 -6M-2 4.5a2.2 2.2 0 1 0 0 .1M6.4 4.5a2.2 2.2 0 1 0 0 .1";
   return (
-    `<g class="lkr-cut" data-control="${esc(control)}" transform="translate(${n1(x)} ${n1(y)})"><title>${esc(title)}</title>` +
+    `<g class="${kind}" data-control="${esc(control)}" transform="translate(${n1(x)} ${n1(y)})"><title>${esc(title)}</title>` +
     `<circle r="12" fill="var(--back)" stroke="var(--focus)" stroke-width="1.5"/>` +
-    `<path d="${blades}" fill="none" stroke="var(--fg)" stroke-width="1.4" stroke-linecap="round"/></g>`
+    `<path d="${isCut ? "M-4 -4l8 8m0 -8l-8 8" : blades}" fill="none" stroke="${colour}" stroke-width="${isCut ? 2.6 : 1.4}" stroke-linecap="round"/></g>`
   );
 }
 
-function linksToCut({ trace, at, controls }, places) {
-  if (places.size > 3) return []; // their scissors would cover each other
+function linksWithButton({ trace, at, controls }, places) {
+  if (places.size > 3) return []; // their buttons would cover each other
   const links = [];
   for (const [first, a] of places)
     for (const [other, b] of places) {
       const ends = [trace.name(first), trace.name(other)];
-      const control = `link ${ends.join(" ")}`;
-      if (first >= other || !controls.has(control) || !trace.state(other, at)?.up) continue;
-      links.push({ place: [(a[0] + b[0]) / 2, (a[1] + b[1]) / 2], control, ends });
+      // Only a server that runs has actions, and either end can mend a link.
+      const offered = [ends, ends.toReversed()]
+        .map((pair) => `link ${pair.join(" ")}`)
+        .filter((name) => controls.has(name));
+      const isCut = trace.cutAt(at).has(`${first}:${other}`);
+      if (first >= other || offered.length < (isCut ? 1 : 2)) continue;
+      const [control] = offered;
+      links.push({ place: [(a[0] + b[0]) / 2, (a[1] + b[1]) / 2], control, ends, isCut });
     }
   return links;
 }

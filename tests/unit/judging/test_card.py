@@ -14,11 +14,6 @@ from labkit.tutor.obstacles import missing_package
 from tests.unit.gradebook.pages.pages import parse, texts
 
 GONE = Row("hello still exists", "unmet", "", ["observed: none"], hints=["Keep it.", "Name it."])
-PROXY = SimpleNamespace(source="%docker run --name proxy -v ./proxy.conf:/a.conf nginx")
-
-
-def cell(source):
-    return SimpleNamespace(source=source, id="above", title=f"`{source}`")
 
 
 def test_the_result_comes_first_then_one_hint_then_the_evidence():
@@ -56,24 +51,14 @@ def test_every_field_stays_text(lines):
 
 
 @pytest.mark.parametrize(
-    ("mistake", "skipped", "own", "hint"),
-    [
-        ("Known.", "%%writefile proxy.conf", "Own.", "Known."),
-        ("", "%%writefile proxy.conf", "Own.", "Own."),
-        ("", "%%writefile other.conf", "Own.", "Own."),
-        ("", "%docker run --name proxy nginx", "", "General."),
-    ],
+    ("mistake", "own", "hint"),
+    [("Known.", "Own.", "Known."), ("", "Own.", "Own."), ("", "", "General.")],
 )
-def test_the_most_specific_hint_wins_and_only_a_needed_cell_is_named(mistake, skipped, own, hint):
+def test_the_most_specific_hint_wins(mistake, own, hint):
     result = CheckResult(Check("a", bool, "a"), "failed", 0, (Verdict(False, "1", "2", hint=own),))
-    report = Checklist((result,))
-    card = wrong_answer_card(
-        PROXY, "Not yet.", report, [cell(skipped)], mistake, ["General."], evidence="no proxy.conf"
-    )
+    card = wrong_answer_card("Not yet.", Checklist((result,)), mistake, ["General."])
     assert hint in card.hint
     assert card.text.count("Hint:") == 1
-    assert ('href="#cell-id=above"' in card.html) == ("proxy.conf" in skipped)
-    assert skipped not in wrong_answer_card(PROXY, "Not yet.", report, [cell(skipped)]).text
 
 
 FAILED_BUILD = """\
@@ -112,5 +97,7 @@ def test_a_failed_commands_own_error_comes_before_the_hint():
     ],
 )
 def test_a_failed_download_is_told_from_a_mistake(error, is_ours):
-    lesson = SimpleNamespace(steps=[cell("RUN pip install flask && apt-get install -y make")])
+    lesson = SimpleNamespace(
+        steps=[SimpleNamespace(source="RUN pip install flask && apt-get install -y make")]
+    )
     assert bool(missing_package(lesson, error)) == is_ours

@@ -6,6 +6,7 @@
 /** @import { Workspace } from "./workspace.js" */
 
 import { announce, plainText, spokenResults } from "./announcer.js";
+import { EXPERIMENT, isHeld, returnToStep, showDetour, wayBackIn } from "./detours.js";
 import { element, text } from "./elements.js";
 import { afterLayout } from "./layout.js";
 import {
@@ -19,12 +20,11 @@ import {
   milestoneHeadings,
   milestoneInSight,
   partAt,
-  revealVerdict,
   stageInSight,
   stageOf,
 } from "./place.js";
 import { ResultPane } from "./result.js";
-import { ViewInSight } from "./view_in_sight.js";
+import { ResultInSight } from "./result_in_sight.js";
 import { LOAD, panelRequest, SpareKernels } from "./spare_kernel.js";
 import { isRunning } from "./workspace.js";
 
@@ -32,7 +32,7 @@ const PANEL_CELL = "labkit-panel"; // as in coursefiles/course_panel.py
 const PROMPT_TIMEOUT_MS = 4000;
 const SAVE_DELAY_MS = 1500;
 export const INCIDENT_AGAIN = "Start the incident again"; // as in coursefiles/course_panel.py
-const OUTDATED_BY_A_CELL = ["Check", "Start again", INCIDENT_AGAIN];
+const OUTDATED_BY_A_CELL = ["Check", "Start again", INCIDENT_AGAIN, EXPERIMENT];
 const NOT_RUN = "The selected cell has not run since you edited it. Check judges the lab, so run it with Shift+Enter.";
 const TYPED =
   "The grader runs only the notebook. These cells repeat what you did in the terminal and the editor, " +
@@ -64,6 +64,7 @@ export const incidentAgainCommand = (name) => `%lab drill incident ${name} --aga
 const execute = (kernel, code, metadata = {}) =>
   kernel.requestExecute({ code, stop_on_error: false }, false, { ...metadata, cellId: PANEL_CELL });
 const sourceOf = (cell) => cell.model.sharedModel.source;
+const isRightAnswer = ({ data }) => String(data?.["text/html"]).includes('data-outcome="met"');
 const codeCell = (source) => ({ cell_type: "code", source, metadata: { trusted: true } });
 
 function inSight(panel) {
@@ -95,7 +96,7 @@ export class Actions {
   adopt(panel) {
     if (this.#notebooks.has(panel)) return this.#notebooks.get(panel);
     const { kind } = this.course.requireLesson(panel.context.path);
-    const state = { edited: new WeakSet(), release: keepPlace(panel, this.course), view: new ViewInSight(panel) };
+    const state = { edited: new WeakSet(), release: keepPlace(panel, this.course), sight: new ResultInSight(panel) };
     this.#notebooks.set(panel, state);
     // A style shows this in the tab, because a new label would rename the file.
     panel.title.dataset = { ...panel.title.dataset, lesson: kind };
@@ -109,7 +110,15 @@ export class Actions {
     panel.addClass("lkp-lesson");
     panel.node.addEventListener("click", (event) => {
       const button = event.target.closest(".lk-card .lk-action[data-command]");
-      if (button) this.act("runFromCard", button.textContent, button.dataset.command)(event);
+      if (!button) return;
+      const { command } = button.dataset;
+      if (wayBackIn(command)) this.act("goBack", panel, command, Boolean(button.closest(".jp-Cell")))(event);
+      else this.act("runFromCard", button.textContent, command)(event);
+    });
+    panel.node.addEventListener("labkit:experiment", () => {
+      const keepExploring = (isExploring) => Object.assign(state, { isExploring });
+      if (kind === "chapter")
+        showDetour(panel, this.#resultOf(panel), state.isExploring, keepExploring).catch(console.warn);
     });
     if (kind === "exercise") this.#followLevel(panel, state);
     // The server decides whether the chapter can do without its kernel.
@@ -169,19 +178,33 @@ export class Actions {
     const state = this.#notebooks.get(panel);
     if (!state) return;
     state.release();
-    state.view.beforeCell(cell);
+    state.sight.beforeCell(cell);
+    state.isExploring = false;
     state.edited.delete(cell);
     state.lastRun = cell;
     if (this.#isDrill(panel) && panel.sessionContext.session?.kernel) this.#prepare(panel);
     const result = this.#results.get(panel);
     if (OUTDATED_BY_A_CELL.includes(result?.title.textContent) && !result.request) result.pane.hide();
+    if (this.course.lessonAt(panel.context.path)?.parts?.some((part) => part.cell === cell.model.id))
+      this.#hideHint(panel);
+  }
+
+  #hideHint(panel) {
+    const result = this.#results.get(panel);
+    if (result?.title.textContent === "Hint" && !result.request) result.pane.hide();
+  }
+
+  #resultOf(panel) {
+    if (!this.#results.has(panel)) this.#results.set(panel, new ResultPane(this.jupyter, panel, this.rendermime));
+    return this.#results.get(panel);
   }
 
   afterCell(panel, cell) {
     const state = this.#notebooks.get(panel);
     if (!state) return;
-    state.view.afterCell(cell);
-    requestAnimationFrame(() => revealVerdict(panel, cell));
+    state.sight.afterCell(cell);
+    if (isHeld(cell)) panel.content.activeCellIndex = panel.content.widgets.indexOf(cell); // it is still the next one
+    if (cell.model.outputs?.toJSON().some(isRightAnswer)) this.#hideHint(panel);
     clearTimeout(state.saveTimer);
     // Progress is recorded at once. With JupyterLab's two minutes between saves, a solved task could be blank next day.
     state.saveTimer = setTimeout(() => this.workspace.autosave(panel), SAVE_DELAY_MS);
@@ -316,8 +339,7 @@ export class Actions {
   async show(title, command, options = {}) {
     const origin = options.origin ?? this.app.shell.currentWidget;
     const panel = await this.#notebook();
-    if (!this.#results.has(panel)) this.#results.set(panel, new ResultPane(this.jupyter, panel, this.rendermime));
-    const result = this.#results.get(panel);
+    const result = this.#resultOf(panel);
     if (result.request?.command === command) {
       result.pane.show();
       return null;
@@ -448,6 +470,23 @@ export class Actions {
     if (!(await this.#confirm(INCIDENT_AGAIN, INCIDENT_AGAIN_EFFECT))) return;
     await this.workspace.saveFiles(); // so that the trash has the last version
     await this.show(INCIDENT_AGAIN, incidentAgainCommand(name), { needsLesson: true });
+  }
+
+  // It needs no confirmation, because the learner keeps their place and their answers, and the rest is in the trash.
+  async goBack(panel, command, runsCell) {
+    const state = this.adopt(panel);
+    if (state.isGoingBack) return;
+    state.isGoingBack = true;
+    try {
+      this.#results.get(panel)?.pane.hide();
+      await this.workspace.saveFiles();
+      const { run } = await this.#runner(panel, true);
+      const cell = await returnToStep(panel, command, run);
+      if (cell && runsCell && cell === panel.content.activeCell)
+        this.jupyter.NotebookActions.runAndAdvance(panel.content, panel.sessionContext);
+    } finally {
+      Object.assign(state, { isGoingBack: false, isExploring: false });
+    }
   }
 
   // A card may come from someone else's notebook, so any other command is shown before it runs.

@@ -3,7 +3,7 @@
 
 import { loadStyles } from "./elements.js";
 import { hasRoomForSidebar, isNarrow, onColumnsChanged, sharesTabBar } from "./layout.js";
-import { indexOfCell } from "./place.js";
+import { followActions } from "./view_steps.js";
 
 const WIDGET = "application/vnd.jupyter.widget-view+json";
 const DOCKED_ID = "__import__('importlib').import_module('labkit.views.common.dock').docked_id()";
@@ -18,19 +18,6 @@ function place(shell, notebook, panel, previous) {
   shell.add(panel, "main", { ref: (neighbour ?? notebook).id, mode, activate: false });
   if (!isNarrow()) panel.parent.selectWidget(panel);
   if (!previous && !hasRoomForSidebar()) shell.collapseLeft();
-}
-
-// The cell of a step that was taken in a view judges it, and does not repeat its commands (tutor/view_steps.py).
-function judgeSteps(NotebookActions, node, notebook) {
-  node.addEventListener("labkit:step-taken", async ({ detail: id }) => {
-    const index = indexOfCell(notebook, id);
-    const cell = notebook.content.widgets[index];
-    if (!cell || cell.model.executionState === "running") return;
-    await NotebookActions.runCells(notebook.content, [cell], notebook.sessionContext);
-    if (node === notebook.node || cell.isDisposed) return; // a view in its cell must stay in sight
-    notebook.content.activeCellIndex = index + 1;
-    await notebook.content.scrollToItem(index, "start");
-  });
 }
 
 // Returns the cell and the output of the view that the kernel of a reopened notebook has docked, or nothing.
@@ -84,7 +71,7 @@ export async function makePlugin(loadShared) {
     panel.node.tabIndex = 0;
     panel.onCloseRequest = () => panel.dispose();
     panel.onActivateRequest = () => panel.node.focus();
-    judgeSteps(NotebookActions, panel.node, notebook);
+    followActions(NotebookActions, panel.node, notebook);
     const renderer = notebook.content.rendermime.createRenderer(WIDGET);
     panel.addWidget(renderer);
     renderer.renderModel(output);
@@ -101,7 +88,7 @@ export async function makePlugin(loadShared) {
     requires: [INotebookTracker],
     optional: [ILabShell],
     activate(_, tracker, shell) {
-      tracker.widgetAdded.connect((_, notebook) => judgeSteps(NotebookActions, notebook.node, notebook));
+      tracker.widgetAdded.connect((_, notebook) => followActions(NotebookActions, notebook.node, notebook));
       if (!shell) return; // Jupyter Notebook has no panels
       tracker.widgetAdded.connect(async (_, notebook) => {
         const [cell, output] = await findDocked(notebook).catch(() => []); // its kernel may be gone
@@ -114,8 +101,7 @@ export async function makePlugin(loadShared) {
             place(shell, notebook, panel);
         });
       });
-      NotebookActions.executionScheduled.connect((_, { notebook: content, cell }) => {
-        const notebook = tracker.find((candidate) => candidate.content === content);
+      function watch(notebook, cell) {
         if (!notebook || !cell.outputArea || watched.has(cell)) return;
         watched.add(cell);
         cell.model.outputs.changed.connect((_, { type, newValues }) => {
@@ -123,7 +109,16 @@ export async function makePlugin(loadShared) {
           if (output?.metadata.labkit?.dock && WIDGET in output.data && hasRoom(shell))
             dock(shell, notebook, cell, output);
         }, cell);
-      });
+      }
+      NotebookActions.executionScheduled.connect((_, { notebook: content, cell }) =>
+        watch(
+          tracker.find((candidate) => candidate.content === content),
+          cell,
+        ),
+      );
+      tracker.widgetAdded.connect((_, notebook) =>
+        notebook.node.addEventListener("labkit:cell-gets-output", ({ detail }) => watch(notebook, detail)),
+      );
     },
   };
 }

@@ -53,9 +53,10 @@ function onEditorClick({ activeCell }, { target }) {
   if (isOnBlank && cursor === editor.getOffsetAt(end)) selectBlank(editor, offset);
 }
 
-// A gap that is unfilled or wrong has shown no evidence yet.
+// A gap that is unfilled or wrong has shown no evidence yet, and neither has a cell that was held back.
 function hasRun({ executionCount, outputs }) {
-  const isRefusal = ({ data }) => String(data?.["text/html"]).includes('data-outcome="unmet"');
+  const isRefusal = ({ data, metadata }) =>
+    metadata?.labkit?.held || String(data?.["text/html"]).includes('data-outcome="unmet"');
   return Boolean(executionCount) && !outputs.toJSON().some(isRefusal);
 }
 
@@ -79,8 +80,21 @@ function foldUntilEvidence(cell, { widgets }) {
   const above = widgets.slice(0, widgets.indexOf(cell)).reverse();
   const experiment = above.find(({ model }) => model.type === "code")?.model;
   if (!experiment || hasRun(experiment) || hasRun(cell.model)) return;
-  const unfold = foldQuestion(cell);
+  const unfold = foldQuestion(cell, "Why? A question opens here when the cell above has run.");
   for (const model of [experiment, cell.model]) model.stateChanged.connect(() => hasRun(model) && unfold(), cell);
+}
+
+// A prediction's wording may give away the one before it, so it opens when that is settled, or when it is reached.
+function foldUntilReached(cell, notebook) {
+  const above = notebook.widgets.slice(0, notebook.widgets.indexOf(cell)).map(({ model }) => model);
+  const isHeading = ({ type, sharedModel }) => type === "markdown" && sharedModel.source.startsWith("## ");
+  const index = above.findLastIndex((model) => isHeading(model) || model.sharedModel.source.startsWith("%%ask"));
+  const experiment = above.slice(index + 1).find(({ type }) => type === "code");
+  const followsQuestion = QUESTION.test(above[index]?.sharedModel.source ?? "");
+  if (!followsQuestion || !experiment || hasRun(experiment) || cell === notebook.activeCell) return;
+  const unfold = foldQuestion(cell, "The next question opens here when the experiment above has run.");
+  experiment.stateChanged.connect(() => hasRun(experiment) && unfold(), cell);
+  notebook.activeCellChanged.connect((_, active) => active === cell && unfold(), cell);
 }
 
 function presentCells(panel, lesson, request) {
@@ -96,7 +110,7 @@ function presentCells(panel, lesson, request) {
       if (isLocked || chapterTexts.get(id) === sharedModel.source) protectText(cell);
     } else if (type === "code" && question && QUESTION.test(sharedModel.source) && !cell.hasClass("lk-asks")) {
       showQuestion(cell, question, (choice) => request("cells/prediction", panel.context.path, { id, choice }));
-      if (question.verdicts && !question.chosen) foldUntilEvidence(cell, notebook);
+      if (!question.chosen) (question.verdicts ? foldUntilEvidence : foldUntilReached)(cell, notebook);
     }
   }
   function presentAll() {

@@ -197,18 +197,6 @@ export function milestoneInSight(page) {
   return milestoneHeadings(page).filter((heading) => heading.getBoundingClientRect().top < middle).length;
 }
 
-// A verdict above a long log is off screen, because JupyterLab keeps the next cell in view while the log grows.
-export function revealVerdict(panel, cell) {
-  const card = cell.node.querySelector(".lk-above-log");
-  if (!card || cell.isDisposed) return;
-  const { content } = panel;
-  const index = content.widgets.indexOf(cell);
-  const hasMovedOn = !content.widgets.slice(index, index + 2).includes(cellOnScreen(panel));
-  if (hasMovedOn || content.mode === "edit") return;
-  cell.node.scrollIntoView({ block: "start" });
-  card.scrollIntoView({ block: "nearest" });
-}
-
 // Cells get their real heights only as they render, which moves the active one. Follow it until the learner acts.
 function holdActiveCell({ content }, signal) {
   const observer = new ResizeObserver(() => content.activeCell?.node.scrollIntoView({ block: "start" }));

@@ -89,10 +89,9 @@ export function showQuestion(cell, question, save) {
 }
 
 // Puts a button in place of a cell's question. Returns the function that shows the question again.
-export function foldQuestion({ node }) {
+export function foldQuestion({ node }, text) {
   const box = node.querySelector(".lk-question");
   const description = node.ariaDescription;
-  const text = "Why? A question opens here when the cell above has run.";
   function unfold() {
     if (button === document.activeElement) node.focus();
     button.remove();

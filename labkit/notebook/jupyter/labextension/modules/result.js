@@ -17,9 +17,9 @@ export class ResultPane {
     this.command = text("code");
     this.status = element("span.lkp-muted", { role: "status" });
     this.size = element("button.lkp-button", { click: () => this.resize(!this.isLarge) });
-    const close = element("button.lkp-button", { click: () => this.#dismiss(), title: "Close (Esc)" }, "Close");
+    this.dismiss = element("button.lkp-button", { click: () => this.#dismiss(), title: "Close (Esc)" });
     this.stop = element("button.lkp-button", { hidden: "" });
-    this.head = text("div.lkp-result-head", this.title, this.command, this.status, this.stop, this.size, close);
+    this.head = text("div.lkp-result-head", this.title, this.command, this.status, this.stop, this.size, this.dismiss);
     this.note = text("div.lkp-result-note");
     const model = new OutputAreaModel({ trusted: true });
     this.output = new SimplifiedOutputArea({ model, rendermime: notebook.content.rendermime ?? rendermime });
@@ -35,13 +35,20 @@ export class ResultPane {
       if (key === "Escape") this.#dismiss();
       else if (key === "Enter" && shiftKey) notebook.content.activate(); // a key binding in panel.js runs the cell
     });
+    this.pane.hide();
     notebook.layout.addWidget(this.pane);
     const observer = new ResizeObserver(() => requestAnimationFrame(() => this.#fit()));
     for (const node of [this.output.node, this.note, notebook.node]) observer.observe(node);
     notebook.disposed.connect(() => observer.disconnect());
   }
 
-  open(title, command, { isLarge = false, showsEnd = false, note = "" }, onClose) {
+  open(
+    title,
+    command,
+    { isLarge = false, showsEnd = false, note = "", closeLabel = "Close", takesFocus = true },
+    onClose,
+  ) {
+    this.dismiss.textContent = closeLabel;
     this.title.textContent = title;
     this.command.textContent = command;
     this.note.textContent = note;
@@ -51,7 +58,7 @@ export class ResultPane {
     this.output.model.clear();
     this.pane.show();
     this.resize(isLarge);
-    this.body.node.focus();
+    if (takesFocus) this.body.node.focus();
   }
 
   // Shows what happens now, with a button that interrupts `kernel`.

@@ -1,0 +1,69 @@
+"""What a chapter's cell can do to the lab, according to its commands' flag tables."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from typing import TYPE_CHECKING
+
+from labkit.coursefiles.action_marks import logical_lines
+from labkit.outline.lesson import Step
+
+if TYPE_CHECKING:
+    from labkit.recording.command_line import CommandLine
+
+__all__ = ["command_only_looks", "only_looks", "waits_for_lab", "without_views"]
+
+_VIEW = re.compile(r"^%lab view .*", re.MULTILINE)
+_LAB_LISTINGS = ("view", "raft", "source", "status")
+_CLIENTS = ("docker", "compose", "kubectl", "helm", "swarm")
+_LINE_MAGIC = re.compile(r"(?:\w+ = )?%(\w.*)", re.DOTALL)
+
+
+def without_views(source: str) -> str:
+    """Return a cell without the lines that open a view."""
+    return _VIEW.sub("", source)
+
+
+def only_looks(step: Step) -> bool:
+    """Return whether no later step can depend on this one. If in doubt, one can."""
+    for line in logical_lines(step.source):
+        is_code = line.strip() and not line.startswith("#")
+        if is_code and not (line.startswith("%") and command_only_looks(line[1:])):
+            return False
+    return True
+
+
+def command_only_looks(command: str) -> bool:
+    """Return whether a command, written as in a cell but without `%`, changes nothing."""
+    words = _words(command)
+    if words[:1] == ["lab"]:
+        return "".join(words[1:2]) in _LAB_LISTINGS
+    line = _client_line(words)
+    return line is not None and line.only_prints and {">", ">>", "&", "&&"}.isdisjoint(words)
+
+
+def waits_for_lab(step: Step) -> bool:
+    """Return whether a step would stall if the lab were not as it assumes."""
+    if step.waits or (step.gap is not None and step.gap.takes_time):
+        return True
+    for text in logical_lines(step.source):
+        magic = _LINE_MAGIC.match(text)
+        words = _words(magic[1]) if magic else []
+        line = _client_line(words)
+        if words[:2] == ["lab", "until"] or (line is not None and line.is_wait):
+            return True
+    return False
+
+
+def _words(command: str) -> list[str]:
+    try:
+        return shlex.split(command.replace("\\\n", " "), comments=True)
+    except ValueError:
+        return []
+
+
+def _client_line(words: list[str]) -> CommandLine | None:
+    from labkit.recording.command_line import CommandLine
+
+    return CommandLine(words) if words[1:] and words[0] in _CLIENTS else None

@@ -1,0 +1,85 @@
+"""`%lab again --up-to CELL`: bringing the lab to the state that one step assumes.
+
+This is the button on every card that reports a detour (`detours.py`). It first tries the cheap way:
+it takes back the learner's experiments, or runs the cells that they have just skipped. If that is
+impossible or does not suffice, it starts the part again and runs its cells above the step, with the
+learner's own answers. So one click always leads on.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Sequence
+
+from labkit.base.cell_phase import phase
+from labkit.base.errors import CommandError, InvalidParameter
+from labkit.outline.lesson import Step
+from labkit.tutor.attempt import Attempt
+from labkit.tutor.banner import notice, show
+from labkit.tutor.checker import Checker
+from labkit.tutor.detours import Detours, Repair
+from labkit.tutor.edited_files import keeping_file
+from labkit.tutor.part_change import enter_part
+from labkit.views.common.actions import run_command, terminal_environment
+
+__all__ = ["return_to"]
+
+
+def return_to(checker: Checker, cell_id: str) -> Step:
+    """Prepare the lab for the step with this ID, and return the step. Raises LabkitError."""
+    state, detours = checker.state, checker.verdicts.detours
+    step = next((step for step in state.lesson.steps if step.id == cell_id), None)
+    if step is None:
+        raise InvalidParameter(
+            f"cannot start again up to {cell_id!r}: chapter {state.lesson.number} has no such step",
+            hint="copy the command from the card, or leave out --up-to to start the whole part",
+        )
+    state.entry.enter(state.owner, needs_workdir=state.lesson.needs_workdir(step))
+    repair, is_ready, outcome = detours.repair(step), False, ""
+    if repair is Repair.UNDO:
+        is_ready = _undo_experiments(detours, Attempt(state.shell))
+        outcome = "That is undone."
+    elif repair is Repair.RUN_SKIPPED:
+        skipped = detours.skipped(step)
+        with contextlib.suppress(CommandError):
+            state.run_for_learner(skipped, solved=set())
+            is_ready = True
+        outcome = "What you skipped has run."
+    if not is_ready or detours.unmet_premise(step):
+        _start_again(checker, step)
+        outcome = f"Part {step.part} was started again, and its cells above this one have run."
+    checker.verdicts.begin_step()
+    show(notice(f"{outcome} Go on with this step."), {"labkit": {"ready": step.id}})
+    return step
+
+
+@phase("Undoing your experiment")
+def _undo_experiments(detours: Detours, world: Attempt) -> bool:
+    """Take back each experiment, the newest first. Return whether every command has worked."""
+    while experiments := detours.experiments:
+        for commands in experiments[-1].undo.values():
+            if not _run_all(commands, world):
+                return False
+        detours.experiments = experiments[:-1]
+    return True
+
+
+def _run_all(commands: Sequence[str], world: Attempt) -> bool:
+    for command in commands:
+        if command.startswith("%"):
+            status = world.run(command[1:]).exit_code
+        else:  # not as a magic, which would expand `{…}` in an object's name
+            status = run_command(command, terminal_environment()).status
+        if status:
+            return False
+    return True
+
+
+def _start_again(checker: Checker, step: Step) -> None:
+    state, steps = checker.state, checker.lesson.steps
+    solved = state.journal.done - state.journal.prepared
+    above = [other for other in steps[: steps.index(step)] if other.part == step.part]
+    with keeping_file(step):
+        enter_part(checker, step.part, again=True, shows_banner=False)
+        state.run_for_learner(above, solved=solved)
+        state.entry.enter(state.owner, needs_workdir=state.lesson.needs_workdir(step))
