@@ -7,6 +7,7 @@ from labkit import Box
 from labkit.checks import (
     Attempt,
     Chapter,
+    Premise,
     Verdict,
     expect,
     expect_all,
@@ -304,7 +305,16 @@ def _(world: Attempt) -> str | None:
 
 
 # A second container joins the network namespace of `sleeper`. Which processes does it see?
-step = chapter.step("shared network")
+def has_no_other_guest(world: Attempt) -> bool:
+    if world.find("guest") is None:
+        return True
+    return bool(world.inspect("guest")["HostConfig"]["NetworkMode"].startswith("container:"))
+
+
+step = chapter.step(
+    "shared network",
+    premises=[Premise("the name `guest` for its own container", has_no_other_guest)],
+)
 
 
 @step.outcome
@@ -368,12 +378,21 @@ step = chapter.step(
 
 
 @step.undo
-def _(world: Attempt) -> None:
+def _(world: Attempt) -> str | None:
     if world.read("host hostname") == "demo":
         world.read(f"host hostname {socket.gethostname()}")
-    world.run("docker rm -f sleeper demo")
-    world.read(START_SLEEPER)
+    world.run("docker rm -f demo")
+    sleeper = world.find("sleeper")
+    name = world.inspect("sleeper")["Config"]["Hostname"] if sleeper and sleeper.running else "demo"
+    is_replaced = name == "demo"
+    if is_replaced:
+        world.run("docker rm -f sleeper")
+        world.read(START_SLEEPER)
     world.variables["pid"] = world.inspect("sleeper")["State"]["Pid"]
+    if is_replaced:
+        return f"`sleeper` is a new container, with the PID {world.variables['pid']}."
+    world.read(f"host nsenter --target {{pid}} --uts hostname {name}")
+    return None
 
 
 @step.check(

@@ -362,7 +362,7 @@ step = chapter.step(
         r"stop\s+till": "`docker stop` sends SIGTERM. Read what this program does on that signal.",
         r"docker\s+exec.*\bcat\b": "`exec` needs a running container. `docker cp` does not.",
     },
-    undo=["rm -f orders", "docker rm -f till"],
+    undo=["rm -f orders"],
     right=[f"{QUIT}\n%docker container cp till:/tmp/orders ."],
     failing=[
         "%docker stop till\n%docker cp till:/tmp/orders orders",
@@ -372,9 +372,13 @@ step = chapter.step(
 
 
 @step.undo
-def _(world: Attempt) -> None:
+def _(world: Attempt) -> str | None:
+    if state_of(world, "till") == "running" and world.logs("till").count("ready") == 1:
+        return None
+    world.run("docker rm -f till")
     world.read(f"docker run -d --name till alpine sh -c '{TILL}'")
     world.read("lab until ready -- docker logs till")
+    return "`till` is a new container, and runs."
 
 
 def saved_orders(world: Attempt) -> str:
@@ -456,12 +460,6 @@ step = chapter.step(
             "its output with `$(…)`."
         ),
     },
-    undo=[
-        "docker rm -f job-a job-b job-c",
-        "docker run -d --name job-a --label stage=test alpine sleep 1d",
-        "docker run -d --name job-b --label stage=live alpine sleep 1d",
-        "docker create --name job-c --label stage=test alpine",
-    ],
     right=[
         "%docker kill job-a\n%docker container prune --force --filter label=stage=test",
         "%docker container ls --all --quiet -f label=stage=test | xargs docker rm --force",
@@ -471,6 +469,25 @@ step = chapter.step(
         "%docker rm -f --filter label=stage=test",
     ],
 )
+
+
+@step.undo
+def _(world: Attempt) -> str | None:
+    # The others keep their IDs, which the learner may have copied into the answer.
+    jobs = {
+        "job-a": "run -d --name job-a --label stage=test alpine sleep 1d",
+        "job-b": "run -d --name job-b --label stage=live alpine sleep 1d",
+        "job-c": "create --name job-c --label stage=test alpine",
+    }
+    replaced = []
+    for name, command in jobs.items():
+        state = state_of(world, name)
+        if state == "removed":
+            world.read(f"docker {command}")
+            replaced.append(f"`{name}`")
+        elif state == "exited" and command.startswith("run"):
+            world.read(f"docker start {name}")
+    return f"These are back, with new IDs: {', '.join(replaced)}." if replaced else None
 
 
 @step.check(

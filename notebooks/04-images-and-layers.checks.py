@@ -9,6 +9,7 @@ from tempfile import TemporaryDirectory
 from labkit.checks import (
     Attempt,
     Chapter,
+    Premise,
     Verdict,
     dig,
     expect,
@@ -129,7 +130,18 @@ def has_whiteout(world: Attempt) -> Verdict:
 
 
 # A container appends one byte to the 20 MB file from its image. How large is its writable …
-step = chapter.step("copy up")
+def changes_of_cut(world: Attempt) -> list[str]:
+    return world.read("docker diff cut").splitlines()
+
+
+HAS_FILM = Premise(
+    "`cut` to have the film", lambda world: "D /data/film" not in changes_of_cut(world)
+)
+HAS_COPY = Premise(
+    "`cut` to have its own copy of the film", lambda world: "C /data/film" in changes_of_cut(world)
+)
+
+step = chapter.step("copy up", premises=[HAS_FILM])
 
 
 @step.outcome
@@ -139,7 +151,7 @@ def _(world: Attempt) -> str | None:
 
 
 # Now `cut` deletes the film. How much disk space does that free?
-step = chapter.step("delete copy")
+step = chapter.step("delete copy", premises=[HAS_COPY])
 
 
 @step.outcome

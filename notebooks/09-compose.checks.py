@@ -202,13 +202,19 @@ step = chapter.step(
 
 
 @step.undo
-def _(world: Attempt) -> None:
-    world.run("docker rm -f -v web redis")
-    world.run("docker volume rm -f {volume}")
+def _(world: Attempt) -> str | None:
+    # What is left keeps its ID, which the learner may have copied into the answer.
     world.run("docker network create app")
-    world.read("docker run -d --name redis --network app -v /data redis:8")
-    world.read("docker run -d --name web --network app -p {port}:8080 shop:1")
-    world.variables["volume"] = world.inspect("redis")["Mounts"][0]["Name"]
+    sentence = None
+    if world.find("redis") is None:
+        world.run("docker volume rm -f {volume}")
+        world.read("docker run -d --name redis --network app -v /data redis:8")
+        world.variables["volume"] = world.inspect("redis")["Mounts"][0]["Name"]
+        sentence = f"`redis` is a new container, with the volume `{world.variables['volume']}`."
+    if world.find("web") is None:
+        world.read("docker run -d --name web --network app -p {port}:8080 shop:1")
+    world.run("docker start redis web")
+    return sentence
 
 
 @step.check(title="The containers web and redis are gone", wrong=["%docker stop web redis"])

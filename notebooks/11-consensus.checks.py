@@ -7,6 +7,7 @@ from itertools import pairwise, product
 from labkit.checks import (
     Attempt,
     Chapter,
+    Premise,
     Verdict,
     Wait,
     eventually,
@@ -496,12 +497,41 @@ def roles_and_terms(world: Attempt) -> dict[str, tuple[str, int]]:
     return {name: (role, int(term)) for name, role, term in rows}
 
 
+def cut_links(world: Attempt) -> set[frozenset[str]]:
+    return {frozenset((wire["from"], wire["to"])) for wire in world.chaos()["wires"]}
+
+
+def managers_off(world: Attempt) -> list[str]:
+    return [manager["name"] for manager in world.raft() if not manager["up"]]
+
+
+def has_lost_one_link_of_leader(world: Attempt) -> bool:
+    def has_one_leader() -> Verdict:
+        return expect_equal([row["ROLE"] for row in world.rows("lab raft")].count("leader"), 1)
+
+    links = cut_links(world)
+    if len(links) != 1 or not eventually(has_one_leader, 10).passed:
+        return False
+    return any(
+        row["ROLE"] == "leader" and row["NAME"] in min(links) for row in world.rows("lab raft")
+    )
+
+
+NONE_PAUSED = Premise(
+    "no manager to be paused", lambda world: not any(m.get("paused") for m in world.raft())
+)
+ALL_RUN = Premise("all three managers to run", lambda world: not managers_off(world))
+ONE_IS_OFF = Premise("one manager to be off", lambda world: len(managers_off(world)) == 1)
+ALL_LINKS_WORK = Premise("all links to work", lambda world: not cut_links(world))
+HEALTHY = [ALL_RUN, NONE_PAUSED, ALL_LINKS_WORK]
+
 chapter.step("three managers", waits=[FOR_LEADER_AND_TWO_FOLLOWERS.after_cell()])
 
 
 # The leader of three managers crashes. What happens?
 step = chapter.step(
     "leader crash",
+    premises=HEALTHY,
     waits=[
         FOR_LEADER_AND_TWO_FOLLOWERS.before_line("kill leader"),
         Wait("the election", "lab raft", until=" leader ", timeout_s=30).before_line("--short"),
@@ -519,12 +549,17 @@ def _(world: Attempt) -> str | None:
     return "another manager becomes leader, in the same term"
 
 
-chapter.step("restart managers", waits=[FOR_LEADER_AND_TWO_FOLLOWERS.before_line("--short")])
+chapter.step(
+    "restart managers",
+    premises=[ONE_IS_OFF, NONE_PAUSED, ALL_LINKS_WORK],
+    waits=[FOR_LEADER_AND_TWO_FOLLOWERS.before_line("--short")],
+)
 
 
 # You cut the link between the leader and one of its two followers. What does the leader do?
 step = chapter.step(
     "broken link",
+    premises=HEALTHY,
     waits=[
         FOR_LEADER_AND_TWO_FOLLOWERS.before_line("follower ="),
         Wait(
@@ -544,8 +579,12 @@ def _(world: Attempt) -> str | None:
 # A partition isolates the leader from both followers. Which manager is the leader a moment …
 step = chapter.step(
     "isolated leader",
+    premises=[
+        ALL_RUN,
+        NONE_PAUSED,
+        Premise("the leader to have lost exactly one link", has_lost_one_link_of_leader),
+    ],
     waits=[
-        FOR_LEADER_AND_TWO_FOLLOWERS.before_line("partition"),
         # A follower can time out first. The old leader is the one that has voted for itself.
         Wait(
             "the isolated manager to time out",
@@ -571,12 +610,17 @@ def _(world: Attempt) -> str | None:
     return "only one of the other two"
 
 
-chapter.step("heal", waits=[FOR_LEADER_AND_TWO_FOLLOWERS.before_line("--short")])
+chapter.step(
+    "heal",
+    premises=[ALL_RUN, NONE_PAUSED],
+    waits=[FOR_LEADER_AND_TWO_FOLLOWERS.before_line("--short")],
+)
 
 
-# Two managers crash, and only `manager-1` keeps running. Is it the leader a moment later?
+# Two managers crash, and only the third keeps running. Is it the leader a moment later?
 step = chapter.step(
     "lone manager",
+    premises=HEALTHY,
     waits=[
         FOR_LEADER_AND_TWO_FOLLOWERS.before_line("kill manager-2"),
         Wait(
@@ -607,34 +651,44 @@ step = chapter.step(
         ),
         "resume": "resume continues a paused node. A crashed node must be started again.",
     },
-    undo=[
-        "lab chaos heal",
-        "lab nodes start manager-1",
-        "lab chaos kill manager-2",
-        "lab chaos kill manager-3",
-    ],
+    premises=[NONE_PAUSED, ALL_LINKS_WORK],
     right=["%lab nodes start manager-3"],
     failing=["%lab chaos restart leader", "%lab chaos resume manager-2"],
 )
 
 
+def crashed_pair(world: Attempt) -> list[str]:
+    """Return the two managers that last crashed one after the other, if any did."""
+    for first, second in reversed(list(pairwise(world.chaos()["log"]))):
+        if first["action"] == second["action"] == "kill" and first["nodes"] != second["nodes"]:
+            return sorted(first["nodes"] + second["nodes"])
+    return []
+
+
 @step.undo
-def _(world: Attempt) -> None:
-    # If `manager-1` was the leader, it keeps that role until it has missed the others.
+def _(world: Attempt) -> str | None:
+    crashed = crashed_pair(world)
+    if cut_links(world):
+        world.run("lab chaos heal")
+    if not crashed or sorted(managers_off(world)) == crashed:
+        return None
+    world.run("lab nodes start manager-1 manager-2 manager-3")
+    for name in crashed:
+        world.run(f"lab chaos kill {name}")
+
+    # If the third was the leader, it keeps that role until it has missed the others.
     def has_no_leader() -> Verdict:
         roles = [row["ROLE"] for row in world.rows("lab raft")]
         return expect("leader" not in roles, expected="no leader", found=", ".join(roles))
 
     eventually(has_no_leader, 30)
+    return f"`{crashed[0]}` and `{crashed[1]}` are off again."
 
 
 @step.check(title="A quorum of managers is running", wrong=["%lab chaos heal"])
 def has_quorum(world: Attempt) -> Iterator[Verdict]:
     running = sum(manager["up"] for manager in world.raft())
-    has_crashed = any(
-        first["action"] == second["action"] == "kill" and first["nodes"] != second["nodes"]
-        for first, second in pairwise(world.chaos()["log"])
-    )
+    has_crashed = bool(crashed_pair(world))
     yield expect(
         has_crashed,
         expected="two crashed managers before your answer",

@@ -9,6 +9,7 @@ from typing import Any
 from labkit.checks import (
     Attempt,
     Chapter,
+    Premise,
     Verdict,
     Wait,
     eventually,
@@ -217,21 +218,41 @@ def _(world: Attempt) -> str | None:
     return "a new task with a new container" if has_failed and len(used) == 5 else None
 
 
-# `web` has five replicas, one of them on `worker-1`. That node loses power, so four nodes …
+def stopped_nodes(world: Attempt) -> list[str]:
+    return [row["NAME"] for row in world.rows("lab nodes ls") if row["STATUS"] != "running"]
+
+
+def has_task_on_each_node(world: Attempt) -> bool:
+    nodes = world.read("docker service ps -f desired-state=running --format {{.Node}} web")
+    return len(set(nodes.split())) == 5
+
+
+ALL_NODES_RUN = Premise("all five nodes to run", lambda world: not stopped_nodes(world))
+ALL_LINKS_WORK = Premise("all links to work", lambda world: not world.chaos()["wires"])
+ONE_WORKER_IS_OFF = Premise(
+    "one worker to be off", lambda world: stopped_nodes(world) in (["worker-1"], ["worker-2"])
+)
+FOR_ALL_NODES = Wait("all nodes to be Ready", "docker node ls", until=" Ready ", count=5)
+
+# `web` has five replicas, one on each node. A worker loses power, so four nodes …
 step = chapter.step(
     "kill worker",
+    premises=[
+        ALL_NODES_RUN,
+        ALL_LINKS_WORK,
+        Premise("a task of `web` on each node", has_task_on_each_node),
+    ],
     waits=[
+        FOR_ALL_NODES,
         Wait(
-            "the leader to miss the heartbeats of worker-1",
-            "docker node ls",
-            until="worker-1 +Down",
+            "the leader to miss the worker's heartbeats", "docker node ls", until=r"worker-\d +Down"
         ).before_line("service ps"),
         Wait(
             "the task to be replaced",
-            "docker service ps -f desired-state=running web",
-            until=r"(manager-\d|worker-2) +Running +Running",
-            count=5,
+            "docker service ps -f desired-state=shutdown web",
+            until=r"worker-\d +Shutdown +Running",
         ).before_line("service ps"),
+        FOR_TASKS_OF_WEB_TO_RUN.before_line("service ps"),
     ],
 )
 
@@ -242,17 +263,19 @@ def nodes_of_running_tasks(world: Attempt) -> list[str]:
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    used = [node for node in nodes_of_running_tasks(world) if node != "worker-1"]
-    return {4: "four, until worker-1 is back", 5: "five, on the four nodes"}.get(len(used))
+    dead = world.search(r"(?m)^kill (worker-\d)")[1]
+    used = [node for node in nodes_of_running_tasks(world) if node != dead]
+    return {4: "four, until that worker is back", 5: "five, on the four nodes"}.get(len(used))
 
 
-# `worker-1` is switched on, and is Ready again. Where do the five tasks run now?
+# A worker that was off for a while is Ready again. What happens to the tasks of `web`?
 step = chapter.step(
     "worker returns",
+    premises=[ONE_WORKER_IS_OFF, ALL_LINKS_WORK],
     waits=[
-        Wait("worker-1 to be Ready", "docker node ls", until="worker-1 +Ready").before_line(
-            "service ps"
-        )
+        FOR_TASKS_OF_WEB_TO_RUN,
+        FOR_ALL_NODES.before_line("service ps"),
+        FOR_TASKS_OF_WEB_TO_RUN.before_line("service ps"),
     ],
 )
 
@@ -262,11 +285,16 @@ def _(world: Attempt) -> str | None:
     used = nodes_of_running_tasks(world)
     if len(used) != 5:
         return None
-    return "on all five nodes again" if "worker-1" in used else "where they were"
+    return "one of them moves to that worker" if len(set(used)) == 5 else "they stay where they are"
+
+
+chapter.step("forced update", premises=[ALL_NODES_RUN, ALL_LINKS_WORK], waits=[FOR_ALL_NODES])
 
 
 step = chapter.step(
     "Task 12.2",
+    premises=[ALL_NODES_RUN, ALL_LINKS_WORK],
+    waits=[FOR_ALL_NODES],
     hint="Search the options: `%docker service create --help | grep -i mode`.",
     mistakes={
         "--replicas": (
@@ -710,10 +738,22 @@ def is_worker(world: Attempt) -> Verdict:
 STATE_OF_MANAGER_2 = "docker --context manager-2 info -f '{{.Swarm.LocalNodeState}}'"
 FOR_A_LEADER = Wait("a leader", "docker node ls", until="Leader", timeout_s=30)
 
-chapter.step("locked manager", waits=[FOR_A_LEADER.before_line("node ls")])
+
+def are_others_unlocked(world: Attempt) -> bool:
+    return {"manager-1", "manager-3"} <= {member["name"] for member in world.raft() if member["up"]}
+
+
+# With autolock, switching a manager on again does not undo its crash.
+OTHERS_UNLOCKED = Premise("`manager-1` and `manager-3` to run, unlocked", are_others_unlocked)
+
+chapter.step(
+    "locked manager", premises=[OTHERS_UNLOCKED], waits=[FOR_A_LEADER.before_line("node ls")]
+)
+chapter.step("autolock off", premises=[OTHERS_UNLOCKED])
 
 step = chapter.step(
     "Task 12.5",
+    premises=[OTHERS_UNLOCKED],
     hint="Join the two commands with `|`. Only the second goes to `manager-2`.",
     waits=[FOR_A_LEADER],
     undo=["lab chaos kill manager-2", "lab chaos restart manager-2"],

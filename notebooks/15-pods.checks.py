@@ -10,6 +10,7 @@ import yaml
 from labkit.checks import (
     Attempt,
     Chapter,
+    Premise,
     Verdict,
     Wait,
     dig,
@@ -197,8 +198,14 @@ def _(world: Attempt) -> str | None:
 
 
 # Gap: %kubectl label ____
+PICKY_EXISTS = Premise(
+    "the Pod `picky`", lambda world: "deletionTimestamp" not in world.pod("picky")["metadata"]
+)
+chapter.step("pod events", premises=[PICKY_EXISTS])
+
 step = chapter.step(
     "node label",
+    premises=[PICKY_EXISTS],
     hint="Give the type and the name of the object, then `KEY=VALUE`. `%kubectl get nodes` "
     "shows the name.",
     mistakes={
@@ -231,6 +238,7 @@ def labels_node(world: Attempt) -> Iterator[Verdict]:
 # You delete the Pod. Does a control loop recreate it?
 step = chapter.step(
     "deleted pod",
+    premises=[PICKY_EXISTS],
     waits=[
         Wait("the Pod to stop", "kubectl get pods", until="Terminating", count=0).before_line(
             "get pods"

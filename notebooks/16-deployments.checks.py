@@ -8,6 +8,7 @@ from typing import Any
 from labkit.checks import (
     Attempt,
     Chapter,
+    Premise,
     Verdict,
     Wait,
     dig,
@@ -73,18 +74,69 @@ def expect_completions(world: Attempt, job: str, count: int) -> Verdict:
 
 
 # %kubectl get rs,pods
-chapter.step(
-    "replicaset",
-    waits=[Wait("the Pods to start", "kubectl get rs shop", until="3 +3 +3")],
-)
+FOR_THREE_PODS = Wait("the Pods to start", "kubectl get rs shop", until="3 +3 +3")
+chapter.step("replicaset", waits=[FOR_THREE_PODS])
 
 
 POD_TO_STOP = Wait(
     "the Pod to stop", "kubectl get pods", until="Terminating|Completed|Error", count=0
 )
 
+
+def replicas(world: Attempt) -> list[Any]:
+    """Return the Pods that the ReplicaSet counts."""
+    counted = []
+    for pod in world.objects("pods"):
+        is_selected = dig(pod, "metadata", "labels", "app", default="") == "shop"
+        if is_selected and "deletionTimestamp" not in pod["metadata"]:
+            counted.append(pod)
+    return counted
+
+
+def board(world: Attempt) -> tuple[int, int, int]:
+    """Return how many Pods the ReplicaSet wants, has on nodes, and has without a node."""
+    pods = replicas(world)
+    assigned = sum("nodeName" in pod["spec"] for pod in pods)
+    desired = world.object("replicasets.apps", "shop")["spec"]["replicas"]
+    return desired, assigned, len(pods) - assigned
+
+
+def is_manual(world: Attempt) -> bool:
+    return "labkit-manual-control" in world.read("kubectl get leases -n kube-system -o name")
+
+
+def is_tainted(world: Attempt) -> bool:
+    return "out-of-service" in world.read("kubectl get node kube-2 -o jsonpath={.spec.taints}")
+
+
+def lacks_a_pod(world: Attempt) -> bool:
+    desired, assigned, waiting = board(world)
+    return assigned < desired and not waiting
+
+
+def manual(need: str, counts: tuple[int, int, int]) -> list[Premise]:
+    """Return the premises of a move: the controllers are off, and `board` has these counts."""
+    return [CONTROLLERS_OFF, Premise(need, lambda world: board(world) == counts)]
+
+
+CONTROLLERS_OFF = Premise("the controllers to be off", is_manual)
+CONTROLLERS_ON = Premise("the controllers to be on", lambda world: not is_manual(world))
+LACKS_A_POD = Premise("a Pod to be missing, and none to wait for a node", lacks_a_pod)
+KUBE_2_IS_OUT = Premise("`kube-2` to be out of service", is_tainted)
+KUBE_2_IS_IN = Premise("`kube-2` to be in service", lambda world: not is_tainted(world))
+
+chapter.step("manual create", premises=manual("two of three Pods to be left", (3, 2, 0)))
+chapter.step("manual bind", premises=manual("three Pods, one of them without a node", (3, 2, 1)))
+chapter.step("night", premises=manual("all three Pods to be on nodes", (3, 3, 0)))
+chapter.step("dead node", premises=[CONTROLLERS_OFF, LACKS_A_POD])
+chapter.step("manual repair", premises=[CONTROLLERS_OFF, KUBE_2_IS_OUT, LACKS_A_POD])
+
 # The API server and the kubelets still work. What replaces the Pod?
-step = chapter.step("unnoticed loss", waits=[POD_TO_STOP.before_line("get pods -l")])
+step = chapter.step(
+    "unnoticed loss",
+    premises=manual("all three Pods to be on nodes", (3, 3, 0)),
+    waits=[POD_TO_STOP.before_line("get pods -l")],
+)
 
 
 @step.outcome
@@ -95,12 +147,17 @@ def _(world: Attempt) -> str | None:
     return "nothing" if "deleted" in world.output and len(listed) < 3 else None
 
 
-chapter.step("manual delete", waits=[POD_TO_STOP.after_cell()])
+chapter.step(
+    "manual delete",
+    premises=manual("three Pods, where two are wanted", (2, 3, 0)),
+    waits=[POD_TO_STOP.after_cell()],
+)
 
 
 # Gap: %kubectl label --overwrite pod {suspect} ____
 step = chapter.step(
     "relabel pod",
+    premises=[CONTROLLERS_OFF, Premise("a Pod on a node", lambda world: board(world)[1])],
     hint="Which label makes the Pod match the selector? `%kubectl label --help` shows the syntax.",
     mistakes={
         r"^(?!app)\w+=": (
@@ -127,6 +184,7 @@ def leaves_selector(world: Attempt) -> Verdict:
 
 chapter.step(
     "busy day",
+    premises=[CONTROLLERS_OFF, KUBE_2_IS_OUT],
     waits=[
         Wait(
             "the first change", "kubectl get rs shop -o jsonpath={.spec.replicas}", until="^[^3]"
@@ -140,7 +198,7 @@ chapter.step(
 
 
 # You delete all three Pods. Which Pods exist a moment later?
-step = chapter.step("deleted pods", waits=[POD_TO_STOP])
+step = chapter.step("deleted pods", premises=[CONTROLLERS_ON], waits=[POD_TO_STOP, FOR_THREE_PODS])
 
 
 @step.outcome
@@ -155,12 +213,15 @@ def _(world: Attempt) -> str | None:
 # Which version do the ReplicaSet's three Pods run afterwards?
 step = chapter.step(
     "replicaset image",
+    premises=[CONTROLLERS_ON],
     waits=[
+        POD_TO_STOP,
+        FOR_THREE_PODS,
         Wait(
             "the controller to see the change",
             "kubectl get rs shop -o jsonpath={.metadata.generation}/{.status.observedGeneration}",
             until=r"^(\d+)/\1$",
-        ).before_line("get pods")
+        ).before_line("get pods"),
     ],
 )
 
@@ -170,11 +231,12 @@ def _(world: Attempt) -> str | None:
     return "version 1" if world.output.count("shop:1") == 3 else None
 
 
-DELETE_ONE = "%kubectl delete $(kubectl get pods -l app=shop -o name | head -n 1)"
+DELETE_ALL = "%kubectl delete pods -l app=shop --now"
 SCALE_UP = "%kubectl scale rs/shop --replicas 4"
 
 step = chapter.step(
     "Task 16.1",
+    premises=[CONTROLLERS_ON],
     hint="Which version does a Pod get that the controller creates now? And what are the two "
     "ways to make it create one?",
     mistakes={
@@ -183,7 +245,8 @@ step = chapter.step(
     },
     right=[
         (
-            "%kubectl set image $(kubectl get pods -l app=shop -o name | head -n 1) web=shop:2\n"
+            "%kubectl set image $(kubectl get pods -l app=shop -o name "
+            "--sort-by=.spec.containers[0].image | sed -n 3p) web=shop:2\n"
             '%kubectl patch replicaset shop -p "spec: {replicas: 4}"'
         )
     ],
@@ -192,19 +255,16 @@ step = chapter.step(
 
 
 def replica_images(world: Attempt) -> list[str]:
-    """Return the image of each Pod that the ReplicaSet counts."""
-    images = []
-    for pod in world.objects("pods"):
-        is_selected = dig(pod, "metadata", "labels", "app") == "shop"
-        if is_selected and "deletionTimestamp" not in pod["metadata"]:
-            images.append(pod["spec"]["containers"][0]["image"])
-    return sorted(images)
+    return sorted(pod["spec"]["containers"][0]["image"] for pod in replicas(world))
 
 
 @step.undo
-def _(world: Attempt) -> None:
-    if replica_images(world) == ["shop:1"] * 3:
-        return
+def _(world: Attempt) -> str | None:
+    # A second try may name a Pod on the screen, so those stay for as long as it can succeed.
+    images = replica_images(world)
+    template = world.object("replicasets.apps", "shop")["spec"]["template"]["spec"]
+    if images.count("shop:1") >= 2 and template["containers"][0]["image"] == "shop:2":
+        return None
     world.run("kubectl set image rs/shop web=shop:1")
     world.run("kubectl scale rs/shop --replicas 3")
     wait_for_controller(world, "rs/shop")
@@ -212,9 +272,15 @@ def _(world: Attempt) -> None:
     world.run("kubectl wait --for=jsonpath={.status.readyReplicas}=3 rs/shop --timeout=60s")
     world.run("kubectl set image rs/shop web=shop:2")
     wait_for_controller(world, "rs/shop")
+    return (
+        "It had left no way to two Pods of version 1, so there are three new ones, with new names."
+    )
 
 
-@step.check(title="the ReplicaSet shop asks for four replicas", wrong=[DELETE_ONE])
+@step.check(
+    title="the ReplicaSet shop asks for four replicas",
+    wrong=[f"{DELETE_ALL}\n%kubectl scale rs/shop --replicas 3"],
+)
 def has_four_replicas(world: Attempt) -> Verdict:
     replicas = world.object("replicasets.apps", "shop")["spec"]["replicas"]
     return expect_equal(replicas, 4, hint="`--replicas` takes the new total.")
@@ -227,7 +293,7 @@ def has_four_replicas(world: Attempt) -> Verdict:
         "The controller creates a Pod whenever it counts too few, whatever the reason.",
         "Scaling gives you one new Pod. For the second, one old Pod must go.",
     ),
-    wrong=[SCALE_UP, f"%kubectl delete pods -l app=shop --now\n{SCALE_UP}"],
+    wrong=[SCALE_UP, f"{DELETE_ALL}\n{SCALE_UP}"],
 )
 def is_half_updated(world: Attempt) -> Verdict:
     images = replica_images(world)
@@ -263,6 +329,7 @@ spec:
 
 step = chapter.step(
     "first deployment",
+    premises=[KUBE_2_IS_IN],
     hint="A Deployment has the `apiVersion` and the fields of the ReplicaSet in part 1.",
     mistakes={"apiVersion: *v1": "Deployments are in the API group `apps`: write `apps/v1`."},
     right=[SHOP.replace("name: http, ", "")],
@@ -365,11 +432,12 @@ step = chapter.step(
 
 
 @step.undo
-def _(world: Attempt) -> None:
+def _(world: Attempt) -> str:
     world.run("kubectl rollout resume deployment/shop")
     for image in ("shop:2", "shop:22"):  # restore the order of the revisions
         world.run(f"kubectl set image deployment/shop shop={image}")
         wait_for_controller(world, "deployment/shop")
+    return "The rollout of `shop:22` is stuck again, and the revisions have new numbers."
 
 
 @step.check(
@@ -396,7 +464,9 @@ step = chapter.step(
 
 
 @step.undo
-def _(world: Attempt) -> None:
+def _(world: Attempt) -> str | None:
+    if shop_container(world)["image"] == "shop:2" and not shop_spec(world).get("paused"):
+        return None
     world.run("kubectl rollout resume deployment/shop")
     world.run("kubectl set image deployment/shop shop=shop:2")
     world.run("kubectl rollout status deployment/shop --timeout=30s")
@@ -405,6 +475,7 @@ def _(world: Attempt) -> None:
         if "shop:1" in row.split():
             name = row.split()[0]
             world.run(f"kubectl annotate --overwrite rs {name} deployment.kubernetes.io/revision=1")
+    return "The Pods run version 2 again, and version 1 is still revision 1."
 
 
 @step.check(

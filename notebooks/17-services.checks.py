@@ -9,6 +9,7 @@ from typing import Any
 from labkit.checks import (
     Attempt,
     Chapter,
+    Premise,
     Verdict,
     Wait,
     dig,
@@ -115,6 +116,13 @@ def route_spec(world: Attempt) -> Any:
     return world.object("httproutes.gateway.networking.k8s.io", "rolls")["spec"]
 
 
+FOR_TWO_SERVERS = Wait(
+    "two Pods of prices to be ready",
+    "kubectl get pods -l app=prices -o jsonpath={..deletionTimestamp}{..containerStatuses..ready}",
+    until="^true true$",
+)
+
+
 # -- Part 17.1 ------------------------------------------------------------------------------------
 
 
@@ -176,12 +184,13 @@ chapter.step(
 step = chapter.step(
     "frozen endpoint",
     waits=[
+        FOR_TWO_SERVERS,
         Wait(
             "the EndpointSlice controller",
             "kubectl get endpointslices -l kubernetes.io/service-name=prices -o "
             "jsonpath={..conditions.ready}",
             until="false",
-        ).before_line("%kubectl get endpointslices -l kubernetes.io/ser")
+        ).before_line("%kubectl get endpointslices -l kubernetes.io/ser"),
     ],
 )
 
@@ -194,6 +203,18 @@ def _(world: Attempt) -> str | None:
 
 
 # %kubectl patch service prices -p "spec: {selector: {app: price}}"
+chapter.step(
+    "thawed endpoint",
+    premises=[
+        Premise(
+            "the frozen Pod",
+            lambda world: (
+                "deletionTimestamp" not in world.pod(str(world.variables["frozen"]))["metadata"]
+            ),
+        )
+    ],
+)
+
 chapter.step(
     "break selector",
     waits=[
@@ -339,12 +360,13 @@ chapter.step(
 chapter.step(
     "replaced endpoint",
     waits=[
+        FOR_TWO_SERVERS,
         Wait(
             "the new Pod to be ready",
             "kubectl get pods -l app=prices",
             until="1/1 +Running",
             count=2,
-        ).after_cell()
+        ).after_cell(),
     ],
 )
 

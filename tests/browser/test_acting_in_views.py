@@ -137,15 +137,16 @@ def test_a_task_moves_when_its_node_is_switched_off_in_the_view(browser, lab):
     with Learner(browser, lab, path) as learner:
         learner.wait_for_notebook(path)
         learner.run(r'learn\("12.2')
+        learner.run("worker-2 kill")
         learner.run("^%lab view cluster")
         dock = learner.page.locator(".lk-dock")
         dock.get_by_text("5 of 5 run").wait_for()
-        dock.locator("svg").get_by_text("worker-1", exact=True).click()
+        dock.locator("svg").get_by_text("worker-2", exact=True).click()  # the cell has worker-1
         assert_fits(learner, "cluster-before")
         predict(learner, "has five replicas", "five, on the four nodes")
         dock.get_by_role("button", name="Switch off").click()
         see_in_lesson(learner, "as you predicted")
-        dock.locator(".lk-changed", has_text="← worker-1").wait_for()
+        dock.locator(".lk-changed", has_text="← worker-2").wait_for()
         assert_fits(learner, "cluster-moved")
         assert audit(dock.locator(".lkfr")) == []
 
@@ -160,7 +161,7 @@ def test_a_task_moves_when_its_node_is_switched_off_in_the_view(browser, lab):
         causes = ["The lab reports", "Down, because", "created a", "scheduler", "An agent started"]
         assert all(map(str.__contains__, sentences, causes)), json.dumps(sentences, indent=1)
 
-        predict(learner, "is Ready again", "where they were")
+        predict(learner, "is Ready again", "they stay where they are")
         dock.get_by_role("button", name="Switch on").click()
         see_in_lesson(learner, "gets no task")
         assert_fits(learner, "cluster-returned")

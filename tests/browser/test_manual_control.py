@@ -60,10 +60,11 @@ def test_the_learner_makes_each_move_in_the_view(browser):
         learner.act("Create a Pod")
         learner.expect("A Pending Pod counts too")
         learner.choose_pod("Pending")
-        learner.act("Assign to kube-2")
+        learner.view.get_by_role("button", name="Assign to kube-1").dblclick(delay=150)
         learner.expect("counts 3, 3 ready", "started a real container")
 
-        learner.run("--replicas 2")
+        for _ in range(2):  # the text, and then the cell that scales: neither presses Delete
+            learner.page.keyboard.press("Shift+Enter")
         learner.expect("wants 2, counts 3")
         learner.choose_pod("Running")
         learner.act("Delete")
