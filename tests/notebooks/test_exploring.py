@@ -1,0 +1,20 @@
+"""Seeded walks of the learner whose moves nobody has scripted (explorer.py)."""
+
+import pytest
+
+from tests.support.seed import SEED
+
+from .explorer import explore_seeds, parts_with_views
+
+pytestmark = pytest.mark.namespaces
+
+
+@pytest.mark.long
+def test_one_click_leads_on_from_any_move():
+    assert not explore_seeds(["04.2", "15.2", "16.1"], range(SEED, SEED + 3), lambda text: None)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("place", sorted(set(parts_with_views())))
+def test_each_part_with_a_view_survives_a_walk(place):
+    assert not explore_seeds([place], [SEED], lambda text: None)
