@@ -27,6 +27,7 @@ from __future__ import annotations
 import hashlib
 import math
 import os
+import re
 import tomllib
 from collections.abc import Mapping
 from contextlib import suppress
@@ -66,6 +67,8 @@ _CACHES = frozenset({"__pycache__", ".ipynb_checkpoints", ".git", ".DS_Store", H
 _DISTINCTIVE_LENGTH = 20
 _MIN_MATCH_RATIO = 0.3
 
+_RELEASE_SAMPLE = re.compile(r"""\bsample\(["']release["']\)""")
+
 _NAMES = (list, 'a list of texts, such as ["a", "b"]')
 _KEYS: dict[str, tuple[Any, str]] = {
     "title": (str, "a text in quotes"),
@@ -97,6 +100,17 @@ def _check_types(table: Mapping[str, Any], name: str) -> None:
             or not all(isinstance(item, str) for item in items)
         ):
             raise InvalidParameter(f"{name}: {key} cannot be {value!r}", hint=f"give {expected}")
+
+
+def _images(table: Mapping[str, Any], folder: Path) -> tuple[str, ...]:
+    """Return the images that an exercise's submissions need."""
+    images = [*table.get("images", ()), *table.get("packages", ())]
+    # In 0.8.0 this sample ran registry:2, so the exercises of that time list only that version.
+    if "registry:2" in images:
+        cells = read_notebook(folder / f"{folder.name}.ipynb").code
+        if any(_RELEASE_SAMPLE.search(cell.source) for cell in cells):
+            images.append("registry:3")
+    return tuple(dict.fromkeys(images))
 
 
 @dataclass(frozen=True, slots=True)
@@ -202,7 +216,7 @@ class Exercise:
             name=folder.name,
             title=str(table.get("title", folder.name)),
             minutes=int(table.get("minutes", 30)),
-            images=tuple(dict.fromkeys([*table.get("images", ()), *table.get("packages", ())])),
+            images=_images(table, folder),
             packages=table.get("packages", {}),
             needs=tuple(map(str, table.get("needs", ()))),
             lab=bool(table.get("lab", True)),

@@ -346,8 +346,8 @@ def test_a_student_keeps_their_variant_and_their_marks_in_mid_incident(
     assert model["variant"] in row.values()
 
 
-def assert_full_marks(folder, python):
-    labkit("grade 25 --submissions submissions --out grades", python, folder)
+def assert_full_marks(folder, python, exercise="25"):
+    labkit(f"grade {exercise} --submissions submissions --out grades", python, folder)
     [row] = csv.DictReader((folder / "grades/grades.csv").read_text("utf-8-sig").splitlines())
     assert float(row["score"]) == float(row["max"]) > 0
 
@@ -375,10 +375,27 @@ def test_the_course_that_the_release_generated_is_published_again_unchanged(rele
 
 
 @pytest.fixture(scope="module", params=LAST_TWO)
-def published(request, tmp_path_factory):
+def release_clone(request, tmp_path_factory):
+    return clone_at(LAST_TWO[request.param], tmp_path_factory.mktemp("release"))
+
+
+@pytest.mark.timeout(1500)
+@pytest.mark.parametrize("name", sorted(path.name for path in ROOT.glob("exercises/[0-9]*")))
+def test_a_released_exercise_gives_its_solution_full_marks(release_clone, name, tmp_path):
+    """The home is new, so the grader has only the images that the release's own files ask for."""
+    if name == "24-control-plane" and not installed_programs():
+        pytest.skip("needs etcd and kube-apiserver")
+    exercise = shutil.copytree(release_clone / "exercises" / name, tmp_path / "exercises" / name)
+    (tmp_path / "submissions").mkdir()
+    shutil.copy(exercise / "solution.ipynb", "submissions/ada.ipynb")
+    assert_full_marks(tmp_path, sys.executable, exercise)
+
+
+@pytest.fixture(scope="module")
+def published(release_clone, tmp_path_factory):
     """The whole course, as one of the last two releases publishes it."""
     folder = tmp_path_factory.mktemp("published")
-    python = install(clone_at(LAST_TWO[request.param], folder / "release"))
+    python = install(release_clone)
     with temporary_lab() as environment, pytest.MonkeyPatch.context() as patch:
         for name in ("LABKIT_HOME", "LABKIT_RUN"):
             patch.setenv(name, environment[name])

@@ -127,7 +127,7 @@ RELEASE = [
     *map(lessons, SETTINGS),
     Part("readme", pytest("readme", workers=0), unread=MANUAL + OTHER_TESTS),
     Part("recorded", pytest(RECORDED)),
-    *shards(2, Part("upgrade", pytest(UPGRADE), unread=PROSE + OTHER_TESTS)),
+    *shards(4, Part("upgrade", pytest(UPGRADE), unread=PROSE + OTHER_TESTS)),
     *shards(3, Part("variants", pytest(VARIANTS), unread=NOT_FOR_LABS)),
     *shards(4, Part("variant-marks", pytest(VARIANT_MARKS), unread=PROSE + OTHER_TESTS)),
     *shards(2, Part("answers", pytest(ANSWERS), unread=PROSE + OTHER_TESTS)),

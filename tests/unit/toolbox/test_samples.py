@@ -1,5 +1,7 @@
 """The sample applications, and the behaviour of the shop that the lessons rely on."""
 
+import re
+import shutil
 import socket
 import subprocess
 import sys
@@ -10,7 +12,9 @@ import pytest
 
 import labkit
 from labkit.base.errors import NotFound
+from labkit.judging.exercise import Exercise
 from labkit.toolbox.samples import SAMPLES
+from tests.notebooks.recorded_answers import exercise_directory
 
 
 @contextmanager
@@ -49,6 +53,31 @@ def test_a_second_copy_keeps_edits_and_restores_missing_files(tmp_path, monkeypa
     assert (tmp_path / "shop/Dockerfile").read_text().startswith("FROM")
     with pytest.raises(NotFound):
         labkit.sample("..")
+
+
+def test_the_samples_run_the_images_that_released_exercises_list():
+    """The grader has only the listed images, so another image needs a sample with another name."""
+    images = set()
+    for path in [*SAMPLES.rglob("Dockerfile"), *SAMPLES.rglob("*.yaml")]:
+        for image in re.findall(r"(?m)^(?:FROM| *image:) (\w\S+)", path.read_text()):
+            images.add(f"{path.relative_to(SAMPLES).parts[0]} {image}")
+    assert images == {
+        "airport shop:1",
+        "company shop:1",
+        "keystore redis:8",
+        "release registry:3",
+        "shop busybox:1.38-musl",
+        "shop python:3.15-slim",
+        "voting python:3.15-slim",
+    }
+
+
+def test_an_exercise_from_before_the_samples_new_registry_gets_that_image(tmp_path):
+    for number, expected in (("26", ("registry:2", "registry:3")), ("06", ("registry:2",))):
+        source = exercise_directory(number)
+        folder = shutil.copytree(source, tmp_path / source.name)
+        (folder / "exercise.toml").write_text('images = ["registry:2"]')
+        assert Exercise.load(folder).images == expected
 
 
 def test_the_shop_finishes_its_requests_on_sigterm():
