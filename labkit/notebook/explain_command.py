@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, Conflict, InvalidParameter, NotFound
+from labkit.client.ownership.history import opened_exercise
 from labkit.commands.explain.subjects import is_kind
 from labkit.commands.explain.survey import explain_connection, explain_lab, explain_name
 from labkit.commands.grammar.dispatch import parse_command_line
@@ -104,7 +105,8 @@ def _concerns(report: Report, incident: IncidentRecord) -> bool:
 
 def _count(incident: IncidentRecord, surface: Surface) -> None:
     if not is_grading():
-        count_hint(incident.exercise, EXPLAIN, directory=Path(incident.parent))
+        # The count belongs to the course copy, and most incidents keep their files outside it.
+        count_hint(incident.exercise, EXPLAIN, directory=opened_exercise()[1])
     surface.out("In an incident, Explain counts as a hint. Hints cost no points.\n")
 
 

@@ -4,6 +4,8 @@ from dataclasses import replace
 
 import pytest
 
+from labkit.base.paths import LabPaths
+from labkit.client.ownership.history import open_exercise
 from labkit.commands.surface import BufferSurface
 from labkit.diagnosis.findings import Finding, Report, Section
 from labkit.diagnosis.practice import names_drill
@@ -15,9 +17,10 @@ INCIDENT = IncidentRecord("volumes", 1, "07-volumes", "/", ["bakery123"], "Read 
 
 
 @pytest.fixture
-def ask(tmp_path, monkeypatch):
+def ask(tmp_path, short_tmp, monkeypatch):
     """A function that explains a lab with these broken containers, and returns text and titles."""
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
+    monkeypatch.setenv("LABKIT_RUN", str(short_tmp / "run"))
     monkeypatch.delenv("KUBECONFIG", raising=False)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(explain_command, "current_namespace", lambda: "default")
@@ -61,3 +64,13 @@ def test_a_diagnosis_of_any_other_object_counts_too(ask, tmp_path, monkeypatch):
     monkeypatch.setattr(explain_command, "_answer", lambda *_: report)
     assert explain_command.explain(["node/kube-1"], BufferSurface(), "%explain") is report
     assert hint_counts("07-volumes") == {EXPLAIN: 1}
+
+
+def test_the_count_goes_to_the_exercises_copy_from_any_directory(ask, tmp_path):
+    exercise = tmp_path / "copy/exercises/07-volumes"
+    exercise.mkdir(parents=True)
+    (tmp_path / "copy/.labkit-course.json").write_text("{}")
+    LabPaths.from_environment().prepare()
+    open_exercise("07-volumes", exercise)
+    ask("bakery123-api")
+    assert hint_counts("07-volumes", exercise) == {EXPLAIN: 1}
