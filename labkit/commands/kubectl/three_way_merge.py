@@ -1,7 +1,7 @@
 """The last-applied annotation and the three-way merge patch of client-side `kubectl apply`.
 
 A field that is in the last applied manifest but not in the new one is removed; a field that is in
-neither is left as it is.
+neither is left as it is. An explicit `null` removes a field, whatever has set it.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ _MERGE_KEYS = {
     "ownerReferences": ("uid",),
     "ports": ("containerPort", "port"),
     "resourceClaims": ("name",),
+    "schedulingGates": ("name",),
     "secrets": ("name",),
     "topologySpreadConstraints": ("topologyKey",),
     "volumeDevices": ("devicePath",),
@@ -32,7 +33,7 @@ _MERGE_KEYS = {
     "volumes": ("name",),
 }
 """The merge key of each list field; lists that are not named here are replaced whole."""
-_RETAIN_KEYS_FIELDS = frozenset({"strategy"})
+_RETAIN_KEYS_FIELDS = frozenset({"resourceClaims", "strategy", "volumes"})
 """Fields with mutually exclusive members, whose old defaults `$retainKeys` must clear."""
 
 
@@ -44,26 +45,49 @@ def three_way_patch(before: Any, wanted: Any, live: Any, *, strategic: bool = Tr
     result: JsonDict = {}
     for name, value in wanted.items():
         current, old = live.get(name), (before or {}).get(name)
-        if isinstance(value, Mapping) and isinstance(current, Mapping):
+        if value is None:
+            # For a custom resource, kubectl sends a null only when it is new in the manifest.
+            reference = live if strategic else before or {}
+            if name not in reference or reference[name] is not None:
+                result[name] = None
+        elif isinstance(value, Mapping) and isinstance(current, Mapping):
             nested = three_way_patch(
                 old if isinstance(old, Mapping) else {}, value, current, strategic=strategic
             )
             if nested and strategic and name in _RETAIN_KEYS_FIELDS:
-                nested["$retainKeys"] = sorted(value)
+                nested["$retainKeys"] = _keys_with_values(value)
             if nested:
                 result[name] = nested
         elif isinstance(value, list) and isinstance(current, list) and value != current:
             key = merge_key(name, [*value, *current]) if strategic else ""
             if key:
                 result |= _list_patch(name, key, old or [], value, current)
+            elif strategic and name == "finalizers":
+                result |= _set_patch(name, old or [], value, current)
             else:
                 result[name] = value
-        elif value != current and value is not None:
+        elif value != current:
             result[name] = value
     for name in (before or {}).keys() - wanted.keys():
         if name in live:
             result[name] = None
     return result
+
+
+def _keys_with_values(mapping: Mapping[str, Any]) -> list[str]:
+    return sorted(name for name, value in mapping.items() if value is not None)
+
+
+def _set_patch(
+    name: str, before: Sequence[str], desired: Sequence[str], live: Sequence[str]
+) -> JsonDict:
+    """Return the patch of a list of strings to which the server adds, instead of replacing it."""
+    patch: JsonDict = {f"$setElementOrder/{name}": list(desired)}
+    if added := [item for item in desired if item not in live]:
+        patch[name] = added
+    if removed := [item for item in before if item not in desired]:
+        patch[f"$deleteFromPrimitiveList/{name}"] = removed
+    return patch
 
 
 def merge_key(name: str, items: Sequence[Any]) -> str:
@@ -85,6 +109,8 @@ def _list_patch(
         if item[key] not in live_by_key:
             changes.append(item)
         elif nested := three_way_patch(old.get(item[key]), item, live_by_key[item[key]]):
+            if name in _RETAIN_KEYS_FIELDS:
+                nested["$retainKeys"] = _keys_with_values(item)
             changes.append({**nested, key: item[key]})
     changes += [
         {"$patch": "delete", key: item}
