@@ -28,6 +28,7 @@ from labkit.exercise.exercise_lab import exercise_lab
 from labkit.exercise.hand_in_summary import HandIn
 from labkit.exercise.hint_counts import hint_counts
 from labkit.exercise.last_check import last_check, remember_check
+from labkit.exercise.own_additions import GradedNotebook, sources_by_id, without_harmful_cells
 from labkit.exercise.packing import Work, collect_work, secret_in, with_variants
 from labkit.grader_mode import is_grading
 from labkit.grading.exercise_lookup import find_exercise
@@ -117,7 +118,8 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
     work = _collect(path, exercise)
     exercise = exercise.for_notebook(parse_notebook(work.notebook))
     saved = work.notebook
-    work.notebook = ExerciseHistory(None, exercise.name, path).with_restarts(saved)
+    history = ExerciseHistory(None, exercise.name, path)
+    work.notebook = history.with_restarts(saved)
     target = path.with_name(f"{exercise.name}.zip")
     outcome = HandIn(
         exercise=exercise.name,
@@ -159,13 +161,26 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
     except (LabkitError, OSError) as error:
         outcome.reason = error.message if isinstance(error, LabkitError) else str(error)
         return outcome
+    if work.notebook != saved:
+        outcome.notes.append("the packed notebook starts the incident again where you did")
+    sources = sources_by_id(work.notebook)
+    added = [cell_id for cell_id in history.added_cells() if cell_id in sources]
+    if added and visible_score(result) is not None:
+
+        def grade(notebook: bytes) -> Result:
+            return _grade(_pack(replace(work, notebook=notebook), records, receipt), exercise)
+
+        target_score = sum(receipt.last_check.values()) or outcome.max
+        whole = GradedNotebook(work.notebook, result)
+        best = without_harmful_cells(whole, added, target_score, grade)
+        work.notebook, result = best.notebook, best.result
+        outcome.dropped_cells = [sources[cell_id] for cell_id in added if cell_id in best.dropped]
+        outcome.added_cells = [sources[cell_id] for cell_id in added if cell_id not in best.dropped]
     outcome.score = visible_score(result)
     outcome.status, outcome.reason = result.status, result.reason
     outcome.checks = result.visible_checks
     outcome.differences = result.evidence.get("cells", [])
-    outcome.failed_cells, outcome.notes = result.troubles, result.notes
-    if work.notebook != saved:
-        outcome.notes.append("the packed notebook starts the incident again where you did")
+    outcome.failed_cells, outcome.notes = result.troubles, [*result.notes, *outcome.notes]
     _write(target, work, records, replace(receipt, score=outcome.score))
     record_mark(path.parent, exercise.name, "handin", outcome.score, outcome.max)
     return outcome
@@ -194,15 +209,19 @@ def _grade(archive: bytes, exercise: Exercise) -> Result:
     return grade_archive(archive, exercise)[0]
 
 
+def _pack(work: Work, records: Sequence[Attachment], receipt: Receipt) -> bytes:
+    executables = tuple(file.path for file in work.files if file.is_executable)
+    receipt = replace(receipt, executables=executables)
+    return work.archive([*records, Attachment(RECEIPT_FILE, receipt.encode())])
+
+
 def _write(target: Path, work: Work, records: Sequence[Attachment], receipt: Receipt) -> bytes:
     if os.path.lexists(target) and not _has_receipt(target):
         raise Conflict(
             f"cannot write {target}: it exists, and labkit did not pack it",
             hint="rename or remove that file, and hand in again",
         )
-    executables = tuple(file.path for file in work.files if file.is_executable)
-    receipt = replace(receipt, executables=executables)
-    archive = work.archive([*records, Attachment(RECEIPT_FILE, receipt.encode())])
+    archive = _pack(work, records, receipt)
     try:
         replace_file(target, archive)
     except OSError as error:

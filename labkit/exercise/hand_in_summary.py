@@ -15,6 +15,7 @@ from labkit.judging.report import (
     Report,
     Unsaved,
     describe_points,
+    first_code_line,
     format_points,
     name_cell,
     unsaved_remarks,
@@ -25,6 +26,10 @@ __all__ = ["HandIn"]
 _MAX_NAMES = 30
 _MAX_LINES = 8
 _MAX_FAILED_CELLS = 3
+_DROPPED = (
+    "Hand in had added these cells to your notebook. The file leaves them out, because it gets "
+    "more points without them:"
+)
 _UNSAVED = "Your lab recorded this, which the notebook does not repeat:"
 
 
@@ -52,6 +57,10 @@ class HandIn:
     """The description of the progress file, if the course asks for one."""
     has_hints: bool = False
     """Whether the receipt counts any hint."""
+    added_cells: list[str] = field(default_factory=list)
+    """The code of the packed cells that Hand in itself has added to the notebook."""
+    dropped_cells: list[str] = field(default_factory=list)
+    """The code of those that it has added but not packed, because they lower the mark."""
 
     def warn_unless_current(self, has_run_since_saved: bool) -> None:
         """Say which version was packed, because labkit could not save the notebook itself."""
@@ -124,7 +133,7 @@ class HandIn:
             remarks += unsaved_remarks(_UNSAVED, unsaved)
             directory = str(Path(self.archive).parent)
             for cell in self.differences:
-                remarks.append(_difference(cell))
+                remarks.append(_difference(cell, self._name(cell)))
                 if directory in cell["source"]:
                     advice = f"The grader has no {directory}: use a path that begins with ./"
                     remarks.append(Remark(advice))
@@ -133,11 +142,19 @@ class HandIn:
             own = [c for c in self.failed_cells if has_ended_early or not c.get("is_unrun")]
             for failed in own[:_MAX_FAILED_CELLS]:
                 error = _excerpt(failed["error"])
-                remarks.append(Remark(f"{name_cell(failed)} failed:", error, is_folded=True))
+                remarks.append(Remark(f"{self._name(failed)} failed:", error, is_folded=True))
         return remarks
+
+    def _name(self, cell: CellDifference | FailedCell) -> str:
+        """Name a replayed cell, and say so if it is not the student's."""
+        is_added = first_code_line(cell.get("source", "")) in map(first_code_line, self.added_cells)
+        return name_cell(cell) + (", which Hand in added," if is_added else "")
 
     def _contents(self) -> list[Remark]:
         remarks = [Remark(f"Note: {note}.") for note in self.notes]
+        if self.dropped_cells:
+            lines = [first_code_line(code) for code in self.dropped_cells]
+            remarks.append(Remark(_DROPPED, _first(lines, _MAX_NAMES)))
         if self.hidden_points:
             remarks.append(Remark(f"Hidden checks are worth another {self.hidden_points:g}."))
         if self.written_points:
@@ -171,7 +188,7 @@ def _row(check: GradedCheck, live_score: float | None) -> Row:
     )
 
 
-def _difference(cell: CellDifference) -> Remark:
+def _difference(cell: CellDifference, name: str) -> Remark:
     change = "fails only" if cell["is_failure"] else "prints something else"
     lines = [_excerpt(cell["source"])]
     for label, output in (
@@ -179,7 +196,7 @@ def _difference(cell: CellDifference) -> Remark:
         ("in the new lab:", cell["replay"]),
     ):
         lines += [label, indent(_excerpt(output) or "(no output)", "    ")]
-    sentence = f"{name_cell(cell)} is the first that {change} in the new lab:"
+    sentence = f"{name} is the first that {change} in the new lab:"
     return Remark(sentence, "\n".join(lines), is_folded=True)
 
 

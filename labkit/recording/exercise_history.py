@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import math
 import os
 import time
@@ -47,6 +48,11 @@ def notebook_file(exercise: str, shell: InteractiveShell | None = None) -> str:
         return path
     name = Path(os.environ.get("JPY_SESSION_NAME", "")).name
     return name if name.endswith(".ipynb") and Path(name).is_file() else f"{exercise}.ipynb"
+
+
+def _digest(source: str) -> str:
+    """Return a digest that tells a notebook's cells apart, and is too short to confirm a secret."""
+    return hashlib.sha256(source.strip().encode(errors="replace")).hexdigest()[:5]
 
 
 def _code_cell(source: str, cell_id: str) -> dict[str, Any]:
@@ -173,7 +179,26 @@ class ExerciseHistory(Stage):
         """Return what Hand in offers: that work, and after a lower mark any overwritten code."""
         from labkit.recording.terminal_cells import TerminalWork
 
-        return TerminalWork(*self._state(), self.path.parent, with_overwritten=self.has_lower_mark)
+        entries, saved, live = self._state()
+        work = TerminalWork(
+            entries, saved, live, self.path.parent, with_overwritten=self.has_lower_mark
+        )
+        if work.offered:  # the cells may hold secrets, and the history is not encrypted
+            offered = [_digest(source) for _, source in work.offered]
+            self._add("offer", "offer", "", "", {"offered": offered, "cells": list(saved.cells)})
+        return work
+
+    def added_cells(self) -> list[str]:
+        """Return the IDs of the saved cells that Hand in has offered, unless they were edited."""
+        offers = [entry.detail for entry in record.entries(self._owner) if entry.kind == "offer"]
+        added = []
+        for cell_id, source in self._saved().cells.items():
+            digest = _digest(source)
+            if any(
+                digest in offer["offered"] and cell_id not in offer["cells"] for offer in offers
+            ):
+                added.append(cell_id)
+        return added
 
     def with_restarts(self, notebook: bytes) -> bytes:
         """Return the saved notebook with the cells that repeat each incident's last restart."""

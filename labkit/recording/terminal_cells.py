@@ -33,6 +33,7 @@ from labkit.recording.incident_restarts import (
     starts_again,
     voided_commands,
 )
+from labkit.recording.needless_commands import needless_commands
 from labkit.recording.timeline import TimedCommand, timeline
 from labkit.recording.typed_command import TypedCommand, magic_line
 from labkit.recording.typed_history import effective_commands
@@ -78,7 +79,8 @@ class TerminalWork:
 
     `offered` has each new cell after the ID of the cell above it. `unsaved` has the same commands
     with their secrets masked, and the `omissions`, which are the steps that no cell can repeat.
-    `with_overwritten` also offers the code of cells that were changed or deleted after their run.
+    `with_overwritten` also offers the code of cells that were changed or deleted after their run,
+    and the commands that seemed needless.
     With `only_restarts`, no new code is offered, so the student need not be asked.
     """
 
@@ -114,6 +116,9 @@ class TerminalWork:
                 self._runs.append(entry)
         commands = effective_commands(history)
         voided = voided_commands(history, [c.id for c in commands if c.line.is_wait])
+        needless = {i for i in needless_commands(history, commands) if self._position(i) is None}
+        if not with_overwritten:
+            voided |= needless
         commands = [c for c in commands if c.id not in voided or self._position(c.id) is not None]
         self._timeline = timeline(commands, [run.detail["at"] for run in self._runs])
         self._by_cells = self._versions_written_by(run.step for run in self._runs)
@@ -129,6 +134,8 @@ class TerminalWork:
         self.edited_files = [] if only_restarts else self._offer_edited_files()
         self._missing = set() if only_restarts else self._missing_commands()
         self.overwritten = overwritten_code(history, saved, live) if with_overwritten else {}
+        self.has_second_offer = bool(self.overwritten or self._missing & needless)
+        """Whether `with_overwritten` has added anything."""
         # Hand in adds a restart to the file by itself, unless other cells must go around it.
         has_restarts = only_restarts or self._missing or self.overwritten
         self._restarts = last_restarts(history) if has_restarts else {}
@@ -257,6 +264,8 @@ class TerminalWork:
                 else:
                     self.offered.append((self._ids[cursor.lowest], source))
                     cursor.copies += 1
+                    # A cell in between that runs again must now follow this copy.
+                    cursor.passed.update(self._ids[self._ids.index(run.id) + 1 : cursor.lowest + 1])
             cursor.lowest = max(cursor.lowest, self._ids.index(run.id))
         elif cursor.passed and (source := self._lost_removals(run)):
             self._add(cursor, source)

@@ -30,7 +30,7 @@ def publish_terminal_cells(shell: InteractiveShell, notebook_name: str) -> None:
         offer = {
             "cells": work.offered,
             "gaps": work.omissions,
-            "has_overwritten": bool(work.overwritten),
+            "has_overwritten": work.has_second_offer,
         }
     shell.display_pub.publish({"application/json": offer})
 

@@ -19,6 +19,8 @@ from labkit.grading.submissions.receipt import PROGRESS_FILE, RECEIPT_FILE, Rece
 from labkit.judging.checks import CheckResult
 from labkit.judging.exercise import Exercise
 from labkit.judging.report import Report, Unsaved
+from labkit.recording import terminal_cells
+from labkit.recording.exercise_history import ExerciseHistory
 from tests.system.grading import tiny
 from tests.unit.exercise.test_rehearse_command import folder, labs  # noqa: F401
 from tests.unit.grading.fake_labs import tiny_grader
@@ -59,6 +61,57 @@ def test_the_mark_is_that_of_the_visible_checks_also_the_second_time(desk, capsy
         assert "secret thing" not in output
         assert set(contents(desk)) == {NOTEBOOK, RECEIPT_FILE}
         assert Receipt.parse(contents(desk)[RECEIPT_FILE]) == Receipt(2, 4)
+
+
+def include(desk, monkeypatch, *sources):
+    """Let Hand in offer these cells, and append them to the notebook as its button does."""
+    document = json.loads((desk / NOTEBOOK).read_text())
+    for number, cell in enumerate(document["cells"]):
+        cell["id"] = f"cell-{number}"
+    (desk / NOTEBOOK).write_text(json.dumps(document))
+    offer = SimpleNamespace(offered=[("cell-4", source) for source in sources])
+    with monkeypatch.context() as patch:
+        patch.setattr(terminal_cells, "TerminalWork", lambda *_, **__: offer)
+        ExerciseHistory(None, tiny.NAME, desk / NOTEBOOK).offer()
+    for number, source in enumerate(sources):
+        document["cells"].append({**tiny.cell(source), "id": f"new-{number}"})
+    (desk / NOTEBOOK).write_text(json.dumps(document))
+
+
+def test_an_added_cell_that_lowers_the_mark_is_not_packed(desk, monkeypatch, capsys):
+    include(desk, monkeypatch, 'record("sum", 0)', tiny.WORDS)
+    saved = (desk / NOTEBOOK).read_bytes()
+    hand_in.main([])
+    output = capsys.readouterr().out
+    assert output.startswith(f"{ZIP} gets 4 of 4\n")
+    assert "Hand in had added these cells" in output
+    cells = json.loads(contents(desk)[NOTEBOOK])["cells"]
+    assert [cell["id"] for cell in cells[-2:]] == ["cell-4", "new-1"]
+    assert Receipt.parse(contents(desk)[RECEIPT_FILE]).score == 4
+    assert (desk / NOTEBOOK).read_bytes() == saved
+
+
+def test_an_added_cell_that_the_student_has_edited_is_their_own(desk, monkeypatch, capsys):
+    include(desk, monkeypatch, 'record("sum", 0)')
+    (desk / NOTEBOOK).write_text((desk / NOTEBOOK).read_text().replace(", 0)", ", 1)"))
+    hand_in.main([])
+    assert capsys.readouterr().out.startswith(f"{ZIP} gets 0 of 4\n")
+
+
+def test_a_file_with_the_labs_mark_is_graded_once(desk, monkeypatch, labs):  # noqa: F811
+    record("sum", 8)
+    include(desk, monkeypatch, "pass")
+    hand_in.main([])
+    once = len(labs.opened)
+    (desk / NOTEBOOK).write_text(json.dumps(tiny.notebook(tiny.SUM, "")))
+    hand_in.main([])
+    assert len(labs.opened) == 2 * once
+
+
+def test_a_failure_of_an_added_cell_is_not_put_on_the_student(desk, monkeypatch, capsys):
+    include(desk, monkeypatch, "outcome.exit_code = 1")
+    hand_in.main([])
+    assert "`outcome.exit_code = 1`, which Hand in added, failed" in capsys.readouterr().out
 
 
 def test_a_script_reaches_the_grader_executable(desk, tmp_path):

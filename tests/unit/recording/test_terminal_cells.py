@@ -16,7 +16,7 @@ import pytest
 from labkit.client.ownership import record
 from labkit.client.ownership.history import RUN_VARIABLE
 from labkit.judging.state.inventory import Item
-from labkit.recording import repeat
+from labkit.recording import repeat, typed_history
 from labkit.recording.command_line import CommandLine
 from labkit.recording.earlier_releases import with_earlier_commands
 from labkit.recording.folder import stamps
@@ -91,6 +91,92 @@ def test_a_cell_that_ran_again_after_a_command_is_copied_once():
     assert offered(included) == []
     typed("kubectl delete pod web")
     assert last_lines(included) == ["new-1: %kubectl delete pod web"]
+
+
+def test_a_cell_that_ran_again_after_a_copy_follows_that_copy():
+    ran("file", request="POST /pods")
+    typed("kubectl create secret generic key")
+    for cell_id in ("hang", "file", "hang"):
+        ran(cell_id, request="POST /pods")
+    assert offered()[1:] == [("hang", CELLS["file"]), ("hang", CELLS["hang"])]
+
+
+def sent(line, *requests):
+    """Type a command of labkit's own client, which reports each "METHOD PATH NAME"."""
+
+    def report():
+        step = os.environ[RUN_VARIABLE].rpartition("/")[2]
+        for text in requests:
+            request, _, name = text.rpartition(" ")
+            detail = {"command": f"%{line}", "request": request}
+            record.add(record.Entry(OWNER, step, "request", "", "", name, detail))
+
+    typed(line, meanwhile=report)
+
+
+@pytest.fixture
+def on_terminal(monkeypatch):
+    monkeypatch.setattr(typed_history, "stream", lambda *_: "terminal")
+
+
+@pytest.mark.usefixtures("on_terminal")
+@pytest.mark.parametrize(
+    ("line", "is_offered"),
+    [
+        ("docker exec -u 0 web cat /etc/hosts", False),
+        ("kubectl -n a exec deploy/web -- wget -qO- localhost:8080/orders", False),
+        ("compose exec web env", False),
+        ("docker exec web env rm /lock", True),
+        ("docker exec web wget -qO- --post-data tea localhost/orders", True),
+        ("docker exec web wget -qO page localhost", True),
+        ("docker exec cat rm /lock", True),
+        ("kubectl exec web -- sh -c 'cat a > b'", True),
+    ],
+)
+def test_a_command_that_only_looked_is_left_out(line, is_offered):
+    typed(line, "docker stop a")
+    assert len(offered()) == 1 + is_offered
+
+
+@pytest.mark.usefixtures("on_terminal")
+def test_after_a_lower_mark_a_command_that_only_looked_is_offered_too():
+    typed("docker exec web wget -qO- localhost/visits")
+    saved = SavedNotebook("a", time.time(), CELLS)
+    work = TerminalWork(record.entries(OWNER), saved, (), Path.cwd(), with_overwritten=True)
+    assert (offered(), len(work.offered), work.has_second_offer) == ([], 1, True)
+
+
+RUN = "POST /containers/create a", "POST /containers/a/start a"
+REMOVAL = "docker rm -f a", "DELETE /containers/a a"
+DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
+
+
+def test_an_attempt_that_was_undone_is_left_out():
+    sent("docker run -d --name a wrong", *RUN)
+    sent(*REMOVAL)
+    sent("kubectl create deployment b --image wrong", f"POST {DEPLOYMENTS} b")
+    sent("kubectl rollout status deployment/b")
+    sent("kubectl delete deployment b", f"DELETE {DEPLOYMENTS}/b b")
+    sent("docker run -d --name a right", *RUN)
+    assert last_lines() == ["setup: %docker run -d --name a right"]
+
+
+@pytest.mark.parametrize(
+    ("first", "between", "last"),
+    [
+        ("docker run --name a -v data:/data seed", "", "docker run --name a right"),
+        ("docker run --name a wrong", "docker commit a image", "docker run --name a right"),
+        ("docker run --name a client", "", ""),
+    ],
+)
+def test_a_removed_container_that_may_have_done_its_work_is_offered(first, between, last):
+    sent(first, *RUN)
+    if between:
+        sent(between, "POST /commit image")
+    sent(*REMOVAL)
+    if last:
+        sent(last, *RUN)
+    assert last_lines()[0] == f"setup: %{first}"
 
 
 def test_a_run_that_failed_is_superseded():
