@@ -23,7 +23,9 @@ from labkit.coursefiles.editions import Editions, edition_folder
 from labkit.coursefiles.markup import OPTIONAL
 from labkit.exercise.hint_counts import count_hint
 from labkit.exercise.kept_points import with_kept_points
+from labkit.exercise.last_check import last_check
 from labkit.exercise.stop_losses import with_stop_losses
+from labkit.exercise.stuck_rollouts import with_stuck_rollouts
 from labkit.grader_mode import is_grading
 from labkit.grading.exercise_lookup import find_exercise
 from labkit.judging.checklist import Checklist
@@ -36,6 +38,7 @@ from labkit.judging.state.bounded_http import (
 from labkit.judging.state.controller_proxy import Reconcile, missing
 from labkit.judging.state.images import image_ids
 from labkit.judging.state.selected_api import SelectedApi
+from labkit.judging.state.waiting import SharedWaits
 from labkit.judging.state.world import World
 from labkit.progress.store import record_checks, record_mark
 from labkit.recording.exercise_history import notebook_file
@@ -85,7 +88,7 @@ def check(
     """Evaluate the visible checks of `exercise` against the lab that is running here.
 
     `seed` is the notebook's own parameter of that name unless given. `stage` selects one stage.
-    With a `level`, every check still runs, and the report begins with that level's.
+    With a `level`, the report begins with that level's checks, and the others get no time to pass.
     While the lab lacks an image of `failed_pulls`, what is not met is not judged.
     While a submission is graded the checks are elsewhere, and the report is empty and says so.
     """
@@ -95,7 +98,11 @@ def check(
         return Report(exercise or os.environ.get("LABKIT_EXERCISE", ""), (), stage=stage)
     folder = find_edition(exercise)
     world = local_world(folder.name, seed=seed, folder=folder)
-    report = with_kept_points(run_checks(folder, world, stage=stage))
+    if level is None:
+        report = run_checks(folder, world, stage=stage)
+    else:
+        report = _run_for_level(folder, world, level)
+    report = with_kept_points(report)
     missing_images = sorted(set(failed_pulls) - image_ids(world, failed_pulls).keys())
     if missing_images and not report.passed:
         report = _without_verdicts(report, missing_images)
@@ -109,12 +116,33 @@ def check(
             record_mark(Path(), folder.name, "required", required.score, required.max_score)
     report = with_stop_losses(replace(report, level=level, target=world.target))
     return replace(
-        report,
+        with_stuck_rollouts(report, world),
         images=image_ids(world, _image_names(folder)),
         hidden_points=hidden_points(folder),
         edition=Editions(folder).own,
         debriefs=_debriefs(report),
     )
+
+
+def _run_for_level(folder: Path, world: World, level: int) -> Report:
+    """Evaluate every visible check, and wait only for those of `level`.
+
+    A check that passed last time keeps its time too: it may need that for a request of its own.
+    """
+    last_scores, results, hurried = last_check(folder.name), [], set()
+    for definition in _visible_checks(folder):
+        if (
+            definition.level in (None, level)
+            or last_scores.get(definition.name) == definition.points
+        ):
+            results.append(evaluate(definition, world))
+            continue
+        waits = SharedWaits(limit_s=0)
+        with waits.applied():
+            results.append(evaluate(definition, world))
+        if waits.was_cut_short and results[-1].outcome == "unmet":
+            hurried.add(definition.level or 0)
+    return Report(folder.name, tuple(results), hurried_levels=tuple(sorted(hurried)))
 
 
 def _debriefs(report: Report) -> tuple[str, ...]:

@@ -23,6 +23,10 @@ TERMINAL = "this ran in a terminal; the Hand in button offers to add it"
 _TYPED = "Hand in offers to add your commands from the terminal, and so does `%check --add`."
 _LIVE = "This judges your lab as it is now. Hand in (`%handin`) grades your file, which counts."
 _FINISHED = "If you study alone, you have finished. In a class, only Hand in (`%handin`) counts."
+_HURRIED = (
+    "Check did not wait for level {level}. If you have just finished it, run "
+    "`%check --level {level}`."
+)
 _MORE_HELP = "For more help, click Hint or run `{command}`."
 _LINE_WIDTH = 70
 _LATER = "checked from outside the notebook"
@@ -92,6 +96,10 @@ class Report:
     """The level that the card is about. The others follow it, and the score is that of all."""
     stop_losses: tuple[Remark, ...] = ()
     """What a stop of the lab has removed, if a leading check is not met."""
+    rollouts: tuple[Remark, ...] = ()
+    """The rollouts that have not finished, if a leading check is not met."""
+    hurried_levels: tuple[int, ...] = ()
+    """The levels other than `level` that are not met, and for which Check did not wait."""
 
     @property
     def leading(self) -> tuple[CheckResult, ...]:
@@ -164,7 +172,7 @@ class Report:
         for debrief in self.debriefs:
             paragraph, _, commands = debrief.partition("\n")
             remarks.append(Remark(paragraph, dedent(commands)))
-        remarks += self.stop_losses
+        remarks += [*self.stop_losses, *self.rollouts]
         for result in self.leading:
             for loss in result.losses if result.outcome == "unmet" else ():
                 if loss.remedy and all(remark.button != loss.remedy for remark in remarks):
@@ -182,6 +190,7 @@ class Report:
         elif self.level is not None:
             command += f" --level {self.level}"
         remarks = [_MORE_HELP.format(command=command)] if has_hints else []
+        remarks += [_HURRIED.format(level=level) for level in self.hurried_levels]
         if self.after_stop:
             remarks.append(self.after_stop)
         states = {result.state for result in self.results if not result.is_unavailable_stage}

@@ -12,7 +12,7 @@ EXERCISE is the name or the number of another exercise.""",
     operands=(0, None),
     flags="""
 --add       | Put the commands that the notebook lacks into a new cell
---level int | Show the result of this level of an exercise first
+--level int | Show this level of an exercise first, and wait only for it
 --stage int | Check only this stage of an exercise that has stages
 """,
 )

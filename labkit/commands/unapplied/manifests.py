@@ -10,6 +10,7 @@ from __future__ import annotations
 import base64
 import json
 import os
+import re
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -36,6 +37,9 @@ _NEVER_DEFAULTED = {
     "args", "command", "env", "envFrom", "initContainers", "livenessProbe", "nodeSelector",
     "ports", "readinessProbe", "startupProbe",
 }  # fmt: skip
+_PLACEHOLDER = re.compile(r"\$\{?[A-Z]|\{\{|__[A-Z_]+__|<[\w-]+>")
+# A repository's name cannot have capitals. Elsewhere, a word such as DEBUG may be a real value.
+_IMAGE_PLACEHOLDER = re.compile(rf"{_PLACEHOLDER.pattern}|^[^:]*[A-Z]{{3}}|[:@][A-Z_]{{3,}}$")
 _IMMUTABLE = {
     "Pod": ("spec",),
     "Job": ("spec.template", "spec.completions"),
@@ -61,6 +65,24 @@ def unapplied_fields(manifest: Json, live: Json) -> list[str]:
         gone = set(_differences(applied, live))
         fields += [path for path in _differences(applied, desired) if path not in gone]
     return list(dict.fromkeys(fields))
+
+
+def is_template(manifest: Any, live: Any) -> bool:
+    """Return whether a manifest has a placeholder, as in REGISTRY/shop, that `live` fills in.
+
+    Such a file is applied through `sed` or `envsubst`, so applying it as it is would do harm.
+    """
+    if isinstance(manifest, dict) and isinstance(live, dict):
+        for key, value in manifest.items():
+            if isinstance(value, str) and isinstance(live.get(key), str) and value != live[key]:
+                pattern = _IMAGE_PLACEHOLDER if key == "image" else _PLACEHOLDER
+                if pattern.search(value) and not pattern.search(live[key]):
+                    return True
+            elif is_template(value, live.get(key)):
+                return True
+    elif isinstance(manifest, list) and isinstance(live, list):
+        return any(map(is_template, manifest, live))
+    return False
 
 
 def _last_applied(live: Json) -> Json | None:
@@ -212,7 +234,8 @@ class Manifests:
         """Yield a section for each object whose manifest was edited and not applied.
 
         A directory may hold several versions of an object, and files that were never meant to be
-        applied. So only the newest file counts, if it is newer than the object and no other fits.
+        applied. So only the newest file counts, if it is newer than the object, is no template,
+        and no other fits.
         """
         versions: dict[str, list[tuple[float, Path, Json, Json]]] = {}
         for source in _sources(directory):
@@ -225,6 +248,8 @@ class Manifests:
             changed_s, source, manifest, live = max(candidates, key=lambda version: version[0])
             metadata = live["metadata"]
             is_newer = changed_s > unix_time(metadata["creationTimestamp"])
+            if is_template(manifest, live):
+                continue
             if is_newer and all(unapplied_fields(other, live) for _, _, other, _ in candidates):
                 title = f"{manifest['kind']} {metadata['name']}"
                 if metadata.get("namespace", "default") != "default":

@@ -244,6 +244,7 @@ class LabView(EngineView):
 
         Pass namespace="" for cluster-scoped resources.
         """
+        note_read(f"namespace {namespace}")
         try:
             objects = self._lab().get(f"/v1/kube/objects/{resource}")
         except (Conflict, NotFound):

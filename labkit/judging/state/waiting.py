@@ -26,6 +26,8 @@ class SharedWaits:
     limit_s: float = math.inf
     elapsed_s: float = 0.0
     """The time that was waited in vain since the lab last changed."""
+    was_cut_short: bool = False
+    """Whether `limit_s` has ended a wait."""
 
     @contextmanager
     def applied(self) -> Iterator[None]:
@@ -54,6 +56,7 @@ class Wait:
         self._before_s = self._shared.elapsed_s
         remaining_s = max(wait_s - self._before_s, _MIN_WAIT_S)
         self._seconds = min(wait_s, remaining_s, self._shared.limit_s)
+        self._is_limited = self._shared.limit_s < wait_s
         self._attempt_at = time.monotonic()
         self._deadline = self._attempt_at + self._seconds
 
@@ -62,6 +65,7 @@ class Wait:
         # On a slow machine, one attempt may outlast the wait with what it saw at its beginning.
         is_outdated = self._attempt_at < self._deadline - _RECENT_S
         if time.monotonic() >= self._deadline and not is_outdated:
+            self._shared.was_cut_short |= self._is_limited
             if self._seconds:
                 self._shared.elapsed_s = self._before_s + self._seconds
             return False

@@ -86,6 +86,14 @@ def evidence_of(drill: Drill) -> Evidence:
 def judge_repair(world: World, name: str) -> Verdict:
     """Return whether every requirement of the student's variant holds, also after a disturbance."""
     drill = _drill_in(world, name)
+    if not _has_begun(world, name) and not drill.is_solved(world):
+        return expect(
+            False,
+            expected="the incident is repaired",
+            found="it has not begun",
+            hint=f"Run the cell with `%lab drill incident {name}`.",
+            final=True,
+        )
     recorded = (world.variants or {}).get(name)
     is_earlier_work = recorded is not None and not recorded.name
     [verdict] = judge_drill(world, drill, is_earlier_work=is_earlier_work)
@@ -94,6 +102,14 @@ def judge_repair(world: World, name: str) -> Verdict:
         hint = f"{loss} Starting the incident again brings it back, and costs no points."
         return replace(verdict, hint=hint, remedy=(START_AGAIN, restart_line(name)), final=True)
     return replace(verdict, conclude=partial(_conclude, name, drill))
+
+
+def _has_begun(world: World, name: str) -> bool:
+    """Return False if the student's lab has not built the incident. The grader runs every cell."""
+    if world.variants is not None:
+        return True
+    record = read_incident(name)
+    return record is not None and record.is_built
 
 
 def describe_loss(world: World, drill: Drill) -> str:

@@ -4,7 +4,7 @@ import pytest
 import yaml
 
 from labkit.commands.kubectl.three_way_merge import last_applied
-from labkit.commands.unapplied.manifests import unapplied_fields
+from labkit.commands.unapplied.manifests import is_template, unapplied_fields
 
 
 def obj(fields):
@@ -39,3 +39,18 @@ def test_only_what_the_file_would_change_counts(file, applied, live, fields):
     if applied:
         live["metadata"] = last_applied(obj(applied))["metadata"]
     assert unapplied_fields(obj(file), live) == fields
+
+
+@pytest.mark.parametrize(
+    ("file", "live", "expected"),
+    [
+        ("image: REGISTRY/tickets:1", "image: 'localhost:5000/tickets:1'", True),
+        ("image: 'shop:TAG'", "image: 'shop:2'", True),
+        ("value: '${PRICE}'", "value: '12'", True),
+        ("image: 'shop:2-RC'", "image: 'shop:1'", False),
+        ("value: DEBUG", "value: info", False),
+        ("image: REGISTRY/tickets:2", "image: REGISTRY/tickets:1", False),
+    ],
+)
+def test_a_file_whose_placeholder_was_filled_in_is_a_template(file, live, expected):
+    assert is_template(obj(f"items: [{{{file}}}]"), obj(f"items: [{{{live}}}]")) == expected

@@ -9,6 +9,7 @@ import pytest
 from labkit.base.errors import InvalidParameter
 from labkit.coursefiles.answers import record
 from labkit.exercise import instant
+from labkit.exercise.last_check import remember_check
 from labkit.grading.exercise_lookup import find_exercise
 from labkit.judging.state.errors import Missing, NotGradableHere
 from tests.system.grading import tiny
@@ -40,6 +41,39 @@ def test_visible_checks_run_with_the_notebooks_seed_and_hidden_ones_are_counted(
     report = instant.check()
     assert (report.score, report.max_score, report.hidden_points) == (2, 4, 1)
     assert instant.check(seed=4).score == 0
+
+
+SLOW_LEVELS = """
+from pathlib import Path
+from labkit.checks import check, expect
+
+def passes_at_second_attempt(name):
+    is_second = Path(name).exists()
+    Path(name).unlink() if is_second else Path(name).touch()
+    return expect(is_second, expected="a second attempt", found="the first")
+
+@check(title="Level 1: one", wait_s=30)
+def one(world):
+    return passes_at_second_attempt("one")
+
+@check(title="Level 2: two", wait_s=30)
+def two(world):
+    return passes_at_second_attempt("two")
+"""
+
+
+def test_check_waits_only_for_the_level_that_was_asked_and_says_so(folder):
+    (folder / "checks.py").write_text(SLOW_LEVELS)
+    report = instant.check(level=1)
+    assert [result.state for result in report.results] == ["passed", "failed"]
+    assert "did not wait for level 2" in repr(report)
+
+
+def test_another_level_that_has_passed_keeps_its_time(folder):
+    (folder / "checks.py").write_text(SLOW_LEVELS)
+    remember_check(instant.check(level=2))
+    (folder / "one").unlink()
+    assert instant.check(level=1).passed
 
 
 def test_the_ids_of_the_exercises_images_are_recorded(folder, lab_paths):

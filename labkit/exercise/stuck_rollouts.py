@@ -1,0 +1,54 @@
+"""What Check says about a Deployment whose older Pods still run beside its new template.
+
+A check that reads the Pods then reports settings which the student has already corrected.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import replace
+
+from labkit.base.errors import LabkitError
+from labkit.base.types import JsonDict
+from labkit.diagnosis.practice import names_drill
+from labkit.judging.card import Remark
+from labkit.judging.expectations import dig
+from labkit.judging.report import Report
+from labkit.judging.state.errors import Missing
+from labkit.judging.state.world import World
+
+_STUCK = {("ReplicaFailure", "True"), ("Progressing", "False")}
+
+
+def with_stuck_rollouts(report: Report, world: World) -> Report:
+    """Name the unfinished rollouts in the namespaces that a leading, unmet check has read."""
+    namespaces = set()
+    for result in report.leading:
+        for read in result.reads if result.outcome == "unmet" else ():
+            if read.startswith("namespace "):
+                namespaces.add(read.removeprefix("namespace "))
+    remarks = []
+    with suppress(Missing, LabkitError):  # the checks have reported a cluster that is gone
+        for namespace in sorted(namespaces):
+            for deployment in world.objects("deployments.apps", namespace):
+                is_incident = names_drill(namespace, deployment["metadata"]["name"])
+                if not is_incident and (remark := describe_rollout(deployment)):
+                    remarks.append(remark)
+    return replace(report, rollouts=tuple(remarks))
+
+
+def describe_rollout(deployment: JsonDict) -> Remark | None:
+    """Return a remark with the controller's own reason, or None if no older Pod is left."""
+    status, metadata = deployment.get("status", {}), deployment["metadata"]
+    if status.get("replicas", 0) <= status.get("updatedReplicas", 0):
+        return None
+    conditions = status.get("conditions", ())
+    reasons = [c.get("message", "") for c in conditions if (c["type"], c["status"]) in _STUCK]
+    if dig(deployment, "spec", "paused"):
+        reasons.append("The Deployment is paused.")
+    command = f"%kubectl -n {metadata['namespace']} describe deployment {metadata['name']}"
+    return Remark(
+        f"The rollout of {metadata['name']} {'is stuck' if reasons else 'has not finished'}, so "
+        f"Pods of an earlier template still run. See `{command}`.",
+        "\n".join(reasons),
+    )
