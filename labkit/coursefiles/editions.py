@@ -7,6 +7,9 @@
 
 A correction makes a new handout, which the same checks judge. New tasks, or another list of an
 incident's variants, make a new edition.
+
+An edition has a number from the start, and a name once it has been replaced. Its notebooks record
+the number: see `judged_by`.
 """
 
 from __future__ import annotations
@@ -20,6 +23,7 @@ from pathlib import Path
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.coursefiles.edition_archive import ORIGIN_LINK, packed_exercises, read_packed, unpacked
 from labkit.coursefiles.incident_files import parse_variant_lists
+from labkit.coursefiles.judged_by import EDITION_LINE, recorded_edition
 from labkit.coursefiles.notebook_file import Notebook, parse_notebook, read_notebook
 
 __all__ = [
@@ -82,15 +86,36 @@ class Editions:
         place = self.earlier[edition]
         return place if place.is_dir() else unpacked(place, self._name)
 
+    def number(self, edition: str) -> int:
+        """Return the number by which work records an edition."""
+        return recorded_edition(self._notebooks[edition]) or 1
+
     def of(self, notebook: Notebook) -> str:
-        """Return a notebook's edition, by the texts and IDs in which the editions differ."""
-        present, chosen = _features(notebook), ""
-        for edition in reversed(self.earlier):
+        """Return the edition that a notebook records, or else the one that its texts suggest.
+
+        Editions that were kept without `labkit exercise edition` share a number, so the texts
+        decide among those too.
+        """
+        if not self.earlier:
+            return ""
+        editions, number = ["", *reversed(self.earlier)], recorded_edition(notebook)
+        recorded = [edition for edition in editions if self.number(edition) == number]
+        return recorded[0] if len(recorded) == 1 else self._inferred(notebook, recorded or editions)
+
+    def _inferred(self, notebook: Notebook, editions: list[str]) -> str:
+        """Return one of `editions`, newest first, by the texts and IDs in which they differ."""
+        present, chosen = _features(notebook), editions[0]
+        for edition in editions[1:]:
             only_older = self._features[edition] - self._features[chosen]
             only_newer = self._features[chosen] - self._features[edition]
             older, newer = len(present & only_older), len(present & only_newer)
-            # Old cells that were pasted into a newer notebook must not outvote its own.
-            if older > newer and 2 * newer <= len(only_newer):
+            if older == newer:
+                # It would record the higher number if it had that edition.
+                is_older = self.number(edition) < self.number(chosen)
+            else:
+                # Old cells that were pasted into a newer notebook must not outvote its own.
+                is_older = older > newer and 2 * newer <= len(only_newer)
+            if is_older:
                 chosen = edition
         return chosen
 
@@ -99,15 +124,19 @@ class Editions:
         return handout.edition if handout.edition in self.earlier else self.of(handout.notebook)
 
     @cached_property
-    def _features(self) -> dict[str, set[str]]:
-        features = {}
+    def _notebooks(self) -> dict[str, Notebook]:
+        notebooks = {}
         for edition, place in {"": self.root / self._name, **self.earlier}.items():
             path = place / f"{self._name}.ipynb"
             if _is_archive(place):
-                data = read_packed(place, f"{self._name}/{path.name}")
-                features[edition] = _features(parse_notebook(data))
+                notebooks[edition] = parse_notebook(read_packed(place, f"{self._name}/{path.name}"))
             else:
-                features[edition] = _features(read_notebook(path)) if path.exists() else set()
+                notebooks[edition] = read_notebook(path) if path.exists() else Notebook((), {})
+        return notebooks
+
+    @cached_property
+    def _features(self) -> dict[str, set[str]]:
+        features = {edition: _features(notebook) for edition, notebook in self._notebooks.items()}
         for handout in read_handouts(self.root, self._name):
             if handout.edition in self.earlier:
                 features[handout.edition] |= _features(handout.notebook)
@@ -156,5 +185,6 @@ def _parse(document: object) -> Notebook:
 
 def _features(notebook: Notebook) -> set[str]:
     """Return the texts and the grade IDs. A student may delete the one, and an editor the other."""
-    texts = {f"text:{cell.normal}" for cell in notebook.cells if cell.normal}
+    sources = (EDITION_LINE.sub("", cell.normal).rstrip() for cell in notebook.cells)
+    texts = {f"text:{source}" for source in sources if source}
     return texts | {f"id:{cell.grade_id}" for cell in notebook.cells if cell.grade_id}

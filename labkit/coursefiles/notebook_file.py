@@ -38,6 +38,7 @@ __all__ = [
     "read_document",
     "read_file",
     "read_notebook",
+    "saved_bundles",
     "serialize",
 ]
 
@@ -184,6 +185,17 @@ def output_records(notebook: Notebook) -> list[dict[str, Any]]:
             if isinstance(metadata, dict) and isinstance(metadata.get("labkit"), dict):
                 records.append(metadata["labkit"])
     return records
+
+
+def saved_bundles(notebook: Notebook, mime_type: str) -> list[dict[str, Any]]:
+    """Return the saved outputs' JSON objects of one type, in the notebook's order."""
+    bundles = []
+    for cell in _objects(notebook.document.get("cells")):
+        for output in _objects(cell.get("outputs")):
+            data = output.get("data")
+            if isinstance(data, dict) and isinstance(data.get(mime_type), dict):
+                bundles.append(data[mime_type])
+    return bundles
 
 
 def _objects(value: Any) -> list[dict[str, Any]]:

@@ -20,6 +20,7 @@ from labkit.exam.left_state import compare_with_state, judge_state
 from labkit.exam.replay import Replay, transcript
 from labkit.grading.reports.result import Result, private_folder
 from labkit.grading.reports.result_json import GradedCheck, GradedReport
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.runner import Grader, report_json
 from labkit.grading.self_check import SelfCheck, format_duration, run_self_check
 from labkit.grading.submissions.attempts import Submission
@@ -65,7 +66,9 @@ def with_exam_doubts(submissions: Sequence[Submission], exam: Exam) -> list[Subm
             checked.append(replace(submission, notebook=None, unreadable=problem))
             continue
         attempt = attempts[submission.student]
-        doubts = (*_copying_doubts(submission, attempt, exam, owners), *_time_doubts(attempt))
+        copying = _copying_doubts(submission, attempt, exam, owners)
+        doubts = [ReviewReason(ReasonKind.COPYING, text) for text in copying]
+        doubts += [ReviewReason(ReasonKind.LATE, text) for text in _time_doubts(attempt)]
         times = f"{_clock(attempt.started_at)} to {_clock(attempt.entries[-1]['at'])}"
         notes = (f"taken as {attempt.student} from {times}",)
         checked.append(replace(submission, doubts=(*submission.doubts, *doubts), notes=notes))
@@ -162,7 +165,7 @@ class ExamGrader(Grader):
         checks: list[GradedCheck] = []
         for part in parts:
             task = part.exercise
-            result.review += [f"{task}: {reason}" for reason in part.review]
+            result.review += [ReviewReason(r.kind, f"{task}: {r}") for r in part.review]
             result.notes += [f"{task}: {note}" for note in part.notes]
             for cell in part.troubles:
                 result.troubles.append({**cell, "error": f"{task}: {cell['error']}"})
@@ -186,8 +189,10 @@ class ExamGrader(Grader):
         if troubled := [part for part in parts if part.status in _STATUSES]:
             worst = min(troubled, key=lambda part: _STATUSES.index(part.status))
             result.status, result.reason = worst.status, f"{worst.exercise}: {worst.reason}"
-            result.review.insert(0, f"{result.status}: {result.reason}; {result.score:g} so far")
-            result.review += [f"{p.exercise}: {p.reason}" for p in troubled if p is not worst]
+            text = f"{result.status}: {result.reason}; {result.score:g} so far"
+            result.review.insert(0, ReviewReason(ReasonKind.NO_MARK, text))
+            others = [f"{p.exercise}: {p.reason}" for p in troubled if p is not worst]
+            result.list_for_review(ReasonKind.NO_MARK, *others)
         result.__post_init__()
         return result
 
@@ -204,7 +209,8 @@ class ExamGrader(Grader):
             failed = tuple(CheckResult(check, "failed", 0.0, (loss,)) for check in exercise.checks)
             result.report = report_json(Report(exercise.name, failed))
             if work and not any(entry["kind"] == "command" for entry in work):
-                result.review.append("it was opened, but no command or cell was recorded")
+                text = "it was opened, but no command or cell was recorded"
+                result.list_for_review(ReasonKind.FILES, text)
         else:
             if self.executed:
                 grader.executed = private_folder(self.executed / exercise.name)
@@ -214,10 +220,9 @@ class ExamGrader(Grader):
         if replay and result.status != "ok":
             steps = (replay.must_succeed.get(trouble["cell"]) for trouble in result.troubles)
             if failed_step := next(filter(None, steps), ""):
-                result.review.append(
-                    f"`{failed_step}` fails in the replay, but did not in the exam"
-                )
-            result.review += dict.fromkeys(replay.omissions)
+                text = f"`{failed_step}` fails in the replay, but did not in the exam"
+                result.list_for_review(ReasonKind.MISMATCH, text)
+            result.list_for_review(ReasonKind.FILES, *dict.fromkeys(replay.omissions))
             compare_with_state(result, state, failed_step)
         return result
 

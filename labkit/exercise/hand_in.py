@@ -18,6 +18,7 @@ from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface
 from labkit.coursefiles.editions import edition_folder
+from labkit.coursefiles.judged_by import recorded_edition, with_record
 from labkit.coursefiles.notebook_file import (
     Attachment,
     parse_notebook,
@@ -116,6 +117,9 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
         )
     work = _collect(path, exercise)
     exercise = exercise.for_notebook(parse_notebook(work.notebook))
+    if not recorded_edition(parse_notebook(work.notebook)):
+        with suppress(InvalidParameter):  # the grader reads older formats than we write
+            work.notebook = with_record(work.notebook, exercise.judged_by)
     saved = work.notebook
     work.notebook = ExerciseHistory(None, exercise.name, path).with_restarts(saved)
     target = path.with_name(f"{exercise.name}.zip")
@@ -148,7 +152,10 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
     # Written before the replay, so that an interrupt at the deadline leaves a file to upload.
     name = exercise.name
     hints = hint_counts(name, path.parent)
-    receipt = Receipt(None, outcome.max, last_check=last_check(name), hints=hints)
+    checked = last_check(name, exercise.judged_by)
+    receipt = Receipt(
+        None, outcome.max, last_check=checked, hints=hints, judged_by=exercise.judged_by
+    )
     receipt = with_variants(receipt, path)
     outcome.has_hints = bool(receipt.hints)
     archive = _write(target, work, records, receipt)

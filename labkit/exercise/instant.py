@@ -28,6 +28,7 @@ from labkit.grader_mode import is_grading
 from labkit.grading.exercise_lookup import find_exercise
 from labkit.judging.checklist import Checklist
 from labkit.judging.checks import CannotJudge, Check, evaluate, hidden_points, load_checks
+from labkit.judging.fingerprint import judged_by
 from labkit.judging.report import Report, run_all
 from labkit.judging.state.bounded_http import (
     BoundedHttpClient,
@@ -113,6 +114,7 @@ def check(
         images=image_ids(world, _image_names(folder)),
         hidden_points=hidden_points(folder),
         edition=Editions(folder).own,
+        judged_by=judged_by(folder, load_checks(folder)),
         debriefs=_debriefs(report),
     )
 

@@ -8,17 +8,25 @@ from pathlib import Path
 
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
+from labkit.coursefiles.judged_by import JudgedBy
 from labkit.judging.report import Report
+
+_RECORD = ".judged_by"  # no exercise has such a name
 
 
 def _file() -> Path:
     return LabPaths.from_environment().home / "last-check.json"
 
 
-def last_check(exercise: str) -> dict[str, float]:
-    """Return the points of each check by name, or {} if the selected lab has no such result."""
-    with suppress(OSError, ValueError, LookupError, TypeError):
-        return dict(json.loads(_file().read_bytes())[exercise])
+def last_check(exercise: str, judged_by: JudgedBy | None = None) -> dict[str, float]:
+    """Return the points of each check by name, or {} if the selected lab has no such result.
+
+    A result from before a correction, whose checks are not those of `judged_by`, is none.
+    """
+    with suppress(OSError, ValueError, LookupError, TypeError, AttributeError):
+        stored = json.loads(_file().read_bytes())
+        if not (judged_by and judged_by.has_other_checks(JudgedBy.parse(stored.get(_RECORD)))):
+            return dict(stored[exercise])
     return {}
 
 
@@ -29,8 +37,11 @@ def remember_check(report: Report, *, only_if_better: bool = False) -> None:
     """
     if report.stage is not None or report.target or not report.results:
         return
-    if only_if_better and report.score <= sum(last_check(report.exercise).values()):
+    if only_if_better and report.score <= sum(
+        last_check(report.exercise, report.judged_by).values()
+    ):
         return
     scores = {result.check.name: result.score for result in report.results}
+    record = report.judged_by.to_json() if report.judged_by else None
     with suppress(OSError):  # the result is still shown
-        replace_file(_file(), json.dumps({report.exercise: scores}))
+        replace_file(_file(), json.dumps({report.exercise: scores, _RECORD: record}))

@@ -48,6 +48,7 @@ from labkit.gradebook.grade_directory import GradeDirectory, Publication, RunSet
 from labkit.gradebook.incident_answers import answer_text, marker_notes, quoted_share, shown_texts
 from labkit.gradebook.lms.matching import RosterIndex
 from labkit.gradebook.lms.roster import Roster, read_roster
+from labkit.gradebook.mark_changes import with_change_recorded
 from labkit.gradebook.marks import read_marks
 from labkit.gradebook.merging import ABSENT
 from labkit.gradebook.seeds import (
@@ -617,12 +618,7 @@ class _GradingRun:
             written=self._grader.written_answers(submission),
             hints_read=submission.receipt.hints if submission.receipt else None,
         )
-        result = self._with_incidents(result, submission, exercise)
-        stored = self._stored.get(result.student)
-        if result.incidents and stored and stored.work == result.work:
-            is_released = stored.incidents is None
-            result.earlier_score = stored.score if is_released else stored.earlier_score
-        return result
+        return self._with_incidents(result, submission, exercise)
 
     def _with_incidents(self, result: Result, submission: Submission, exercise: Exercise) -> Result:
         """Return a result with the student's variants, and what their written answer needs."""
@@ -662,6 +658,7 @@ class _GradingRun:
 
     def _record(self, result: Result, submission: Submission) -> None:
         result = self._described(result, submission)
+        result = with_change_recorded(result, self._stored.get(result.student))
         self._store.save(result)
         self._book.write_report(result)
         self._results[result.student] = result

@@ -18,6 +18,7 @@ from labkit.base.listing import abbreviate
 from labkit.base.text_files import read_settings
 from labkit.gradebook.incident_answers import with_answer_doubts
 from labkit.gradebook.lms.roster import Roster, read_roster
+from labkit.gradebook.mark_changes import with_fall_listed
 from labkit.gradebook.marks import read_marks
 from labkit.gradebook.merging import merge
 from labkit.gradebook.pages.review_page import render_review
@@ -25,7 +26,6 @@ from labkit.gradebook.policy import Policy, parse_policy
 from labkit.gradebook.resemblance import Pair, group_pairs, similar_pairs, solution_pairs
 from labkit.gradebook.tables import Gradebook
 from labkit.gradebook.written_marks import WrittenMarks
-from labkit.grading.replay.added_goals import EARNS_LESS
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import (
     Result,
@@ -35,15 +35,15 @@ from labkit.grading.reports.result import (
     slug,
     write_atomically,
 )
-from labkit.grading.submissions.attempts import HAS_SOLUTION, SAME_CODE
+from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
 from labkit.grading.submissions.origin import Origin
-from labkit.judging.report import format_points
 
 __all__ = ["GradeDirectory", "Publication", "RunSettings"]
 
-_OUTDATED = (
+_OUTDATED = ReviewReason(
+    ReasonKind.OUTDATED,
     "graded in an earlier run, with another version of the exercise or other options: "
-    "grade this submission again"
+    "grade this submission again",
 )
 _EARLIER = "handed in the earlier edition {}, and others the current one"
 _MAX_NAMED = 10
@@ -98,8 +98,9 @@ def _with_solution_doubts(results: Sequence[Result], settings: RunSettings) -> l
     listed = {}
     for pair in solution_pairs(results, settings.solution_code, settings.given_code):
         result = pair.results[0]
-        if not any(reason.endswith(HAS_SOLUTION) for reason in result.review):
-            reason = f"{_LIKE_SOLUTION}; it has {pair.share:.0%} of its unusual code"
+        if not has_reason(result.review, ReasonKind.SOLUTION):
+            text = f"{_LIKE_SOLUTION}; it has {pair.share:.0%} of its unusual code"
+            reason = ReviewReason(ReasonKind.SOLUTION, text)
             listed[result.student] = replace(result, review=[*result.review, reason])
     return [listed.get(result.student, result) for result in results]
 
@@ -113,11 +114,12 @@ def _with_group_doubts(results: Sequence[Result], settings: RunSettings) -> list
             partners[student] |= members - {student}
     checked = []
     for result in results:
-        is_listed = any(reason.startswith(SAME_CODE) for reason in result.review)
+        is_listed = has_reason(result.review, ReasonKind.SAME_CODE)
         reasons = list(result.review)
         if partners[result.student] and not is_listed:
             names = abbreviate(sorted(partners[result.student]), _MAX_NAMED)
-            reasons.append(f"shares a long, unusual answer with: {names}")
+            text = f"shares a long, unusual answer with: {names}"
+            reasons.append(ReviewReason(ReasonKind.COPYING, text))
         checked.append(replace(result, review=reasons))
     return checked
 
@@ -127,21 +129,11 @@ def _with_edition_doubts(results: Sequence[Result], settings: RunSettings) -> li
     latest = [row for row in results if row.report and row.conditions == settings.conditions]
     if all(row.edition for row in latest):
         return list(results)
-    return [
-        replace(row, review=[*row.review, _EARLIER.format(row.edition)]) if row.edition else row
-        for row in results
-    ]
-
-
-def _with_regrade_doubt(result: Result) -> Result:
-    """List a mark below the one that 0.8.0 gave to the same files, whatever the cause."""
-    earlier = result.earlier_score
-    is_listed = any(reason.startswith(EARNS_LESS) for reason in result.review)
-    if earlier is None or result.score is None or result.score >= earlier or is_listed:
-        return result
-    reason = f"{EARNS_LESS}, which gave {format_points(earlier)} to the same files"
-    saved_score = min(max(earlier, result.saved_score or 0), result.max)
-    return replace(result, review=[reason, *result.review], saved_score=saved_score)
+    checked = []
+    for row in results:
+        reason = ReviewReason(ReasonKind.EDITION, _EARLIER.format(row.edition))
+        checked.append(replace(row, review=[*row.review, reason]) if row.edition else row)
+    return checked
 
 
 class GradeDirectory:
@@ -249,7 +241,7 @@ class GradeDirectory:
         ]
         for add_doubts in (_with_solution_doubts, _with_group_doubts, _with_edition_doubts):
             results = add_doubts(results, settings)
-        results = with_answer_doubts(list(map(_with_regrade_doubt, results)))
+        results = with_answer_doubts(list(map(with_fall_listed, results)))
         if settings.is_course_due:
             results = [_in_timezone(result, settings.timezone) for result in results]
         graded = {result.student for result in results}

@@ -10,6 +10,7 @@ from dataclasses import replace
 from labkit.base.listing import abbreviate
 from labkit.coursefiles.incident_question import ANSWER_ID
 from labkit.grading.reports.result import Result
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.written import WrittenAnswer
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import debrief, hint_texts
@@ -69,20 +70,22 @@ def with_answer_doubts(results: Sequence[Result]) -> list[Result]:
     for result in results:
         reasons = list(result.review)
         if result.quoted_share >= _MOSTLY:
-            reasons.append(
+            text = (
                 "the written answer is mostly the incident's debrief or hints; "
                 f"{result.quoted_share:.0%} of its words come from them"
             )
+            reasons.append(ReviewReason(ReasonKind.COPYING, text))
         others = [
             f"{other.student} ({', '.join(other.variants)})"
             for other in authors.get(tuple(_words(answer_text(result.written))), ())
             if result.variants and set(result.variants).isdisjoint(other.variants)
         ]
         if others:
-            reasons.append(
+            text = (
                 "the same written answer was given for a different fault; this student had "
                 f"{', '.join(result.variants)}, unlike {abbreviate(sorted(others), _MAX_NAMED)}"
             )
+            reasons.append(ReviewReason(ReasonKind.COPYING, text))
         checked.append(replace(result, review=reasons))
     return checked
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -25,6 +26,9 @@ __all__ = [
 ]
 
 _FILE = "marks.json"
+_RELEASED_FALL = re.compile(
+    r"earns less than with labkit 0.8.0, which gave (\S+) to the same files"
+)
 
 
 @dataclass(frozen=True)
@@ -45,7 +49,9 @@ class Mark:
 
     def settles(self, reason: str) -> bool:
         """Return whether a reason was reviewed. Its details, after a semicolon, may differ."""
-        return reason.partition("; ")[0] in {text.partition("; ")[0] for text in self.reviewed}
+        # 0.9.0 had other words for a mark that has fallen.
+        reviewed = [_RELEASED_FALL.sub(r"the same files got \1 before", t) for t in self.reviewed]
+        return reason.partition("; ")[0] in {text.partition("; ")[0] for text in reviewed}
 
 
 def read_entries(path: Path) -> dict[str, Any]:

@@ -12,6 +12,7 @@ from labkit.gradebook.marks import Mark
 from labkit.gradebook.policy import Policy, late_doubts
 from labkit.gradebook.written_marks import WrittenMarks
 from labkit.grading.reports.result import Result
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.origin import Origin
 from labkit.judging.report import format_points
 
@@ -19,7 +20,7 @@ __all__ = ["ABSENT", "DRAFT", "MARKED", "assign", "merge"]
 
 ABSENT = "nothing was handed in"
 """The reason of a student who is on the roster only."""
-DRAFT = "Moodle calls the submission a draft (not submitted)"
+DRAFT = ReviewReason(ReasonKind.DRAFT, "Moodle calls the submission a draft (not submitted)")
 MARKED = "marked"
 """The status of a grade whose points were set by hand."""
 
@@ -98,11 +99,8 @@ def _with_roster(rows: Sequence[Result], roster: Roster) -> Iterator[Result]:
     for row in rows:
         if row.student not in counted:
             people = ", ".join(person.label for person in matches[row.student].people[:5])
-            row.review.append(
-                f"not assigned on the roster: it may be the work of {people}"
-                if people
-                else "not on the roster"
-            )
+            text = f"not assigned on the roster: it may be the work of {people}"
+            row.list_for_review(ReasonKind.ROSTER, text if people else "not on the roster")
             yield row
     for person in roster.people:
         source = assigned.get(person.label)
@@ -113,7 +111,8 @@ def _with_roster(rows: Sequence[Result], roster: Roster) -> Iterator[Result]:
             row = _member(source, label, person) if source else _absent(rows[0], label, person)
         row.listed_as = person.label if person.label not in names else ""
         if others := [s for s in candidates[person.label] if not source or s != source.student]:
-            row.review = [*row.review, f"may be this student's, not counted: {', '.join(others)}"]
+            text = f"may be this student's, not counted: {', '.join(others)}"
+            row.review = [*row.review, ReviewReason(ReasonKind.ROSTER, text)]
             row.reason = row.reason if source else "no submission could be assigned"
         yield row
 
@@ -171,6 +170,8 @@ def _apply(mark: Mark, row: Result) -> None:
     if row.score is not None:
         row.review = [reason for reason in row.review if not mark.settles(reason)]
     if mark.work != row.work:
-        row.review.append("other files were handed in after the mark or comment was set by hand")
+        text = "other files were handed in after the mark or comment was set by hand"
+        row.list_for_review(ReasonKind.DECISION, text)
     if mark.points is not None and mark.maximum not in (0, row.max):
-        row.review.append(f"the mark was set when the maximum was {format_points(mark.maximum)}")
+        text = f"the mark was set when the maximum was {format_points(mark.maximum)}"
+        row.list_for_review(ReasonKind.DECISION, text)

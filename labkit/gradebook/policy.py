@@ -14,6 +14,7 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.text_files import decode
 from labkit.gradebook.lms.roster import fold
 from labkit.grading.reports.result import Result
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 
 __all__ = ["LateRule", "Policy", "late_doubts", "parse_policy"]
 
@@ -49,14 +50,15 @@ class Policy:
     days_late: Mapping[str, float] = field(default_factory=dict)
     bonus: Mapping[str, float] = field(default_factory=dict)
 
-    def doubts(self, row: Result, due: str) -> list[str]:
+    def doubts(self, row: Result, due: str) -> list[ReviewReason]:
         """Return the reasons to review a row's lateness, which the policy cannot decide."""
         days = self._days(row, due)
         if days == 0 or (days is not None and self.late is not None):
             return []
         if self.late is None:
             return late_doubts(row)
-        return [f"late by an unknown time; give it in the policy's [days_late] ({row.origin.late})"]
+        text = f"late by an unknown time; give it in the policy's [days_late] ({row.origin.late})"
+        return [ReviewReason(ReasonKind.LATE, text)]
 
     def apply(self, row: Result, due: str) -> None:
         """Change a row's score, and keep the earned mark and each adjustment beside it."""
@@ -104,9 +106,10 @@ class Policy:
         return 0 if is_on_time else math.ceil(seconds / _DAY_S)
 
 
-def late_doubts(row: Result) -> list[str]:
+def late_doubts(row: Result) -> list[ReviewReason]:
     """Return the reason to review a late row that no rule covers."""
-    return [f"handed in {row.origin.late}; no points were deducted"] if row.origin.late else []
+    text = f"handed in {row.origin.late}; no points were deducted"
+    return [ReviewReason(ReasonKind.LATE, text)] if row.origin.late else []
 
 
 def _names(row: Result) -> tuple[str, ...]:

@@ -20,6 +20,7 @@ from labkit.gradebook.lms.matching import RosterIndex
 from labkit.gradebook.lms.roster import Person, Roster
 from labkit.gradebook.tables import csv_text
 from labkit.grading.reports.result import slug
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.judging.exercise import Exercise
@@ -86,7 +87,8 @@ def with_seed_doubts(
         doubts = submission.doubts
         if own and seed not in (None, notebook_seed(exercise.notebook), *own):
             holder = holders.get(seed or 0, "nobody on the roster")
-            doubts += (f"the seed {seed} was released to {holder}; this student's is {min(own)}",)
+            text = f"the seed {seed} was released to {holder}; this student's is {min(own)}"
+            doubts += (ReviewReason(ReasonKind.SEED, text),)
         checked.append(replace(submission, doubts=doubts))
     return checked
 
@@ -114,7 +116,8 @@ def with_undrawn_seed_doubts(
             cause = "a copy of the course draws one of ten digits"
         if cause and submission.notebook is not None and not submission.is_blank(exercise):
             details = f"{public[seed]}; {cause}" if seed in public else cause
-            doubts += (f"the seed {seed} is not the student's own; {details}",)
+            text = f"the seed {seed} is not the student's own; {details}"
+            doubts += (ReviewReason(ReasonKind.SEED, text),)
         checked.append(replace(submission, doubts=doubts))
     return checked
 
@@ -130,7 +133,8 @@ def with_public_seed_doubts(
     for submission in submissions:
         seed, doubts = used.get(submission.student), submission.doubts
         if seed is not None and seed in public:
-            doubts += (f"the seed {seed} is not the student's own; {public[seed]}",)
+            text = f"the seed {seed} is not the student's own; {public[seed]}"
+            doubts += (ReviewReason(ReasonKind.SEED, text),)
         checked.append(replace(submission, doubts=doubts))
     return checked
 

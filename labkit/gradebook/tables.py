@@ -137,7 +137,7 @@ class Gradebook:
 
 
 def _open_matters(result: Result) -> list[str]:
-    return [*result.review, UNMARKED] if result.unmarked else result.review
+    return [*result.review, UNMARKED] if result.unmarked else list(result.review)
 
 
 def _policy(result: Result) -> tuple[float | None, float, float]:

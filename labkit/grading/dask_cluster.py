@@ -23,6 +23,7 @@ from labkit.base.extraction import extracting_to
 from labkit.base.version import __version__
 from labkit.coursefiles.editions import EDITIONS_DIRECTORY
 from labkit.grading.reports.result import Result, private_folder, slug
+from labkit.grading.review_reason import ReasonKind
 from labkit.grading.runner import Cancelled, Grader, open_grader
 from labkit.grading.self_check import run_self_check
 from labkit.grading.submissions.discovery import Submission
@@ -152,11 +153,10 @@ class DaskCluster:
             for directory in notebooks.keys() & _NOTEBOOK_DIRECTORIES:
                 path = private_folder(grader.executed / directory) / _file_name(submission)
                 grader.products.write(path, notebooks[directory])
-        result.review += [
-            f"the worker had another {name} than this machine: {image_id[:19]}"
-            for name, image_id in result.images.items()
-            if grader.images.get(name, image_id) != image_id
-        ]
+        for name, image_id in result.images.items():
+            if grader.images.get(name, image_id) != image_id:
+                text = f"the worker had another {name} than this machine: {image_id[:19]}"
+                result.list_for_review(ReasonKind.GRADER, text)
         return replace(result, fingerprint=grader.mark(submission), conditions=grader.conditions)
 
     def _remote(

@@ -25,6 +25,7 @@ from labkit.grading.cell_runner import Journal, session_engine
 from labkit.grading.needs import unmet_needs
 from labkit.grading.replay.added_goals import explains_shortfall, list_added_goals
 from labkit.grading.replay.confirmations import reply_files
+from labkit.grading.replay.corrections import compare_with_earlier_checks
 from labkit.grading.replay.difference import first_difference
 from labkit.grading.replay.exclusive import RunLock
 from labkit.grading.replay.judge import Judge
@@ -63,7 +64,7 @@ from labkit.grading.reports.result import (
 )
 from labkit.grading.reports.result_json import FailedCell, GradedCheck, GradedReport
 from labkit.grading.reports.status import Evidence, Suspicions, decide
-from labkit.grading.submissions.attempts import SAME_CODE
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.discovery import Submission
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.grading.submissions.variants import variant_files
@@ -127,6 +128,8 @@ class Grader:
     """The seconds to wait before typed commands, by their ID."""
     variants: Mapping[str, VariantRecord] = field(default_factory=dict)
     """The variants to build and to judge, by incident. Without one, the seed selects it."""
+    release: str = ""
+    """The version of labkit with which the work was done, or "" for the running one."""
     _maximum: float = field(init=False, default=0.0)
 
     def __post_init__(self) -> None:
@@ -163,7 +166,7 @@ class Grader:
         result = self._result(submission)
         result.status, result.score = "not-gradable-here", None
         result.reason = f"the grader failed: {type(error).__name__}: {_scrub(str(error))[:500]}"
-        result.review.insert(0, f"{result.status}: {result.reason}")
+        result.review.insert(0, _status_reason(result))
         return result
 
     def _graded(self, submission: Submission) -> Result:
@@ -181,26 +184,34 @@ class Grader:
             result.reason = "no code was written"
         else:
             trusted = self.exercise.notebook if self.exercise.files_only else notebook
-            grader = replace(self, variants=self.variants_for(submission))
+            grader = replace(
+                self, variants=self.variants_for(submission), release=submission.release
+            )
             result = grader._run_until_sure(submission, trusted)
         self._compare_with_seen(result, submission)
         for path in submission.discarded:
             remark = f"the given file {path} was edited, and is graded as it was handed out"
             result.notes.append(remark)
             if result.status != "ok":
-                result.review.append(remark)
+                result.list_for_review(ReasonKind.FILES, remark)
         if result.score is None or result.status == "timeout":
-            result.review.insert(0, f"{result.status}: {result.reason}")
+            result.review.insert(0, _status_reason(result))
         return result
 
     def _compare_with_seen(self, result: Result, submission: Submission) -> None:
         """List a result for review if the student has seen another mark."""
+        earlier = self._seen_scores(submission)
+        submission = self._without_earlier_receipt(submission)
         saved, receipt = self._students_checks(submission, submission.notebook), submission.receipt
         seen = [check.score for check in saved]
         if receipt and receipt.score is not None:
             seen.append(receipt.score)
-        if explains_shortfall(result, seen):
+        if explains_shortfall(result, seen or earlier):
             result.evidence = {}  # no cell is to blame
+            return
+        if earlier and not seen:
+            result.evidence = {}
+            compare_with_earlier_checks(result, max(earlier))
             return
         difference = result.evidence
         compare_with_saved(result, saved)
@@ -210,11 +221,32 @@ class Grader:
             if receipt.score is None or points_below(result, receipt):
                 result.evidence = result.evidence or difference
 
+    def _seen_scores(self, submission: Submission) -> list[float]:
+        """Return every mark that the student has seen, whichever checks gave it."""
+        notebook, receipt = submission.notebook, submission.receipt
+        scores = [c.score for c in saved_checks(notebook, self.exercise.name)] if notebook else []
+        if receipt and receipt.last_check:
+            scores.append(sum(receipt.last_check.values()))
+        if receipt and receipt.score is not None:
+            scores.append(receipt.score)
+        return scores
+
+    def _without_earlier_receipt(self, submission: Submission) -> Submission:
+        """Return the submission without a receipt from before a correction of the checks."""
+        receipt = submission.receipt
+        if receipt and receipt.judged_by.has_other_checks(self.exercise.judged_by):
+            return replace(submission, receipt=None)
+        return submission
+
     def _students_checks(
         self, submission: Submission, notebook: Notebook | None
     ) -> list[SavedCheck]:
-        """Return the results of Check that the notebook and the receipt report."""
+        """Return the results of Check that the notebook and the receipt report.
+
+        Those from before a correction are left out: the replay is not expected to repeat them.
+        """
         checks = saved_checks(notebook, self.exercise.name) if notebook else []
+        checks = [c for c in checks if not c.judged_by.has_other_checks(self.exercise.judged_by)]
         if submission.receipt and (scores := submission.receipt.last_check):
             checks.append(SavedCheck(round(sum(scores.values()), 6), {}, scores))
         return checks
@@ -224,6 +256,7 @@ class Grader:
     ) -> Result:
         """Run a notebook, and again if timing may have cost points or it is below `at_least`."""
         first, second = self._result(submission), self._result(submission)
+        submission = self._without_earlier_receipt(submission)
         receipt = submission.receipt.score if submission.receipt else None
         with self.lock.shared():
             evidence = self._run(notebook, first, submission.attachments, receipt)
@@ -272,6 +305,8 @@ class Grader:
             conditions += exercise.digest.hex()
         if submission.receipt and submission.receipt.last_check:
             conditions += repr(submission.receipt.last_check)
+        if submission.receipt and submission.receipt.judged_by.checks:
+            conditions += repr(submission.receipt.judged_by)
         if submission.variants:
             conditions += repr(submission.variants)
         return submission_digest(submission, conditions + str(submission.receipt or ""))
@@ -347,9 +382,11 @@ class Grader:
         return result
 
     def _result(self, submission: Submission) -> Result:
-        review = [*submission.doubts, *self._seed_doubts(submission)]
+        review = list(submission.doubts)
+        review += [ReviewReason(ReasonKind.SEED, text) for text in self._seed_doubts(submission)]
         if submission.twins:
-            review.append(SAME_CODE + ", ".join(submission.twins))
+            text = f"the same code, character for character, as: {', '.join(submission.twins)}"
+            review.append(ReviewReason(ReasonKind.SAME_CODE, text))
         notes = list(submission.notes)
         if edition := self.exercise.edition:
             notes.append(
@@ -369,6 +406,8 @@ class Grader:
             review=review,
             conditions=self.conditions,
             edition=edition,
+            judged_by=self.exercise.judged_by,
+            version=self.exercise.digest.hex(),
         )
 
     def _run(
@@ -398,7 +437,7 @@ class Grader:
             finally:
                 left = lab.close()
             if left:
-                result.review.append("control groups could not be removed")
+                result.list_for_review(ReasonKind.GRADER, "control groups could not be removed")
         if self.cancelled():
             raise Cancelled
         result.seconds = round(time.monotonic() - start, 2)
@@ -409,11 +448,11 @@ class Grader:
             result.score = evidence.report.score
         result.__post_init__()
         if evidence.report is not None:
-            list_added_goals(result, evidence.report)
-            result.review += _doubts(evidence.report)
+            list_added_goals(result, evidence.report, self.release)
+            result.list_for_review(ReasonKind.VARIANT, *_doubts(evidence.report))
         if result.status != "ok":
-            result.review += _missing_images(result.troubles)
-        result.review += evidence.suspicions.remarks
+            result.list_for_review(ReasonKind.GRADER, *_missing_images(result.troubles))
+        result.list_for_review(ReasonKind.CONDUCT, *evidence.suspicions.remarks)
         result.notes += evidence.suspicions.remarks
         return evidence
 
@@ -489,6 +528,7 @@ class Grader:
 
         def evaluate(checks: Sequence[Check]) -> Report:
             world = lab.world(seed=seed, variants=self.variants, exercise=exercise.folder)
+            world.release = self.release
             return replace(run_all(exercise.name, checks, world), images=images)
 
         observer = LabObserver(*lab.clients(_OBSERVE_TIMEOUT_S))
@@ -536,6 +576,10 @@ class Grader:
                 cell_s=self.limits.cell_s,
             )
         return journal
+
+
+def _status_reason(result: Result) -> ReviewReason:
+    return ReviewReason(ReasonKind.NO_MARK, f"{result.status}: {result.reason}")
 
 
 def _record_cells(journal: Journal, notebook: Notebook, result: Result) -> None:

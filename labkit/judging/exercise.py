@@ -45,6 +45,7 @@ from labkit.coursefiles.course_location import course_exercises, course_files, n
 from labkit.coursefiles.editions import EDITIONS_FILE, HANDOUT, Editions, Handout, read_handouts
 from labkit.coursefiles.given_files import OWN_FILES, given_entries, given_files
 from labkit.coursefiles.incident_question import has_question, with_question
+from labkit.coursefiles.judged_by import JudgedBy
 from labkit.coursefiles.markup import without_marks
 from labkit.coursefiles.notebook_file import (
     Cell,
@@ -53,7 +54,7 @@ from labkit.coursefiles.notebook_file import (
     read_notebook,
 )
 from labkit.judging.checks import Check, load_checks
-from labkit.judging.fingerprint import graded_content, hint_texts
+from labkit.judging.fingerprint import graded_content, hint_texts, judged_by
 from labkit.judging.similarity import is_same_code
 
 __all__ = ["EDITIONS_FILE", "HANDOUT", "PLANTED", "Exercise", "Limits", "lines_digest"]
@@ -260,6 +261,11 @@ class Exercise:
             name = path.relative_to(self.folder)
             digest.update(bytes(name) + hashlib.sha256(graded_content(path)).digest())
         return digest.digest()
+
+    @cached_property
+    def judged_by(self) -> JudgedBy:
+        """The record for a mark that this exercise gives now."""
+        return judged_by(self.folder, self.checks)
 
     @cached_property
     def hint_texts(self) -> list[str]:

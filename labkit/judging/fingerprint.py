@@ -3,12 +3,21 @@
 from __future__ import annotations
 
 import ast
+import hashlib
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
+from tokenize import TokenError
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.incident_files import VARIANTS_TABLE
+from labkit.base.text_files import read_text
+from labkit.base.version import __version__
+from labkit.coursefiles.editions import Editions
+from labkit.coursefiles.incident_files import INCIDENTS_FILE, VARIANTS_TABLE, read_variant_lists
+from labkit.coursefiles.judged_by import JudgedBy
 from labkit.coursefiles.notebook_file import read_notebook
+from labkit.judging.checks import HIDDEN_POINTS, Check
+from labkit.judging.hidden_checks import without_checks
 
 
 def graded_content(path: Path) -> bytes:
@@ -28,6 +37,51 @@ def graded_content(path: Path) -> bytes:
     return ast.dump(tree).encode()
 
 
+def judged_by(folder: Path, checks: Sequence[Check]) -> JudgedBy:
+    """Return the record for a mark that the `checks` of the exercise in `folder` give now."""
+    editions = Editions(folder)
+    return JudgedBy(editions.number(editions.own), checks_identity(folder, checks), __version__)
+
+
+def checks_identity(folder: Path, checks: Sequence[Check]) -> str:
+    """Return a digest of the code of the visible checks and of the exercise's own incidents.
+
+    It is the same for the author's directory and for a student's copy, which lacks the hidden
+    checks and the comments, and with any version of Python. It is "" without a checks.py.
+    """
+    if not (folder / "checks.py").is_file():
+        return ""
+    hidden = [check.name for check in checks if check.hidden]
+    visible = [check.name for check in checks if not check.hidden]
+    sources = [without_checks((folder / "checks.py").read_bytes(), hidden, visible)]
+    if (folder / INCIDENTS_FILE).is_file() and read_variant_lists(folder):
+        with suppress(SyntaxError, TokenError, UnicodeError):  # its checks report that
+            sources.append(without_checks(read_text(folder / INCIDENTS_FILE).encode(), (), ()))
+    trees = [_without_check_hints(ast.parse(source)) for source in sources]
+    for hint in _verdict_hints(trees[0]):
+        hint.value = ""
+    return hashlib.sha256(ascii(_portable(trees)).encode()).hexdigest()[:16]
+
+
+def _portable(node: object) -> object:
+    """Return a syntax tree as lists. `ast.dump` has other empty fields in each Python version."""
+    match node:
+        case ast.Expr(ast.Constant(str())):  # a docstring
+            return None
+        case ast.Assign([ast.Name(name)]) if name == HIDDEN_POINTS:
+            return None
+        case ast.Constant(value):
+            return ascii(value)
+        case ast.JoinedStr(values):  # some versions add empty pieces to an f-string
+            return [piece for piece in map(_portable, values) if piece != "''"]
+        case ast.AST():
+            fields = [(name, _portable(value)) for name, value in ast.iter_fields(node)]
+            return [type(node).__name__, *(pair for pair in fields if pair[1] not in (None, []))]
+        case list():
+            return [item for item in map(_portable, node) if item is not None]
+    return node
+
+
 def hint_texts(path: Path) -> list[str]:
     """Return the hints that reports quote. Equal `graded_content` has them in the same places."""
     if not _is_own(path, "checks.py"):
@@ -42,7 +96,10 @@ def _is_own(path: Path, *names: str) -> bool:
 
 def _parse_checks(path: Path) -> ast.Module:
     """Parse a checks.py, without its docstrings and the hints that only `%hint` shows."""
-    tree = ast.parse(path.read_bytes())
+    return _without_check_hints(ast.parse(path.read_bytes()))
+
+
+def _without_check_hints(tree: ast.Module) -> ast.Module:
     for node in ast.walk(tree):
         match node:
             case ast.Module() | ast.FunctionDef() | ast.ClassDef() if ast.get_docstring(node):

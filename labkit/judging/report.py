@@ -8,6 +8,7 @@ from itertools import groupby
 from textwrap import dedent, indent
 from typing import Any, NamedTuple, Self
 
+from labkit.coursefiles.judged_by import CHECK_MIME_TYPE, JudgedBy
 from labkit.judging.card import Card, Remark
 from labkit.judging.checklist import Checklist, row_of, transcript
 from labkit.judging.checks import Check, CheckResult, evaluate
@@ -16,7 +17,7 @@ from labkit.judging.state.world import World
 
 __all__ = ["MIME_TYPE", "Report", "Unsaved", "format_points", "run_all"]
 
-MIME_TYPE = "application/vnd.labkit.check+json"
+MIME_TYPE = CHECK_MIME_TYPE
 
 TERMINAL = "this ran in a terminal; the Hand in button offers to add it"
 """The reason of an `Unsaved` command that was typed."""
@@ -92,6 +93,7 @@ class Report:
     """The level that the card is about. The others follow it, and the score is that of all."""
     stop_losses: tuple[Remark, ...] = ()
     """What a stop of the lab has removed, if a leading check is not met."""
+    judged_by: JudgedBy | None = None
 
     @property
     def leading(self) -> tuple[CheckResult, ...]:
@@ -133,6 +135,8 @@ class Report:
             report["unsaved"] = [work.to_json() for work in self.unsaved]
         if self.pasted is not None:
             report["pasted"] = list(self.pasted)
+        if self.judged_by is not None:
+            report["judged_by"] = self.judged_by.to_json()
         return report
 
     @property

@@ -59,6 +59,7 @@ class ReportJson(Points):
     images: dict[str, str]
     unsaved: NotRequired[list[UnsavedJson]]
     pasted: NotRequired[list[dict[str, Any]]]
+    judged_by: NotRequired[dict[str, Any]]
 
 
 class ReplayedCell(TypedDict):

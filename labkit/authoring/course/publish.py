@@ -19,7 +19,6 @@ from tokenize import TokenError
 
 from labkit.authoring.course.released_ids import record_ids
 from labkit.authoring.exercise.editions import handed_out_editions, public_editions, record_edition
-from labkit.authoring.exercise.hidden_checks import without_checks
 from labkit.authoring.exercise.release import release_exercise
 from labkit.authoring.toml_text import toml_lines
 from labkit.base.errors import Conflict, InvalidParameter
@@ -51,6 +50,7 @@ from labkit.coursefiles.private_content import (
 )
 from labkit.coursefiles.published_list import LIST_FILE, PUBLISHED_RECORD, list_text, written_hashes
 from labkit.judging.exercise import EDITIONS_FILE, HANDOUT, Exercise
+from labkit.judging.hidden_checks import without_checks
 
 __all__ = ["last_release", "locked_images", "publish", "released_until", "write_preview"]
 

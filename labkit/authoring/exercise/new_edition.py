@@ -21,6 +21,7 @@ from labkit.coursefiles.edition_archive import pack
 from labkit.coursefiles.editions import EDITIONS_DIRECTORY, Editions
 from labkit.coursefiles.exercise_mark import BEGIN_LINE
 from labkit.coursefiles.incident_files import INCIDENTS_FILE, VARIANTS_TABLE
+from labkit.coursefiles.judged_by import EDITION_LINE
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import parse_document, serialize
 from labkit.judging.exercise import Exercise
@@ -29,7 +30,6 @@ from labkit.recording.incident_restarts import INCIDENT_LINE
 
 __all__ = ["begin_edition", "variants_table", "with_worked_variants"]
 
-_STAMP = re.compile(r"\n# Edition (\d+)\Z")
 _WORKED = (
     "The two cells above run the commands for this notebook's seed. "
     "These are the commands of each variant, with the names and values of one seed."
@@ -44,8 +44,10 @@ def begin_edition(
     lists = _new_lists(exercise, added, retired)
     settings = exercise.folder / "exercise.toml"
     text = _with_lists(read_text(settings) if settings.exists() else "", lists)
+    editions = Editions(exercise.folder)
+    number = 1 + max(map(editions.number, ["", *editions.earlier]))
     documents = {
-        path: _stamped(parse_document(path.read_bytes()))
+        path: _stamped(parse_document(path.read_bytes()), number)
         for path in (exercise.notebook_path, exercise.solution_path)
     }
     # In this order, work on the earlier edition keeps its variants wherever the command is killed.
@@ -146,8 +148,8 @@ def _with_lists(text: str, lists: dict[str, list[str]]) -> str:
     return changed
 
 
-def _stamped(document: dict[str, Any]) -> dict[str, Any]:
-    """Number the cells that begin the exercise and its incidents. Editions differ by their text."""
+def _stamped(document: dict[str, Any], number: int) -> dict[str, Any]:
+    """Write the edition's number into the cells that begin the exercise and its incidents."""
     cells = []
     for cell in document["cells"]:
         source = source_of(cell)
@@ -155,15 +157,13 @@ def _stamped(document: dict[str, Any]) -> dict[str, Any]:
             line.search(source) for line in (BEGIN_LINE, INCIDENT_LINE)
         ):
             cells.append(cell)
-    stamps = (_STAMP.search(source_of(cell).rstrip()) for cell in cells)
-    number = max((int(stamp[1]) for stamp in stamps if stamp), default=1) + 1
     if not cells:
         raise InvalidParameter(
             "cannot mark the new edition: a notebook has no cell that begins the exercise",
             hint="add `%lab begin NAME` below `%load_ext labkit`, in both notebooks",
         )
     for cell in cells:
-        source = f"{_STAMP.sub('', source_of(cell).rstrip())}\n# Edition {number}"
+        source = f"{EDITION_LINE.sub('', source_of(cell)).rstrip()}\n# Edition {number}"
         cell["source"] = source.splitlines(keepends=True)
     return document
 

@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from copy import deepcopy
 from pathlib import Path
 
-from labkit.authoring.exercise.hidden_checks import without_checks
 from labkit.authoring.exercise.incident_mistakes import incident_mistakes
 from labkit.authoring.exercise.solution_files import ADVICE, solution_leftovers
 from labkit.authoring.toml_text import toml_lines
@@ -33,6 +32,7 @@ from labkit.grading.reports.result import slug
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.judging.checks import HIDDEN_POINTS, load_checks
 from labkit.judging.exercise import HANDOUT, Exercise
+from labkit.judging.hidden_checks import without_checks
 
 __all__ = ["release_exercise"]
 

@@ -12,9 +12,9 @@ from labkit.gradebook.merging import ABSENT, MARKED
 from labkit.gradebook.pages.marking_page import answer_groups
 from labkit.gradebook.pages.page import render_page
 from labkit.gradebook.resemblance import Pair
-from labkit.grading.replay.added_goals import EARNS_LESS
 from labkit.grading.reports.result import Result, slug
 from labkit.grading.reports.student_view import describe_adjustments
+from labkit.grading.review_reason import ReasonKind, has_reason
 from labkit.judging.report import format_points
 
 __all__ = ["case_key", "render_review"]
@@ -85,7 +85,7 @@ def _choices(row: Result) -> dict[str, str]:
     """Return the label of each button that decides a case, by the value that it sends."""
     choices = {}
     if row.saved_score is not None:
-        is_earlier = any(reason.startswith(EARNS_LESS) for reason in row.review)
+        is_earlier = has_reason(row.review, ReasonKind.EARLIER_MARK)
         kind = "earlier" if is_earlier else "saved"
         choices["saved"] = f"Give the {kind} mark: {format_points(row.saved_score)}"
     if row.checks_score is not None:

@@ -1,4 +1,4 @@
-"""Work of labkit 0.8.0 that loses points only to goals which its incident did not have then."""
+"""Work that loses points only to goals which its incident did not have in the student's labkit."""
 
 from __future__ import annotations
 
@@ -6,17 +6,16 @@ from collections.abc import Iterable
 
 from labkit.grading.replay.receipts import visible_score
 from labkit.grading.reports.result import Result
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.judging.report import Report, format_points
 
-__all__ = ["EARNS_LESS", "explains_shortfall", "list_added_goals"]
+__all__ = ["explains_shortfall", "list_added_goals"]
 
-EARNS_LESS = "earns less than with labkit 0.8.0"
-"""The start of the reason for review."""
 _EPSILON = 1e-4
 
 
-def list_added_goals(result: Result, report: Report) -> None:
-    """List a result for review if such a goal cost points, and offer the mark without it."""
+def list_added_goals(result: Result, report: Report, release: str) -> None:
+    """List the work of `release` if such a goal cost points, and offer the mark without it."""
     titles, lost = [], 0.0
     for outcome in report.results:
         if outcome.outcome == "unmet" and all(loss.added_goals for loss in outcome.losses):
@@ -26,11 +25,16 @@ def list_added_goals(result: Result, report: Report) -> None:
         return
     goals = ", ".join(dict.fromkeys(titles))
     result.saved_score = round(result.score + lost, 6)
-    result.review.append(
-        f"{EARNS_LESS}, whose hand-ins record no variant, like this one; the repair loses "
+    # A decision in marks.json settles the text before the semicolon, which 0.9.0 worded like this.
+    origin = "whose hand-ins record no variant, like this one"
+    if release != "0.8.0":
+        origin = "with which it was done"
+    text = (
+        f"earns less than with labkit {release}, {origin}; the repair loses "
         f"{format_points(lost)} points only because of what was added since: {goals}"
     )
-    result.notes.append(f"the repair fails only on what was added after labkit 0.8.0: {goals}")
+    result.review.append(ReviewReason(ReasonKind.EARLIER_MARK, text))
+    result.notes.append(f"the repair fails only on what was added after labkit {release}: {goals}")
 
 
 def explains_shortfall(result: Result, seen: Iterable[float]) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from labkit.grading.reports.result import Result
+from labkit.grading.review_reason import ReasonKind
 from labkit.grading.submissions.receipt import Receipt
 from labkit.judging.report import format_points
 
@@ -25,7 +26,7 @@ def points_below(result: Result, receipt: Receipt | None) -> float:
 
 
 def compare_with_receipt(result: Result, receipt: Receipt) -> None:
-    """List a result for review if it differs from the receipt."""
+    """List a result for review if it is below the receipt, or above it for no known reason."""
     difference = points_below(result, receipt)
     if not difference or result.score is None or receipt.score is None:
         return
@@ -33,7 +34,8 @@ def compare_with_receipt(result: Result, receipt: Receipt) -> None:
         f"the receipt shows {format_points(receipt.score)} of {format_points(receipt.max)} points, "
         f"but the visible checks give {format_points(receipt.score - difference)} here"
     )
-    result.review.append(remark)
     result.notes.append(remark)
+    if difference > 0 or receipt.judged_by == result.judged_by:
+        result.list_for_review(ReasonKind.MISMATCH, remark)
     if difference > 0:
         result.saved_score = min(result.score + difference, result.max)

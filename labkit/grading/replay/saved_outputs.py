@@ -6,6 +6,7 @@ import math
 from dataclasses import dataclass, field
 from typing import Any
 
+from labkit.coursefiles.judged_by import JudgedBy
 from labkit.coursefiles.notebook_file import Notebook, output_records
 from labkit.judging.report import MIME_TYPE
 
@@ -24,6 +25,7 @@ class SavedCheck:
     """The work that the student's lab had recorded, and that the notebook lacked."""
     objects: dict[str, tuple[str, ...]] = field(default_factory=dict)
     """For each warning, the names of the objects that the lab recorded for that work."""
+    judged_by: JudgedBy = field(default_factory=JudgedBy)
 
 
 def saved_checks(notebook: Notebook, exercise: str) -> list[SavedCheck]:
@@ -41,8 +43,11 @@ def saved_checks(notebook: Notebook, exercise: str) -> list[SavedCheck]:
                     if _is_number(entry.get("score"))
                 }
                 warnings = _warnings(report)
+                record = JudgedBy.parse(report.get("judged_by"))
                 checks.append(
-                    SavedCheck(float(report["score"]), images, scores, tuple(warnings), warnings)
+                    SavedCheck(
+                        float(report["score"]), images, scores, tuple(warnings), warnings, record
+                    )
                 )
     return checks
 

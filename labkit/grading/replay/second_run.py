@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from labkit.grading.replay.saved_outputs import SavedCheck
 from labkit.grading.reports.result import Result
+from labkit.grading.review_reason import ReasonKind
 from labkit.judging.report import format_points
 
 __all__ = ["better_run", "compare_with_saved", "could_be_timing"]
@@ -48,7 +49,7 @@ def better_run(first: Result, second: Result) -> Result:
             f"the result depends on timing: {_describe(first)} in the first run, "
             f"{_describe(second)} in a second run; the higher mark is entered"
         )
-        better.review.append(remark)
+        better.list_for_review(ReasonKind.GRADER, remark)
         better.notes.append(remark)
     return better
 
@@ -72,7 +73,8 @@ def compare_with_saved(result: Result, saved: Sequence[SavedCheck]) -> None:
         )
         result.saved_score = min(result.score + best.score - _visible_score(result), result.max)
         result.evidence = {**evidence, "warnings": list(best.warnings), "scores": best.scores}
-        result.review.append("; ".join([figures, *_causes(result, best), *remarks]))
+        text = "; ".join([figures, *_causes(result, best), *remarks])
+        result.list_for_review(ReasonKind.MISMATCH, text)
         result.notes.append(figures)
 
 

@@ -15,6 +15,7 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
 from labkit.base.stored_file import replace_file
+from labkit.coursefiles.judged_by import JudgedBy
 from labkit.grading.reports.result_json import (
     FailedCell,
     GradedCheck,
@@ -23,12 +24,14 @@ from labkit.grading.reports.result_json import (
     ReviewEvidence,
 )
 from labkit.grading.reports.status import NEVER_ZERO
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.discovery import Submission
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.written import WrittenAnswer
 from labkit.judging.exercise import Exercise, Limits
 
 __all__ = [
+    "MarkChange",
     "Result",
     "ResultStore",
     "conditions_digest",
@@ -39,6 +42,25 @@ __all__ = [
     "submission_digest",
     "write_atomically",
 ]
+
+
+_RELEASED_KINDS = {
+    "earns less than with labkit": ReasonKind.EARLIER_MARK,
+    "the same code, character for character": ReasonKind.SAME_CODE,
+    "has the code of the exercise's own solution": ReasonKind.SOLUTION,
+    "the receipt shows": ReasonKind.MISMATCH,
+    "the saved %check shows": ReasonKind.MISMATCH,
+}
+"""Results of 0.9.0 and earlier store no kinds. These are the phrases of those that we act on."""
+
+
+@dataclass(frozen=True)
+class MarkChange:
+    """A new mark for the same files. `cause` is a clause, such as "the exercise was corrected"."""
+
+    old: float
+    new: float
+    cause: str
 
 
 @dataclass
@@ -59,7 +81,7 @@ class Result:
     seconds: float
     fingerprint: str
     notes: list[str] = field(default_factory=list)
-    review: list[str] = field(default_factory=list)
+    review: list[ReviewReason] = field(default_factory=list)
     report: GradedReport | None = None
     quotes: dict[str, str] = field(default_factory=dict)
     troubles: list[FailedCell] = field(default_factory=list)
@@ -94,16 +116,27 @@ class Result:
     """The model answer to the written question on the student's incidents."""
     incidents: list[GradedIncident] | None = None
     """The student's incidents, or None in a result that 0.8.0 stored."""
-    earlier_score: float | None = None
-    """The mark that 0.8.0 stored for the same files, if they have an incident."""
     quoted_share: float = 0.0
     """How much of the written answer on the incidents is text that labkit shows to students."""
     is_zeroed: bool = False
     """Whether the instructor gave 0 for the checks and the written answers, in a final grade."""
+    judged_by: JudgedBy = field(default_factory=JudgedBy)
+    version: str = ""
+    """The `digest` of the exercise that graded it. Unlike `judged_by`, it covers hidden checks."""
+    changes: list[MarkChange] = field(default_factory=list)
+    """How earlier runs have marked the same files, oldest first."""
+    last_score: float | None = None
+    """The mark of an earlier run for the same files, if this one has none."""
+    was_reproduced: bool = False
+    """Whether a run before a change of the exercise agreed with the mark that the student saw."""
 
     def __post_init__(self) -> None:
+        self.review = list(map(_as_reason, self.review))
         if self.status in NEVER_ZERO:
             self.score = None
+
+    def list_for_review(self, kind: ReasonKind, *texts: str) -> None:
+        self.review += [ReviewReason(kind, text) for text in texts]
 
     @property
     def checks(self) -> list[GradedCheck]:
@@ -220,8 +253,9 @@ class ResultStore:
         return [result for path in self._folder.glob("*.json") if (result := _read_result(path))]
 
     def save(self, result: Result) -> None:
+        fields = {**asdict(result), "review_kinds": [reason.kind for reason in result.review]}
         write_atomically(
-            self._folder / f"{slug(result.student)}.json", json.dumps(asdict(result), indent=1)
+            self._folder / f"{slug(result.student)}.json", json.dumps(fields, indent=1)
         )
 
 
@@ -229,12 +263,29 @@ def _read_result(path: Path) -> Result | None:
     try:
         fields = dict(json.loads(path.read_text("utf-8")))
         fields["written"] = [WrittenAnswer(**entry) for entry in fields.get("written", ())]
+        if kinds := fields.pop("review_kinds", None):
+            fields["review"] = list(map(ReviewReason, map(ReasonKind, kinds), fields["review"]))
+        fields["judged_by"] = JudgedBy.parse(fields.get("judged_by"))
+        fields["changes"] = [MarkChange(**entry) for entry in fields.get("changes", ())]
+        earlier, score = fields.pop("earlier_score", None), fields.get("score")  # 0.9.0 stored it
+        if None not in (earlier, score) and earlier != score:
+            fields["changes"] = [
+                MarkChange(earlier, fields["score"], "labkit was upgraded from 0.8.0")
+            ]
         result = Result(**{**fields, "origin": Origin(**fields.get("origin", {}))})
         for number in (result.score or 0, result.max, result.seconds):
             float(number)
     except (OSError, ValueError, TypeError):
         return None
     return result if isinstance(result.status, str) and isinstance(result.student, str) else None
+
+
+def _as_reason(text: str) -> ReviewReason:
+    """Return a reason that may be plain text, as earlier releases stored and passed them."""
+    if isinstance(text, ReviewReason):
+        return text
+    kinds = (kind for phrase, kind in _RELEASED_KINDS.items() if phrase in text)
+    return ReviewReason(next(kinds, ReasonKind.OTHER), text)
 
 
 def private_folder(path: Path) -> Path:

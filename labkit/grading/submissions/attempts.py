@@ -9,11 +9,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from labkit.base.errors import InvalidParameter
+from labkit.coursefiles.judged_by import notebook_records, release_numbers
 from labkit.coursefiles.notebook_file import Attachment, Notebook, parse_notebook
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.given_cells import restore_given_cells
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.receipt import Receipt
@@ -25,8 +27,6 @@ __all__ = ["DUPLICATES", "CandidateFile", "Submission", "choose_submission"]
 
 DUPLICATES = r"[ _-]?\(\d+\)|[ _-]+(copy|kopie|copie)[ _-]?\d*|-checkpoint"
 """The suffixes that browsers and users add to the name of a duplicate file."""
-SAME_CODE = "the same code, character for character, as: "
-HAS_SOLUTION = "has the code of the exercise's own solution"
 _SOLUTION = re.compile(rf"solution({DUPLICATES})*\.ipynb", re.IGNORECASE)
 
 
@@ -62,7 +62,7 @@ class Submission:
     """Other students whose code is identical."""
     is_missing: bool = False
     """True if the student has a directory but no notebook in it."""
-    doubts: tuple[str, ...] = ()
+    doubts: tuple[ReviewReason, ...] = ()
     """Reasons for review that are known before the notebook runs."""
     attachments: tuple[Attachment, ...] = ()
     seed_twins: tuple[str, ...] = ()
@@ -75,6 +75,21 @@ class Submission:
     """The untrusted progress file that came with the notebook. No mark depends on it."""
     variants: dict[str, VariantRecord] = field(default_factory=dict)
     """The untrusted record of the student's variants, by incident."""
+
+    @property
+    def release(self) -> str:
+        """The newest version of labkit that has judged this work for the student.
+
+        A notebook of 0.9.0 or earlier names none. 0.9.0 was the first to record variants.
+        """
+        records = notebook_records(self.notebook) if self.notebook else []
+        if self.receipt:
+            records.append(self.receipt.judged_by)
+        releases = [record.labkit for record in records if record.labkit]
+        return max(releases, key=release_numbers, default="0.9.0" if self.variants else "0.8.0")
+
+    def with_doubt(self, kind: ReasonKind, text: str) -> Submission:
+        return replace(self, doubts=(*self.doubts, ReviewReason(kind, text)))
 
     def is_blank(self, exercise: Exercise) -> bool:
         """Return whether the student has neither written a cell nor changed an editable file."""
@@ -194,6 +209,15 @@ def choose_submission(
     notebook, edits = selected.notebook, list[str]()
     if notebook is not None and selected.is_ours:
         notebook, edits = restore_given_cells(notebook, exercise.editions(notebook))
+    doubts = [*_doubts(selected, attempts, solutions, exercise), *edits]
+    reasons = [ReviewReason(ReasonKind.FILES, text) for text in doubts]
+    if (
+        selected.is_solution
+        and selected.notebook
+        and is_distinctive(exercise.own_code(selected.notebook))
+    ):
+        text = f"{selected.file} has the code of the exercise's own solution"
+        reasons.insert(0, ReviewReason(ReasonKind.SOLUTION, text))
     return Submission(
         student,
         selected.source.label,
@@ -202,7 +226,7 @@ def choose_submission(
         notebook,
         selected.problem,
         (*_notes(selected, attempts), *edits),
-        doubts=(*_doubts(selected, attempts, solutions, exercise), *edits),
+        doubts=tuple(reasons),
         origin=selected.source.origin,
     )
 
@@ -267,8 +291,6 @@ def _doubts(
         doubts.append(f"{selected.file} has the exercise's name, but none of its cells")
     elif not selected.shares_text and not selected.is_named:
         doubts.append(f"{selected.file} has the exercise's cell IDs, but not its name or texts")
-    if selected.is_solution and is_distinctive(exercise.own_code(selected.notebook)):
-        doubts.append(f"{selected.file} {HAS_SOLUTION}")
     if selected.is_blank:
         doubts += [
             f"{selected.file} is untouched, and {attempt.file} cannot be read"

@@ -18,10 +18,10 @@ from pathlib import Path, PurePosixPath
 
 from labkit.base.errors import InvalidParameter
 from labkit.coursefiles.notebook_file import Attachment, Notebook
+from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
 from labkit.grading.submissions.archives import expand_archives
 from labkit.grading.submissions.attempts import (
     DUPLICATES,
-    HAS_SOLUTION,
     CandidateFile,
     Submission,
     choose_submission,
@@ -232,7 +232,7 @@ def _submission(student: str, files: _StudentFiles, source: Path, exercise: Exer
         reason = "the directory is not readable" if is_closed else "no notebook was handed in"
         missing = Submission(student, "", "none", b"", None, reason, is_missing=True)
         latest = max(files.uploads, key=lambda upload: upload.modified)
-        return replace(missing, doubts=tuple(files.doubts), origin=latest.origin)
+        return replace(missing, doubts=_file_doubts(files.doubts), origin=latest.origin)
     submission = _with_variants(_with_records(submission, beside))
     origin = submission.origin
     if not origin.platform and "timestamp.txt" in beside:
@@ -244,9 +244,9 @@ def _submission(student: str, files: _StudentFiles, source: Path, exercise: Exer
         [(path, upload) for path, upload in beside.items() if not exercise.provides(path)]
     )
     attachments = tuple(_with_mode(file, submission.receipt, exercise) for file in attachments)
-    doubts = (*files.doubts, *submission.doubts, *problems)
+    doubts = (*_file_doubts(files.doubts), *submission.doubts, *_file_doubts(problems))
     # The solution calls labkit's solver itself, so a copy of it would be listed twice.
-    if not any(doubt.endswith(HAS_SOLUTION) for doubt in submission.doubts):
+    if not has_reason(submission.doubts, ReasonKind.SOLUTION):
         doubts += _solution_calls(submission.notebook, attachments, exercise)
     discarded = tuple(
         path
@@ -258,9 +258,13 @@ def _submission(student: str, files: _StudentFiles, source: Path, exercise: Exer
     )
 
 
+def _file_doubts(texts: Sequence[str]) -> tuple[ReviewReason, ...]:
+    return tuple(ReviewReason(ReasonKind.FILES, text) for text in texts)
+
+
 def _solution_calls(
     notebook: Notebook | None, files: Sequence[Attachment], exercise: Exercise
-) -> tuple[str, ...]:
+) -> tuple[ReviewReason, ...]:
     """Return a doubt for the cells, and for each script, that call labkit's own solutions."""
     if notebook is None:
         return ()
@@ -270,7 +274,9 @@ def _solution_calls(
         if file.is_executable or file.path.endswith((".py", ".sh")):
             texts[file.path] = file.data.decode(errors="replace")
     calls = {name: solution_call(text, given) for name, text in texts.items()}
-    return tuple(f"{name} {call}" for name, call in calls.items() if call)
+    return tuple(
+        ReviewReason(ReasonKind.COPYING, f"{name} {call}") for name, call in calls.items() if call
+    )
 
 
 def _with_mode(file: Attachment, receipt: Receipt | None, exercise: Exercise) -> Attachment:
@@ -295,7 +301,7 @@ def _with_records(submission: Submission, beside: dict[str, Upload]) -> Submissi
     try:
         return replace(submission, receipt=Receipt.parse(_read_record(receipt)))
     except InvalidParameter as error:
-        return replace(submission, doubts=(*submission.doubts, error.message))
+        return submission.with_doubt(ReasonKind.FILES, error.message)
 
 
 def _with_variants(submission: Submission) -> Submission:
@@ -305,7 +311,7 @@ def _with_variants(submission: Submission) -> Submission:
         if submission.notebook is not None:
             variants = saved_variants(submission.notebook)
     except InvalidParameter as error:
-        submission = replace(submission, doubts=(*submission.doubts, error.message))
+        submission = submission.with_doubt(ReasonKind.VARIANT, error.message)
     if receipt := submission.receipt:
         variants |= {name: variant for name, variant in receipt.variants.items() if variant.name}
     return replace(submission, variants=variants)

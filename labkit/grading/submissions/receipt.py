@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.version import __version__
+from labkit.coursefiles.judged_by import JudgedBy
 from labkit.grading.submissions.variants import parse_variants
 from labkit.lesson_labs.incident_records import VariantRecord
 
@@ -39,10 +40,13 @@ class Receipt:
     """The variant of each incident in the student's lab. 0.8.0 did not record them."""
     drawn_seed: int | None = field(default=None, repr=False, compare=False)
     """The seed that the student's copy of the course drew, if it drew one."""
+    judged_by: JudgedBy = field(default=JudgedBy(labkit=__version__), repr=False, compare=False)
+    """What gave `score`. Up to 0.9.0, only labkit's version was recorded."""
 
     def encode(self) -> bytes:
         packed_at = datetime.now(UTC).isoformat(timespec="seconds")
-        fields = {**asdict(self), "labkit": __version__, "packed_at": packed_at}
+        fields = {**asdict(self), "packed_at": packed_at}
+        fields |= fields.pop("judged_by")
         return json.dumps(fields, indent=1).encode()
 
     @classmethod
@@ -62,7 +66,8 @@ class Receipt:
             variants = parse_variants(fields.get("variants", {}))
             seed = fields.get("drawn_seed")
             seed = None if seed is None else int(seed)
-            return cls(score, _points(fields["max"]), paths, last_check, hints, variants, seed)
+            maximum, judged_by = _points(fields["max"]), JudgedBy.parse(fields)
+            return cls(score, maximum, paths, last_check, hints, variants, seed, judged_by)
         except (ValueError, LookupError, TypeError, OverflowError, RecursionError):
             raise InvalidParameter(f"{RECEIPT_FILE} is damaged") from None
 

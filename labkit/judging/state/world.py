@@ -44,7 +44,8 @@ class World(LabView):
     that need it end as not gradable here. `directory` has the student's files, as the lab sees
     them; by default it is the working directory. The grader gives the `variants` of the incidents,
     by name; without them, the selected lab's own records apply. `exercise` is the directory of the
-    edition that is judged, if it is known.
+    edition that is judged, if it is known. The grader sets `release` to the version of labkit with
+    which the work was done.
     """
 
     def __init__(
@@ -66,6 +67,7 @@ class World(LabView):
         self.seed = seed
         self.variants = variants
         self.exercise = exercise
+        self.release = ""
 
     @property
     def disturber(self) -> Disturber:

@@ -62,15 +62,15 @@ def judge_assignment(world: World, topic: str, count: int) -> list[Verdict]:
     return judge_drill(world, choose_drill(world.seed, topic, count, assigned=True))
 
 
-def judge_drill(world: World, drill: Drill, *, is_earlier_work: bool = False) -> list[Verdict]:
+def judge_drill(world: World, drill: Drill) -> list[Verdict]:
     """Return a verdict for each requirement that a drill breaks.
 
     The other requirements earn nothing, because they hold from the start, but all must still hold.
     What would earn points is disturbed as by `drill check`, and must hold afterwards too.
-    If it `is_earlier_work`, and only goals that were added since fail, the verdicts name them.
+    If only goals fail that were added after the work's `release`, the verdicts name them.
     """
     broken = [fault.breaks for fault in drill.faults]
-    added = {goal for goal in drill.requirements if goal.added_after and is_earlier_work}
+    added = {goal for goal in drill.requirements if goal.is_newer_than(world.release)}
     judgement = drill.judge_all(world, optional={*broken, *added})
     verdicts = {goal: verdict_of(result) for goal, result in judgement.goals.items()}
     verdicts |= judgement.lost

@@ -86,9 +86,7 @@ def evidence_of(drill: Drill) -> Evidence:
 def judge_repair(world: World, name: str) -> Verdict:
     """Return whether every requirement of the student's variant holds, also after a disturbance."""
     drill = _drill_in(world, name)
-    recorded = (world.variants or {}).get(name)
-    is_earlier_work = recorded is not None and not recorded.name
-    [verdict] = judge_drill(world, drill, is_earlier_work=is_earlier_work)
+    [verdict] = judge_drill(world, drill)
     verdict = replace(verdict, doubt=_doubt(world, name))
     if not verdict.passed and (loss := describe_loss(world, drill)):
         hint = f"{loss} Starting the incident again brings it back, and costs no points."

@@ -14,9 +14,11 @@ from dataclasses import replace
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
+from labkit.base.version import __version__
 from labkit.client.ownership import history
 from labkit.commands.grammar.tree import Call
 from labkit.coursefiles.course_panel import START_AGAIN
+from labkit.coursefiles.judged_by import JudgedBy
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.grader_mode import is_grading
 from labkit.grading.exercise_lookup import find_exercise
@@ -81,7 +83,9 @@ def start(call: Call) -> None:
     )
     session.show_assignment(call, f"Incident at {drill.values['app']}", f"{report}\n\n{question}")
     variant = VariantRecord(seed, drill.names[0], drill.seed)
-    call.surface.save_with_output({"variants": encode_variants({name: variant})})
+    judged_by = JudgedBy(labkit=__version__).to_json()
+    variants = encode_variants({name: variant})
+    call.surface.save_with_output({"variants": variants, "judged_by": judged_by})
 
 
 def _is_of(record: IncidentRecord, seed: int, drill: Drill) -> bool:

@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from labkit.authoring.exercise.cli import main
-from labkit.authoring.exercise.hidden_checks import without_checks
 from labkit.authoring.exercise.release import release_exercise
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.coursefiles.course_location import exercise_files
@@ -20,6 +19,7 @@ from labkit.grading.runner import Grader
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.judging.checks import hidden_points, load_checks
 from labkit.judging.exercise import Exercise
+from labkit.judging.hidden_checks import without_checks
 from tests.unit.gradebook.test_grade_sheets import CANVAS, MOODLE
 from tests.unit.gradebook.test_gradebook import rows
 

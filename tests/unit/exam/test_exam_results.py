@@ -99,7 +99,7 @@ def test_a_random_drill_avoids_a_fault_that_the_lab_cannot_show(lab, monkeypatch
 
 def test_an_assigned_drill_in_a_broken_lab_gets_no_mark():
     with pytest.raises(CannotJudge, match="the lab is down"):
-        judge_assignment(SimpleNamespace(seed=1, find=lab_is_down), "volumes", 1)
+        judge_assignment(SimpleNamespace(seed=1, release="", find=lab_is_down), "volumes", 1)
 
 
 def test_an_ingress_controller_without_its_image_is_not_the_learners_fault():

@@ -11,6 +11,7 @@ import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.coursefiles.answers import record
+from labkit.coursefiles.judged_by import JudgedBy
 from labkit.exercise import hand_in, rehearsal
 from labkit.exercise.hand_in_summary import HandIn
 from labkit.exercise.last_check import remember_check
@@ -181,12 +182,11 @@ def test_the_archive_is_found_in_a_download(desk, tmp_path, monkeypatch, entry, 
     ("receipt", "reason"),
     [
         (Receipt(4, 4).encode(), "shows 4 of 4 points, but the visible checks give 2 here"),
-        (Receipt(1, 4).encode(), "shows 1 of 4 points"),
         (b'{"score": NaN, "max": 4}', "is damaged"),
         (b"[" * 100_000, "is damaged"),
         (bytes(2 << 20), "is larger than 1 MiB"),
     ],
-    ids=["higher", "lower", "nan", "nested", "large"],
+    ids=["higher", "nan", "nested", "large"],
 )
 def test_a_receipt_leads_to_review_and_never_to_points(tmp_path, receipt, reason):
     notebook = json.dumps(tiny.notebook(tiny.SUM, "")).encode()
@@ -195,6 +195,18 @@ def test_a_receipt_leads_to_review_and_never_to_points(tmp_path, receipt, reason
     result = grader.grade(*find_submissions(tmp_path / "in", grader.exercise))
     assert result.score == 3
     assert reason in result.review[0]
+
+
+def test_a_mark_above_the_receipt_is_listed_only_if_the_same_checks_gave_that(tmp_path):
+    notebook, grader = json.dumps(tiny.notebook(tiny.SUM, "")).encode(), tiny_grader(tmp_path)
+    records = {"released": JudgedBy(labkit="0.9.0"), "same": grader.exercise.judged_by}
+    for student, judged_by in records.items():
+        receipt = Receipt(1, 4, judged_by=judged_by).encode()
+        put(tmp_path / "in" / student, {NOTEBOOK: notebook, RECEIPT_FILE: receipt})
+    released, same = map(grader.grade, find_submissions(tmp_path / "in", grader.exercise))
+    assert (released.score, released.review) == (3, [])
+    assert (same.score, same.review) == (3, released.notes)
+    assert "shows 1 of 4 points" in same.review[0]
 
 
 def test_a_replay_below_the_last_check_is_listed_with_both_marks(desk, tmp_path, monkeypatch):

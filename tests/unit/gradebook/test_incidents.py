@@ -11,11 +11,13 @@ import pytest
 
 from labkit.coursefiles.course_directory import builtin_course
 from labkit.coursefiles.incident_question import ANSWER_ID, RELEASED_QUESTION, incident_cells
+from labkit.coursefiles.judged_by import JudgedBy
 from labkit.gradebook import grade_cli
 from labkit.gradebook.grade_directory import GradeDirectory
 from labkit.gradebook.pages.marking_page import answer_groups
 from labkit.gradebook.pages.review_page import case_key
 from labkit.gradebook.review_server import ReviewServer
+from labkit.grading.review_reason import ReasonKind
 from labkit.grading.runner import Grader
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
 from labkit.judging.checks import expect
@@ -227,7 +229,13 @@ def test_an_incidents_cells_are_those_of_its_two_checks(folder):
 
 def test_earlier_work_that_fails_only_a_newer_goal_is_listed_with_that_goal(course):
     hand_in(course, "bare", MOUNT[0], unmet=[NEW_GOAL])
-    hand_in(course, "packed", MOUNT[1], unmet=[NEW_GOAL], receipt=Receipt(4, 4))
+    hand_in(
+        course,
+        "packed",
+        MOUNT[1],
+        unmet=[NEW_GOAL],
+        receipt=Receipt(4, 4, judged_by=JudgedBy(labkit="0.8.0")),
+    )
     hand_in(course, "new", MOUNT[2], unmet=[NEW_GOAL], saved=variant_of(MOUNT[2]))
     hand_in(course, "wrong", MOUNT[3], unmet=[NEW_GOAL, OLD_GOAL])
     results = grades(course)
@@ -245,7 +253,8 @@ def test_a_regrade_in_place_never_lowers_a_mark_of_the_release_silently(course):
     grades(course)
     path = Path("grades/grader/ada.json")
     stored = json.loads(path.read_text()) | {"score": 4}
-    for key in ("incidents", "earlier_score", "quoted_share", "is_zeroed"):
+    added = ("judged_by", "version", "changes", "last_score", "was_reproduced", "review_kinds")
+    for key in ("incidents", "quoted_share", "is_zeroed", *added):
         del stored[key]
     path.write_text(json.dumps(stored))
     ada = grades(course)["ada"]
@@ -253,7 +262,44 @@ def test_a_regrade_in_place_never_lowers_a_mark_of_the_release_silently(course):
     for _ in range(2):
         ada = grades(course, "--no-resume")["ada"]
         assert (ada.score, ada.saved_score) == (1, 4)
-        assert ada.review == ["earns less than with labkit 0.8.0, which gave 4 to the same files"]
+        assert ada.review == [
+            "the same files got 4 before; labkit was upgraded from 0.9.0 or earlier"
+        ]
+
+
+def test_a_fall_that_was_decided_with_0_9_0_stays_decided(course):
+    hand_in(course, "ada", MOUNT[0], unmet=[OLD_GOAL])
+    work = grades(course)["ada"].work
+    path = Path("grades/grader/ada.json")
+    stored = json.loads(path.read_text()) | {"earlier_score": 4}
+    for key in ("judged_by", "version", "changes", "last_score", "was_reproduced", "review_kinds"):
+        del stored[key]
+    path.write_text(json.dumps(stored))
+    assert grades()["ada"].review == ["the same files got 4 before; labkit was upgraded from 0.8.0"]
+    reviewed = ["earns less than with labkit 0.8.0, which gave 4 to the same files"]
+    Path("grades/marks.json").write_text(json.dumps({"ada": {"work": work, "reviewed": reviewed}}))
+    assert grades(course)["ada"].review == []
+
+
+def test_a_goal_that_the_next_release_adds_is_held_against_no_earlier_work(course, monkeypatch):
+    """1.0.0 added a goal, and 0.10.0 comes after 0.9.0 although its text sorts before it."""
+    next_goal = Goal("<app> keeps its orders", "", bool, added_after="0.10.0")
+    goals = [NEW_GOAL, next_goal]
+    monkeypatch.setattr(Drill, "requirements", property(lambda d: [d.faults[0].breaks, *goals]))
+    hand_in(course, "bare", MOUNT[0], unmet=[next_goal], saved=variant_of(MOUNT[0]))
+    hand_in(course, "both", MOUNT[1], unmet=goals, saved=variant_of(MOUNT[1]))
+    for seed, release in zip(OWNER, ("0.9.0", "0.10.0", "1.0.0"), strict=False):
+        receipt = Receipt(judged_by=JudgedBy(labkit=release))
+        hand_in(course, release, seed, unmet=[next_goal], receipt=receipt)
+    results = grades(course)
+    assert {row.checks_score for row in results.values()} == {1}
+    assert results["1.0.0"].review == results["both"].review == []
+    for student, release in {"bare": "0.9.0", "0.9.0": "0.9.0", "0.10.0": "0.10.0"}.items():
+        [reason] = results[student].review
+        assert reason.kind == ReasonKind.EARLIER_MARK
+        assert reason.startswith(f"earns less than with labkit {release},")
+        assert "keeps its orders" in reason
+        assert results[student].saved_score == 4
 
 
 def marking_pages():

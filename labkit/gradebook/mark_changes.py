@@ -1,0 +1,60 @@
+"""How the mark for the same files has changed from one grading run to the next, and why."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from labkit.grading.reports.result import MarkChange, Result
+from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
+from labkit.judging.report import format_points
+
+__all__ = ["with_change_recorded", "with_fall_listed"]
+
+
+def with_change_recorded(result: Result, stored: Result | None) -> Result:
+    """Return a new result with the history of the `stored` one that it replaces."""
+    if stored is None or stored.work != result.work:
+        return result
+    result = replace(result, changes=list(stored.changes), was_reproduced=stored.was_reproduced)
+    # A run without a mark, on a busy machine for example, must not erase the mark before it.
+    old = stored.last_score if stored.score is None else stored.score
+    if result.score is None:
+        result.last_score = old
+    elif old is not None and old != result.score:
+        result.changes.append(MarkChange(old, result.score, _cause(stored, result)))
+        is_corrected = stored.conditions != result.conditions or stored.version != result.version
+        was_listed = has_reason(stored.review, ReasonKind.MISMATCH) and not stored.was_reproduced
+        result.was_reproduced = is_corrected and stored.score is not None and not was_listed
+    return result
+
+
+def _cause(stored: Result, result: Result) -> str:
+    if stored.version and stored.version != result.version:
+        return "the exercise was corrected"
+    release = stored.judged_by.labkit or "0.9.0 or earlier"
+    if stored.conditions != result.conditions:
+        if stored.version:
+            return "the grader's options or images have changed"
+        return "the exercise, the grader's options or its images have changed"
+    if release != result.judged_by.labkit:
+        return f"labkit was upgraded from {release}"
+    return "it was run again, and nothing is known to have changed"
+
+
+def with_fall_listed(result: Result) -> Result:
+    """Return a result that is listed for review if the same files once got more."""
+    if result.score is None or not result.changes:
+        return result
+    if result.was_reproduced and has_reason(result.review, ReasonKind.MISMATCH):
+        # Work from before there were records of its checks: only the history shows the cause.
+        reasons = [reason for reason in result.review if reason.kind != ReasonKind.MISMATCH]
+        result = replace(result, review=reasons, evidence={}, saved_score=None)
+    best = max(result.changes, key=lambda change: change.old)
+    if best.old <= (result.score or 0) or has_reason(result.review, ReasonKind.EARLIER_MARK):
+        return result
+    text = f"the same files got {format_points(best.old)} before; {result.changes[-1].cause}"
+    return replace(
+        result,
+        review=[ReviewReason(ReasonKind.EARLIER_MARK, text), *result.review],
+        saved_score=min(max(best.old, result.saved_score or 0), result.max),
+    )
