@@ -43,6 +43,7 @@ TEACHING = (
     "labkit.exam",
     "labkit.terminal",
     "labkit.gradebook",
+    "labkit.editing",
     "labkit.authoring",
     "labkit.notebook",
 )
@@ -180,7 +181,7 @@ ALLOWED: dict[str, tuple[str, ...]] = {
         "labkit.views",
     ),
     # The editor works without a lab, from the API server's schemas and the builder's parser.
-    "labkit.notebook.editing": (
+    "labkit.editing": (
         "labkit.cluster.kube.apiserver",
         "labkit.commands",
         "labkit.coursefiles.writefile_cell",

@@ -73,14 +73,14 @@ class _Handler(APIHandler):
 
 
 def _completions(request: _Handler) -> object:
-    from labkit.notebook.editing.assistant import complete
-    from labkit.notebook.editing.results import Completions
+    from labkit.editing.assistant import complete
+    from labkit.editing.results import Completions
 
     return asdict(complete(*request.texts("name", "before", "after")) or Completions())
 
 
 def _problems(request: _Handler) -> object:
-    from labkit.notebook.editing.assistant import find_problems
+    from labkit.editing.assistant import find_problems
 
     if running_exam():
         return []

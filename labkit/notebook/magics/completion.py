@@ -152,7 +152,7 @@ def _match_file(context: Any) -> dict[str, Any]:
         return {"completions": []}
     from IPython.core.completer import SimpleCompletion
 
-    from labkit.notebook.editing.assistant import complete
+    from labkit.editing.assistant import complete
 
     offset = _offset(context)
     result = complete("", context.full_text[:offset], context.full_text[offset:])

@@ -14,11 +14,11 @@ from labkit.base.yaml_loader import Loader, json_as_yaml
 from labkit.cluster.kube.apiserver import openapi_v3
 from labkit.cluster.kube.apiserver.resources import BUILT_IN
 from labkit.commands.lab import gateway_crds
+from labkit.editing import schema_completion
+from labkit.editing.outline import ITEM, Place
+from labkit.editing.results import Problem, Suggestion
+from labkit.editing.schema_completion import child_schema
 from labkit.kubeapi.schema_types import definitions
-from labkit.notebook.editing import schema_completion
-from labkit.notebook.editing.outline import ITEM, Place
-from labkit.notebook.editing.results import Problem, Suggestion
-from labkit.notebook.editing.schema_completion import child_schema
 
 _COMMON_FIELDS = ("apiVersion", "kind", "metadata")
 _TYPES = {"map": "object", "seq": "array", "str": "string", "bool": "boolean"}

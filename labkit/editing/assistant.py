@@ -13,9 +13,9 @@ from itertools import islice
 from labkit.commands.compose_file.document import parse
 from labkit.commands.compose_file.nodes import ComposeFileError, Source
 from labkit.coursefiles.writefile_cell import parse_writefile, split_command
-from labkit.notebook.editing import compose, dockerfile, manifest
-from labkit.notebook.editing.outline import locate
-from labkit.notebook.editing.results import Completions, Problem, Suggestion, matching
+from labkit.editing import compose, dockerfile, manifest
+from labkit.editing.outline import locate
+from labkit.editing.results import Completions, Problem, Suggestion, matching
 from labkit.outline.lesson import BLANK
 
 _MAX_CHARACTERS = 200_000

@@ -19,10 +19,10 @@ from labkit.commands.compose_file.kinds import (
 )
 from labkit.commands.compose_file.nodes import ComposeFileError, Node
 from labkit.commands.compose_file.schema import FILE
-from labkit.notebook.editing import schema_completion
-from labkit.notebook.editing.compose_fields import DESCRIPTIONS, VALUES
-from labkit.notebook.editing.outline import ITEM, Place
-from labkit.notebook.editing.results import Problem, Suggestion
+from labkit.editing import schema_completion
+from labkit.editing.compose_fields import DESCRIPTIONS, VALUES
+from labkit.editing.outline import ITEM, Place
+from labkit.editing.results import Problem, Suggestion
 
 _REFERENCES = {
     "depends_on": "services",
