@@ -94,9 +94,7 @@ def judge_repair(world: World, name: str) -> Verdict:
             hint=f"Run the cell with `%lab drill incident {name}`.",
             final=True,
         )
-    recorded = (world.variants or {}).get(name)
-    is_earlier_work = recorded is not None and not recorded.name
-    [verdict] = judge_drill(world, drill, is_earlier_work=is_earlier_work)
+    [verdict] = judge_drill(world, drill)
     verdict = replace(verdict, doubt=_doubt(world, name))
     if not verdict.passed and (loss := describe_loss(world, drill)):
         hint = f"{loss} Starting the incident again brings it back, and costs no points."
