@@ -27,6 +27,7 @@ from __future__ import annotations
 import hashlib
 import math
 import os
+import re
 import tomllib
 from collections.abc import Mapping
 from contextlib import suppress
@@ -45,6 +46,7 @@ from labkit.coursefiles.course_location import course_exercises, course_files, n
 from labkit.coursefiles.editions import EDITIONS_FILE, HANDOUT, Editions, Handout, read_handouts
 from labkit.coursefiles.given_files import OWN_FILES, given_entries, given_files
 from labkit.coursefiles.incident_question import has_question, with_question
+from labkit.coursefiles.judged_by import JudgedBy
 from labkit.coursefiles.markup import without_marks
 from labkit.coursefiles.notebook_file import (
     Cell,
@@ -53,7 +55,7 @@ from labkit.coursefiles.notebook_file import (
     read_notebook,
 )
 from labkit.judging.checks import Check, load_checks
-from labkit.judging.fingerprint import graded_content, hint_texts
+from labkit.judging.fingerprint import graded_content, hint_texts, judged_by
 from labkit.judging.similarity import is_same_code
 
 __all__ = ["EDITIONS_FILE", "HANDOUT", "PLANTED", "Exercise", "Limits", "lines_digest"]
@@ -65,6 +67,8 @@ _CACHES = frozenset({"__pycache__", ".ipynb_checkpoints", ".git", ".DS_Store", H
 # The minimum length of a distinctive cell, and the share of such cells that must match.
 _DISTINCTIVE_LENGTH = 20
 _MIN_MATCH_RATIO = 0.3
+
+_RELEASE_SAMPLE = re.compile(r"""\bsample\(["']release["']\)""")
 
 _NAMES = (list, 'a list of texts, such as ["a", "b"]')
 _KEYS: dict[str, tuple[Any, str]] = {
@@ -97,6 +101,17 @@ def _check_types(table: Mapping[str, Any], name: str) -> None:
             or not all(isinstance(item, str) for item in items)
         ):
             raise InvalidParameter(f"{name}: {key} cannot be {value!r}", hint=f"give {expected}")
+
+
+def _images(table: Mapping[str, Any], folder: Path) -> tuple[str, ...]:
+    """Return the images that an exercise's submissions need."""
+    images = [*table.get("images", ()), *table.get("packages", ())]
+    # In 0.8.0 this sample ran registry:2, so the exercises of that time list only that version.
+    if "registry:2" in images:
+        cells = read_notebook(folder / f"{folder.name}.ipynb").code
+        if any(_RELEASE_SAMPLE.search(cell.source) for cell in cells):
+            images.append("registry:3")
+    return tuple(dict.fromkeys(images))
 
 
 @dataclass(frozen=True, slots=True)
@@ -202,7 +217,7 @@ class Exercise:
             name=folder.name,
             title=str(table.get("title", folder.name)),
             minutes=int(table.get("minutes", 30)),
-            images=tuple(dict.fromkeys([*table.get("images", ()), *table.get("packages", ())])),
+            images=_images(table, folder),
             packages=table.get("packages", {}),
             needs=tuple(map(str, table.get("needs", ()))),
             lab=bool(table.get("lab", True)),
@@ -260,6 +275,11 @@ class Exercise:
             name = path.relative_to(self.folder)
             digest.update(bytes(name) + hashlib.sha256(graded_content(path)).digest())
         return digest.digest()
+
+    @cached_property
+    def judged_by(self) -> JudgedBy:
+        """The record for a mark that this exercise gives now."""
+        return judged_by(self.folder, self.checks)
 
     @cached_property
     def hint_texts(self) -> list[str]:

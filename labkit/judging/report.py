@@ -8,6 +8,7 @@ from itertools import groupby
 from textwrap import dedent, indent
 from typing import Any, NamedTuple, Self
 
+from labkit.coursefiles.judged_by import CHECK_MIME_TYPE, JudgedBy
 from labkit.judging.card import Card, Remark
 from labkit.judging.checklist import Checklist, row_of, transcript
 from labkit.judging.checks import Check, CheckResult, evaluate
@@ -16,13 +17,17 @@ from labkit.judging.state.world import World
 
 __all__ = ["MIME_TYPE", "Report", "Unsaved", "format_points", "run_all"]
 
-MIME_TYPE = "application/vnd.labkit.check+json"
+MIME_TYPE = CHECK_MIME_TYPE
 
 TERMINAL = "this ran in a terminal; the Hand in button offers to add it"
 """The reason of an `Unsaved` command that was typed."""
 _TYPED = "Hand in offers to add your commands from the terminal, and so does `%check --add`."
 _LIVE = "This judges your lab as it is now. Hand in (`%handin`) grades your file, which counts."
 _FINISHED = "If you study alone, you have finished. In a class, only Hand in (`%handin`) counts."
+_HURRIED = (
+    "Check did not wait for level {level}. If you have just finished it, run "
+    "`%check --level {level}`."
+)
 _MORE_HELP = "For more help, click Hint or run `{command}`."
 _LINE_WIDTH = 70
 _LATER = "checked from outside the notebook"
@@ -92,6 +97,11 @@ class Report:
     """The level that the card is about. The others follow it, and the score is that of all."""
     stop_losses: tuple[Remark, ...] = ()
     """What a stop of the lab has removed, if a leading check is not met."""
+    judged_by: JudgedBy | None = None
+    rollouts: tuple[Remark, ...] = ()
+    """The rollouts that have not finished, if a leading check is not met."""
+    hurried_levels: tuple[int, ...] = ()
+    """The levels other than `level` that are not met, and for which Check did not wait."""
 
     @property
     def leading(self) -> tuple[CheckResult, ...]:
@@ -133,6 +143,8 @@ class Report:
             report["unsaved"] = [work.to_json() for work in self.unsaved]
         if self.pasted is not None:
             report["pasted"] = list(self.pasted)
+        if self.judged_by is not None:
+            report["judged_by"] = self.judged_by.to_json()
         return report
 
     @property
@@ -164,7 +176,7 @@ class Report:
         for debrief in self.debriefs:
             paragraph, _, commands = debrief.partition("\n")
             remarks.append(Remark(paragraph, dedent(commands)))
-        remarks += self.stop_losses
+        remarks += [*self.stop_losses, *self.rollouts]
         for result in self.leading:
             for loss in result.losses if result.outcome == "unmet" else ():
                 if loss.remedy and all(remark.button != loss.remedy for remark in remarks):
@@ -182,6 +194,7 @@ class Report:
         elif self.level is not None:
             command += f" --level {self.level}"
         remarks = [_MORE_HELP.format(command=command)] if has_hints else []
+        remarks += [_HURRIED.format(level=level) for level in self.hurried_levels]
         if self.after_stop:
             remarks.append(self.after_stop)
         states = {result.state for result in self.results if not result.is_unavailable_stage}

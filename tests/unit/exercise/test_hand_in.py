@@ -11,6 +11,7 @@ import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.coursefiles.answers import record
+from labkit.coursefiles.judged_by import JudgedBy
 from labkit.exercise import hand_in, rehearsal
 from labkit.exercise.hand_in_summary import HandIn
 from labkit.exercise.last_check import remember_check
@@ -19,6 +20,8 @@ from labkit.grading.submissions.receipt import PROGRESS_FILE, RECEIPT_FILE, Rece
 from labkit.judging.checks import CheckResult
 from labkit.judging.exercise import Exercise
 from labkit.judging.report import Report, Unsaved
+from labkit.recording import terminal_cells
+from labkit.recording.exercise_history import ExerciseHistory
 from tests.system.grading import tiny
 from tests.unit.exercise.test_rehearse_command import folder, labs  # noqa: F401
 from tests.unit.grading.fake_labs import tiny_grader
@@ -59,6 +62,57 @@ def test_the_mark_is_that_of_the_visible_checks_also_the_second_time(desk, capsy
         assert "secret thing" not in output
         assert set(contents(desk)) == {NOTEBOOK, RECEIPT_FILE}
         assert Receipt.parse(contents(desk)[RECEIPT_FILE]) == Receipt(2, 4)
+
+
+def include(desk, monkeypatch, *sources):
+    """Let Hand in offer these cells, and append them to the notebook as its button does."""
+    document = json.loads((desk / NOTEBOOK).read_text())
+    for number, cell in enumerate(document["cells"]):
+        cell["id"] = f"cell-{number}"
+    (desk / NOTEBOOK).write_text(json.dumps(document))
+    offer = SimpleNamespace(offered=[("cell-4", source) for source in sources])
+    with monkeypatch.context() as patch:
+        patch.setattr(terminal_cells, "TerminalWork", lambda *_, **__: offer)
+        ExerciseHistory(None, tiny.NAME, desk / NOTEBOOK).offer()
+    for number, source in enumerate(sources):
+        document["cells"].append({**tiny.cell(source), "id": f"new-{number}"})
+    (desk / NOTEBOOK).write_text(json.dumps(document))
+
+
+def test_an_added_cell_that_lowers_the_mark_is_not_packed(desk, monkeypatch, capsys):
+    include(desk, monkeypatch, 'record("sum", 0)', tiny.WORDS)
+    saved = (desk / NOTEBOOK).read_bytes()
+    hand_in.main([])
+    output = capsys.readouterr().out
+    assert output.startswith(f"{ZIP} gets 4 of 4\n")
+    assert "Hand in had added these cells" in output
+    cells = json.loads(contents(desk)[NOTEBOOK])["cells"]
+    assert [cell["id"] for cell in cells[-2:]] == ["cell-4", "new-1"]
+    assert Receipt.parse(contents(desk)[RECEIPT_FILE]).score == 4
+    assert (desk / NOTEBOOK).read_bytes() == saved
+
+
+def test_an_added_cell_that_the_student_has_edited_is_their_own(desk, monkeypatch, capsys):
+    include(desk, monkeypatch, 'record("sum", 0)')
+    (desk / NOTEBOOK).write_text((desk / NOTEBOOK).read_text().replace(", 0)", ", 1)"))
+    hand_in.main([])
+    assert capsys.readouterr().out.startswith(f"{ZIP} gets 0 of 4\n")
+
+
+def test_a_file_with_the_labs_mark_is_graded_once(desk, monkeypatch, labs):  # noqa: F811
+    record("sum", 8)
+    include(desk, monkeypatch, "pass")
+    hand_in.main([])
+    once = len(labs.opened)
+    (desk / NOTEBOOK).write_text(json.dumps(tiny.notebook(tiny.SUM, "")))
+    hand_in.main([])
+    assert len(labs.opened) == 2 * once
+
+
+def test_a_failure_of_an_added_cell_is_not_put_on_the_student(desk, monkeypatch, capsys):
+    include(desk, monkeypatch, "outcome.exit_code = 1")
+    hand_in.main([])
+    assert "`outcome.exit_code = 1`, which Hand in added, failed" in capsys.readouterr().out
 
 
 def test_a_script_reaches_the_grader_executable(desk, tmp_path):
@@ -181,12 +235,11 @@ def test_the_archive_is_found_in_a_download(desk, tmp_path, monkeypatch, entry, 
     ("receipt", "reason"),
     [
         (Receipt(4, 4).encode(), "shows 4 of 4 points, but the visible checks give 2 here"),
-        (Receipt(1, 4).encode(), "shows 1 of 4 points"),
         (b'{"score": NaN, "max": 4}', "is damaged"),
         (b"[" * 100_000, "is damaged"),
         (bytes(2 << 20), "is larger than 1 MiB"),
     ],
-    ids=["higher", "lower", "nan", "nested", "large"],
+    ids=["higher", "nan", "nested", "large"],
 )
 def test_a_receipt_leads_to_review_and_never_to_points(tmp_path, receipt, reason):
     notebook = json.dumps(tiny.notebook(tiny.SUM, "")).encode()
@@ -195,6 +248,18 @@ def test_a_receipt_leads_to_review_and_never_to_points(tmp_path, receipt, reason
     result = grader.grade(*find_submissions(tmp_path / "in", grader.exercise))
     assert result.score == 3
     assert reason in result.review[0]
+
+
+def test_a_mark_above_the_receipt_is_listed_only_if_the_same_checks_gave_that(tmp_path):
+    notebook, grader = json.dumps(tiny.notebook(tiny.SUM, "")).encode(), tiny_grader(tmp_path)
+    records = {"released": JudgedBy(labkit="0.9.0"), "same": grader.exercise.judged_by}
+    for student, judged_by in records.items():
+        receipt = Receipt(1, 4, judged_by=judged_by).encode()
+        put(tmp_path / "in" / student, {NOTEBOOK: notebook, RECEIPT_FILE: receipt})
+    released, same = map(grader.grade, find_submissions(tmp_path / "in", grader.exercise))
+    assert (released.score, released.review) == (3, [])
+    assert (same.score, same.review) == (3, released.notes)
+    assert "shows 1 of 4 points" in same.review[0]
 
 
 def test_a_replay_below_the_last_check_is_listed_with_both_marks(desk, tmp_path, monkeypatch):
