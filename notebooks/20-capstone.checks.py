@@ -8,9 +8,11 @@ from labkit.checks import (
     Attempt,
     CannotJudge,
     Chapter,
+    Premise,
     Verdict,
     Wait,
     dig,
+    eventually,
     expect,
     expect_equal,
     expect_object,
@@ -282,6 +284,21 @@ chapter.step(
 # -- Part 20.3 ------------------------------------------------------------------------------------
 
 
+def has_kept_vote(world: Attempt) -> bool:
+    def is_queued_or_counted() -> Verdict:
+        queue = world.run("kubectl exec deployment/redis -- redis-cli llen votes").stdout
+        page = world.run("kubectl exec deployment/vote -- timeout 2 wget -qO- http://result").stdout
+        is_kept = queue.strip() not in ("", "0") or "coffee" in page
+        return expect(is_kept, expected="the vote for coffee", found="it is gone")
+
+    return eventually(is_queued_or_counted, 3).passed  # a worker may have it at the moment
+
+
+# Redis keeps its queue in memory, so deleting its Pod in the view loses the vote.
+VOTE_IS_KEPT = Premise("the vote for coffee, which Redis had in memory", has_kept_vote)
+chapter.step("queued vote", premises=[VOTE_IS_KEPT])
+
+
 # %kubectl exec deployment/vote -- wget -qO- "http://127.0.0.1:8080/?tea"
 chapter.step(
     "kubernetes vote",
@@ -346,6 +363,7 @@ def patch_container(name: str, fields: str) -> str:
 
 step = chapter.step(
     "Task 20.3",
+    premises=[VOTE_IS_KEPT],
     hint="`args` selects one of the image's three programs. Compare it with `app.yaml`.",
     right=[patch_container("worker", "args: [worker]")],
 )
@@ -368,6 +386,7 @@ def runs_worker(world: Attempt) -> Verdict:
 
 chapter.step(
     "counted late",
+    premises=[VOTE_IS_KEPT],
     waits=[
         Wait(
             "the vote to be counted",

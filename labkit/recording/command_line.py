@@ -24,6 +24,12 @@ _ONLY_PRINTS = {
     *("port", "port-forward", "proxy", "ps", "search", "services", "show", "stats", "status"),
     *("off", "template", "token", "top", "version", "view", "whoami"),
 }
+_READERS = {
+    *("cat", "df", "du", "free", "grep", "head", "id", "ls", "netstat", "nslookup", "ping"),
+    *("printenv", "ps", "pwd", "stat", "tail", "uname", "wc", "which", "whoami"),
+}
+_READERS_WITHOUT_ARGUMENTS = {"env", "hostname", "mount"}
+_PRINTS_PAGE = re.compile(r"wget( -[qS]+| -T ?\d+)* -[qS]*O ?-( -[qS]+| -T ?\d+)* [^-\s]\S*")
 _SWARM_OBJECTS = ("config", "secret", "service", "stack")
 _FILE_FLAGS = re.compile(
     r"-[fk]|--(filename|kustomize|values|cert|key|input|secret|(from-)?(env-|patch-|compose-)?file)"
@@ -32,6 +38,13 @@ _CREDENTIAL = r"(?:pass(?:word|wd)?|secret|token|api[_-]?key|(?:secret|access)_k
 _SECRET_ARGUMENT = re.compile(
     rf"""(?is)(?<!--){_CREDENTIAL}(?:=|"?: |":)(?!true|false)(.+)|://[^/:]*:(.+)@"""
 )
+
+
+def is_reader(argv: Sequence[str]) -> bool:
+    """Return whether a program's command line is known to change nothing."""
+    if len(argv) == 1 and argv[0] in _READERS_WITHOUT_ARGUMENTS:
+        return True
+    return bool(argv) and (argv[0] in _READERS or bool(_PRINTS_PAGE.fullmatch(" ".join(argv))))
 
 
 def flagged_files(argv: Sequence[str]) -> Iterator[str]:
@@ -99,6 +112,15 @@ class CommandLine:
         """Return what was given for a flag that may be repeated."""
         values = self.flags.get(flag)
         return list(map(str, values)) if isinstance(values, list | tuple) else []
+
+    @property
+    def executed(self) -> list[str]:
+        """The program that `exec` runs in a container, with its arguments. Otherwise empty."""
+        if not self.verb.endswith("exec"):
+            return []
+        if self.program == "kubectl":
+            return self.argv[self.argv.index("--") + 1 :] if "--" in self.argv else []
+        return self.operands[1:]
 
     @property
     def is_wait(self) -> bool:

@@ -17,15 +17,10 @@ from collections.abc import Mapping, Sequence
 from labkit.client.ownership.record import Entry
 from labkit.coursefiles.course_panel import PANEL_CELL
 from labkit.coursefiles.markup import is_work
+from labkit.recording.command_line import is_reader
 from labkit.recording.typed_command import TypedCommand
 from labkit.recording.unsaved_work import is_removal
 
-_READERS = {
-    *("cat", "df", "du", "free", "grep", "head", "id", "ls", "netstat", "nslookup", "ping"),
-    *("printenv", "ps", "pwd", "stat", "tail", "uname", "wc", "which", "whoami"),
-}
-_READERS_WITHOUT_ARGUMENTS = {"env", "hostname", "mount"}
-_PRINTS_PAGE = re.compile(r"wget( -[qS]+| -T ?\d+)* -[qS]*O ?-( -[qS]+| -T ?\d+)* [^-\s]\S*")
 _CREATION = re.compile(
     r"POST (/\w+/create|/containers/[^/]+/start|/apis?/.*/namespaces/[^/]+/[^/]+)"
 )
@@ -62,16 +57,8 @@ def needless_commands(history: Sequence[Entry], commands: Sequence[TypedCommand]
 
 def only_looks(command: TypedCommand) -> bool:
     """Return whether a command ran a program that only reads, and printed to the terminal."""
-    line = command.line
-    if not line.verb.endswith("exec") or command.stdout.startswith(("file", "append", "pipe")):
-        return False
-    if line.program == "kubectl":
-        argv = line.argv[line.argv.index("--") + 1 :] if "--" in line.argv else []
-    else:
-        argv = line.operands[1:]
-    if len(argv) == 1 and argv[0] in _READERS_WITHOUT_ARGUMENTS:
-        return True
-    return bool(argv) and (argv[0] in _READERS or bool(_PRINTS_PAGE.fullmatch(" ".join(argv))))
+    is_redirected = command.stdout.startswith(("file", "append", "pipe"))
+    return not is_redirected and is_reader(command.line.executed)
 
 
 def _only_creates(

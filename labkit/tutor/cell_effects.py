@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 __all__ = ["command_only_looks", "only_looks", "waits_for_lab", "without_views"]
 
 _VIEW = re.compile(r"^%lab view .*", re.MULTILINE)
+_MAY_WRITE = re.compile(r"[>;&]|\|(?! *(grep|head|tail|wc|sort|cut)\b)")
+"""A redirection, a second command, a background job, or a pipe into more than a filter."""
 _LAB_LISTINGS = ("view", "raft", "source", "status")
 _CLIENTS = ("docker", "compose", "kubectl", "helm", "swarm")
 _LINE_MAGIC = re.compile(r"(?:\w+ = )?%(\w.*)", re.DOTALL)
@@ -29,18 +31,23 @@ def only_looks(step: Step) -> bool:
     """Return whether no later step can depend on this one. If in doubt, one can."""
     for line in logical_lines(step.source):
         is_code = line.strip() and not line.startswith("#")
-        if is_code and not (line.startswith("%") and command_only_looks(line[1:])):
+        if is_code and not (line.startswith(("%", "!")) and command_only_looks(line[1:])):
             return False
     return True
 
 
 def command_only_looks(command: str) -> bool:
-    """Return whether a command, written as in a cell but without `%`, changes nothing."""
+    """Return whether a command, written as in a cell but without `%` or `!`, changes nothing."""
+    from labkit.recording.command_line import is_reader
+
+    if _MAY_WRITE.search(command):
+        return False
     words = _words(command)
     if words[:1] == ["lab"]:
         return "".join(words[1:2]) in _LAB_LISTINGS
-    line = _client_line(words)
-    return line is not None and line.only_prints and {">", ">>", "&", "&&"}.isdisjoint(words)
+    if line := _client_line(words):
+        return line.only_prints or is_reader(line.executed)
+    return is_reader(words[1:] if words[:1] == ["host"] else words)
 
 
 def waits_for_lab(step: Step) -> bool:

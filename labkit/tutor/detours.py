@@ -86,9 +86,9 @@ class Detours:
     def note_run(self, step: Step) -> None:
         """Note that a step's cell begins to run. The learner thereby accepts the cells' order."""
         journal = self._state.journal
-        journal.passed_over |= {skipped.id for skipped in self.skipped(step)}
-        if step.id not in journal.attempted and waits_for_lab(step):
-            journal.outdated.clear()
+        if self._is_at_stake(step) or journal.is_inherited:
+            journal.passed_over |= {skipped.id for skipped in self.skipped(step)}
+            journal.outdated -= {outdated.id for outdated in self._outdated_for(step)}
         if step.id in journal.attempted and not only_looks(step):
             steps = self._steps_of(step.part)
             later = [other for other in steps[steps.index(step) + 1 :] if other.id in journal.done]
@@ -112,8 +112,19 @@ class Detours:
 
     def _outdated(self, step: Step) -> list[Step]:
         steps = self._steps_of(step.part)
-        above = [other for other in steps[: steps.index(step)] if not other.gap]
+        above = steps[: steps.index(step)]
         return [s for s in above if s.id in self._state.journal.outdated and not only_looks(s)]
+
+    def _outdated_for(self, step: Step) -> list[Step]:
+        """Return the outdated steps that are reason enough to hold a new step back."""
+        journal = self._state.journal
+        if step.id in journal.attempted:
+            return []
+        # A cell that has only failed to run twice has seldom harmed what its first run did.
+        may_stall = waits_for_lab(step)
+        return [
+            other for other in self._outdated(step) if may_stall or other.id != journal.repeated
+        ]
 
     def _steps_of(self, part: int) -> list[Step]:
         return [step for step in self._state.lesson.steps if step.part == part]
@@ -143,26 +154,30 @@ class Detours:
 
     def blocking(self, step: Step) -> Card | None:
         """Return the card that holds a step back, or None if its cell can run."""
-        is_judged = bool(step.question or step.explanation or step.gap or step.premises)
-        if not is_judged and only_looks(step) and not waits_for_lab(step):
+        if not self._is_at_stake(step):
             return None
-        need = self.unmet_need(step)
-        is_new = step.id not in self._state.journal.attempted
-        skipped = {other.id for other in self.skipped(step)} - self._state.journal.passed_over
-        if self._state.journal.is_inherited:  # the release that began the part had other cells
-            skipped.clear()
-        if not need and skipped and (is_judged or waits_for_lab(step) or not self._closes(step)):
-            need = "This step may depend on that."
-        elif not need and is_new and self._outdated(step) and waits_for_lab(step):
-            need = "This step may depend on what the lab had before."
-        elif not need and self._goes_back(step) and waits_for_lab(step):
-            need = "It waits for a state that the cells below it may have ended."
+        need = self.unmet_need(step) or self._possible_need(step)
         return self.card(step, need, _ANYWAY) if need else None
 
-    def _closes(self, step: Step) -> bool:
-        """Return whether a step only tidies up below its part's last task."""
+    def _possible_need(self, step: Step) -> str:
+        """Return a sentence on what a step may lack because of the cells' order, or ""."""
+        journal = self._state.journal
+        skipped = {other.id for other in self.skipped(step)} - journal.passed_over
+        if skipped and not journal.is_inherited:  # an earlier release had other cells
+            return "This step may depend on that."
+        if self._outdated_for(step):
+            return "This step may depend on what the lab had before."
+        if self._goes_back(step) and waits_for_lab(step):
+            return "It waits for a state that the cells below it may have ended."
+        return ""
+
+    def _is_at_stake(self, step: Step) -> bool:
+        """Return whether a step could stall or mislead, or a later gap depends on it."""
+        if step.question or step.explanation or step.gap or step.premises or waits_for_lab(step):
+            return True
         steps = self._steps_of(step.part)
-        return not any(other.gap for other in steps[steps.index(step) :])
+        is_tidying_up = not any(other.gap for other in steps[steps.index(step) :])
+        return not (only_looks(step) or is_tidying_up)
 
     def _goes_back(self, step: Step) -> bool:
         """Return whether a finished step is repeated after later ones have changed the lab."""

@@ -4,6 +4,7 @@ from tests.browser.audit import audit
 from tests.browser.conftest import ARTIFACTS, TOKEN, Page
 
 NOTEBOOK = "window.jupyterapp.shell.currentWidget.content"
+IS_HELD = "({model}) => model.outputs.toJSON().some(({metadata}) => metadata?.labkit?.held)"
 LAPTOP = {"width": 1366, "height": 650}
 """What a browser leaves to the page on a screen of 1366 × 768."""
 
@@ -122,6 +123,12 @@ class Learner(Page):
             self.page.locator(".jp-mod-active .cm-focused").wait_for()
             self.page.keyboard.press("Control+a")
             self.page.keyboard.insert_text(answer)
+        self._run_selected(cell)
+        # Most tests skip cells on purpose, and the chapter then wants a second attempt.
+        if cell.evaluate(IS_HELD) and "You skipped" in cell.evaluate("c => c.node.textContent"):
+            self._run_selected(self.select({"id": cell.evaluate("cell => cell.model.id")}))
+
+    def _run_selected(self, cell):
         count = cell.evaluate("cell => cell.model.executionCount")
         self.page.keyboard.press("Shift+Enter")
         self.page.wait_for_function(

@@ -33,10 +33,10 @@ def test_an_earlier_part_borrows_its_port_and_returns_it(tmp_path):
         notebook.add("%docker build -q -t shop:1 shop")
         with socket.socket() as other:
             other.bind(("", int(notebook.add("print(port)"))))
-            output = notebook.run(steps["shared network"].id, typed="--net app")
+            output = notebook.jump_to(steps["shared network"].id, typed="--net app")
             assert "Not judged: another program on this machine holds port" in output
         solve("shared network")
-        notebook.run(next(step.id for step in steps.values() if step.source.startswith("volume =")))
+        notebook.jump_to(next(s.id for s in steps.values() if s.source.startswith("volume =")))
         assert "Part 1 of 5 is finished" in solve("task 09.1")
         notebook.run(parts[1].id)
         assert "Not yet" in notebook.run(steps["first file"].id, typed="servces: {}")
@@ -47,7 +47,8 @@ def test_an_earlier_part_borrows_its_port_and_returns_it(tmp_path):
         output = notebook.run(steps["shared network"].id, typed="--network bridge")
         assert "Hint: `web` must join the same network" in output
         assert "Correct." in solve("shared network")
-        assert "counter-web-1 runs again" in solve("environment")
+        output = notebook.jump_to(steps["environment"].id, typed=steps["environment"].gap.text)
+        assert "counter-web-1 runs again" in output
         assert "Visits" in notebook.add("%lab until Visits -- curl -s localhost:{port}/visits")
 
 
@@ -68,7 +69,7 @@ def test_a_missing_image_is_not_a_mistake(request, monkeypatch):
     monkeypatch.setitem(CELLS, "p1", f"#| pulls: mongo:8\n{CELLS['p1']}")
     notebook = request.getfixturevalue("tab")
     notebook.run("p1")
-    output = notebook.run("task", typed="%docker run -d mongo:8")
+    output = notebook.jump_to("task", typed="%docker run -d mongo:8")
     assert "Not judged: the lab could not get the image `mongo:8`" in output
     assert "Not yet" in notebook.run("task", typed="%docker network create frnt")
 
@@ -109,8 +110,8 @@ def test_a_quorum_that_was_never_lost_is_not_restored(tmp_path):
             notebook.add("%lab again")
             notebook.run(steps["three managers"].id)
             notebook.run(steps["leader crash"].id)
-            output = notebook.run(task.id, typed="%lab raft")
+            output = notebook.jump_to(task.id, typed="%lab raft")
             assert "Not yet" in output
             assert "First run the cell above" in output
-            notebook.run(steps["lone manager"].id)
+            notebook.add(f"%lab again --up-to {task.id}")
             assert "Correct." in notebook.run(task.id, typed=task.gap.text)

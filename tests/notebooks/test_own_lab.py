@@ -83,6 +83,11 @@ class Tab:
         cells = {cell["id"]: source_of(cell) for cell in json.loads(self.path.read_text())["cells"]}
         return "".join(self.kernel.run(cells[i].replace(BLANK, typed), i).text for i in cell_ids)
 
+    def jump_to(self, cell_id, *, typed=BLANK):
+        """Run a cell although those above it were skipped, which takes two attempts."""
+        assert "You skipped" in self.run(cell_id, typed=typed)
+        return self.run(cell_id, typed=typed)
+
     def add(self, source):
         return self.kernel.run(source, "added").text
 

@@ -145,6 +145,14 @@ def test_an_unsolved_task_does_not_hold_back_the_cells_that_tidy_up():
     assert Chapter(TASK, CREATE).card(CREATE) == ""
 
 
+def test_going_back_past_a_solved_gap_holds_the_next_one():
+    """Its answer would otherwise be stored with a file that lacks the earlier answer."""
+    second = replace(TASK, id="second")
+    chapter = Chapter(CREATE, TASK, second)
+    chapter.run(CREATE, TASK, CREATE)
+    assert "You ran `%docker volume create data` again." in chapter.card(second)
+
+
 @pytest.mark.parametrize(("repeated", "is_held"), [(CREATE, True), (LIST, False), (None, False)])
 def test_going_back_holds_a_wait_if_later_results_may_be_gone(repeated, is_held):
     latest = Step("start", 1, "%docker run -d -v data:/data nginx")
