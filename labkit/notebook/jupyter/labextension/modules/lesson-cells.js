@@ -84,17 +84,18 @@ function foldUntilEvidence(cell, { widgets }) {
   for (const model of [experiment, cell.model]) model.stateChanged.connect(() => hasRun(model) && unfold(), cell);
 }
 
-// A prediction's wording may give away the one before it, so it opens when that is settled, or when it is reached.
+// A prediction's wording may give away the one before it, so it opens when that one's experiment is run or passed.
 function foldUntilReached(cell, notebook) {
   const above = notebook.widgets.slice(0, notebook.widgets.indexOf(cell)).map(({ model }) => model);
   const isHeading = ({ type, sharedModel }) => type === "markdown" && sharedModel.source.startsWith("## ");
   const index = above.findLastIndex((model) => isHeading(model) || model.sharedModel.source.startsWith("%%ask"));
   const experiment = above.slice(index + 1).find(({ type }) => type === "code");
   const followsQuestion = QUESTION.test(above[index]?.sharedModel.source ?? "");
-  if (!followsQuestion || !experiment || hasRun(experiment) || cell === notebook.activeCell) return;
-  const unfold = foldQuestion(cell, "The next question opens here when the experiment above has run.");
+  const isPassed = () => notebook.activeCellIndex > notebook.widgets.findIndex(({ model }) => model === experiment);
+  if (!followsQuestion || !experiment || hasRun(experiment) || isPassed()) return;
+  const unfold = foldQuestion(cell, "This question opens when you have settled the one before it.");
   experiment.stateChanged.connect(() => hasRun(experiment) && unfold(), cell);
-  notebook.activeCellChanged.connect((_, active) => active === cell && unfold(), cell);
+  notebook.activeCellChanged.connect(() => isPassed() && unfold(), cell);
 }
 
 function presentCells(panel, lesson, request) {
