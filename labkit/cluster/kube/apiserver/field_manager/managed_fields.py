@@ -79,7 +79,9 @@ def track_update(
     """Update managedFields after an ordinary write: the writer now owns the fields it changed."""
     if "managedFields" in after["metadata"] and not after["metadata"]["managedFields"]:
         return with_entries(after, {})  # an empty list resets all managers
-    entries = entries_of(before)
+    # A client may rewrite the managers, as kubectl does when it moves to server-side apply.
+    is_rewritten = not manager.subresource and _has_valid_entries(after)
+    entries = entries_of(after if is_rewritten else before)
     modified = changed_fields(before, after, type_)
     if not modified and not changed_fields(after, before, type_):
         return with_entries(after, entries)
@@ -96,6 +98,21 @@ def track_update(
         old = new_entries[manager]["fieldsV1"] if manager in new_entries else {}
         new_entries[manager] = entry_for(manager, after["apiVersion"], union(old, modified), now)
     return with_entries(after, new_entries)
+
+
+def _has_valid_entries(value: Mapping[str, Any]) -> bool:
+    entries = value["metadata"].get("managedFields") or ()
+    return bool(entries) and all(
+        isinstance(entry, dict)
+        and entry.get("manager")
+        and entry.get("operation") in ("Apply", "Update")
+        and _is_field_set(entry.get("fieldsV1"))
+        for entry in entries
+    )
+
+
+def _is_field_set(value: object) -> bool:
+    return isinstance(value, dict) and all(map(_is_field_set, value.values()))
 
 
 def _present(fields: FieldSet, present: FieldSet) -> FieldSet:

@@ -104,6 +104,18 @@ def test_an_ordinary_write_takes_over_what_it_changes():
     assert second["fieldsV1"] == {"f:spec": {"f:containers": {key: {"f:image": {}}}}}
 
 
+@pytest.mark.parametrize(
+    ("subresource", "change", "manager"),
+    [("", {}, "bob"), ("status", {}, "al"), ("", {"operation": "Steal"}, "al")],
+)
+def test_an_ordinary_write_may_rewrite_the_managers(subresource, change, manager):
+    live = apply.server_side_apply(None, pod(A), POD, FieldManager("al", "Apply"), "now")
+    entries = [entry | {"manager": "bob"} | change for entry in live["metadata"]["managedFields"]]
+    written = {**live, "metadata": {**live["metadata"], "managedFields": entries}}
+    after = track_update(live, written, POD, FieldManager("edit", "Update", subresource), "later")
+    assert [entry["manager"] for entry in after["metadata"]["managedFields"]] == [manager]
+
+
 def test_apply_owns_named_fields_but_not_their_parent_map():
     def apply_as(manager, labels, live, **options):
         value = {**pod({"name": "a", "ports": [{"containerPort": 80}]}, **options)}
