@@ -12,7 +12,7 @@ from labkit.base.types import JsonDict
 from labkit.commands.surface import Surface, Table
 from labkit.diagnosis.load_results import as_shown
 
-__all__ = ["show_result"]
+__all__ = ["show_causes", "show_result"]
 
 _WIDTH = 96
 _NOTABLE_STALL_S = 1.0
@@ -27,6 +27,13 @@ def show_result(load: JsonDict, surface: Surface, *, as_json: bool) -> None:
         _show_disturbances(load, surface)
     else:
         _show_load(load, surface)
+
+
+def show_causes(load: JsonDict, surface: Surface) -> None:
+    """Show the known causes of a run that ended before it had a result."""
+    for cause in as_shown(load)["causes"]:
+        if cause["cause"] != "unknown":
+            surface.err(_explanation(f"{cause['failed']} lost", cause))
 
 
 def _show_load(load: JsonDict, surface: Surface) -> None:
@@ -48,6 +55,10 @@ def _show_load(load: JsonDict, surface: Surface) -> None:
             "It may have missed failures."
         )
     surface.err("".join(map(_paragraph, notes)))
+    if "statuses" in load and surface.interactive:
+        surface.note(_tested(load))
+    elif "statuses" in load:
+        surface.err(_paragraph(f"Tested {_tested(load)}."))
 
 
 def _show_disturbances(load: JsonDict, surface: Surface) -> None:
@@ -67,9 +78,20 @@ def _show_disturbances(load: JsonDict, surface: Surface) -> None:
         if result["problem"]:
             text += _paragraph(f"{result['name']}: {result['problem']}.")
     text += "".join(map(_paragraph, _notes(load)))
+    if "statuses" in load:
+        text += _paragraph(
+            f"Tested {_tested(load)}. Clients that keep a connection open may lose more."
+        )
     counts = Counter(result["verdict"] for result in results)
     totals = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
     surface.out(text + _paragraph(f"{load['service']}: {load['verdict']} ({totals})"))
+
+
+def _tested(load: JsonDict) -> str:
+    """Return what was requested, and the statuses that came back."""
+    statuses = ", ".join(f"{count} × status {code}" for code, count in load["statuses"].items())
+    request = f"GET {load['path']} with Host {load['host']}, each on its own connection"
+    return for_terminal(f"{request}: {statuses or 'no response'}")
 
 
 def _row(result: JsonDict) -> tuple[str, ...]:
@@ -93,6 +115,10 @@ def _explanation(heading: str, cause: JsonDict) -> str:
 def _notes(load: JsonDict) -> Iterator[str]:
     if load["problem"]:
         yield load["problem"]
+    if untested := load.get("untested"):
+        yield f"No working page was tested: {untested['reason']}. Next, {untested['hint']}."
+    if load.get("ended_before_command"):
+        yield "The load ended before the command did. To cover all of it, leave out --seconds."
     if load.get("unsettled"):
         yield f"The load ended before {load['service']} had settled: {load['unsettled']}."
     if load.get("causes_withheld"):

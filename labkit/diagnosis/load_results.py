@@ -57,4 +57,5 @@ def load_notes(load: Json, generation: int) -> Iterator[Finding]:
             yield note(f"{result['name']} {when}: {result['problem']}", command)
     if load.get("verdict") == "passed":
         names = ", ".join(result["name"] for result in results if not result["skipped"])
-        yield note(f"there was no avoidable loss {when} ({names})", command)
+        tested = f"GET {load['path']} during {names}" if "path" in load else names
+        yield note(f"there was no avoidable loss {when} ({tested})", command)

@@ -9,11 +9,13 @@ from __future__ import annotations
 import math
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Collection, Iterable, Sequence
+from enum import StrEnum
+from itertools import pairwise
 from typing import NamedTuple
 
 from labkit.load.record import Change, Loss, Record, Replica, overlaps
 
-__all__ = ["Cause", "attribute"]
+__all__ = ["Cause", "Kind", "attribute"]
 
 _SLACK_S = 0.5
 """How much later than its effect on requests a change may be seen."""
@@ -23,13 +25,38 @@ _IN_FLIGHT_S = 0.3
 """A connection that breaks sooner may only have waited in the backlog of a closing port."""
 _START_S = 15.0
 """For how long a new replica is a suspect, where its answers cannot be seen."""
+_MOMENT_S = 0.001
 _SIGKILL = 137
 
 
-class Cause(NamedTuple):
-    """A key of `wording.WORDINGS`, with the replica and the value that its sentence names."""
+class Kind(StrEnum):
+    """Why a request was lost. The values are those of the JSON, and `wording` explains each."""
 
-    kind: str
+    NOT_LISTENING = "not-listening"
+    CLOSED = "closed"
+    CUT_OFF = "cut-off"
+    KILLED = "killed"
+    HANDOVER = "handover"
+    ONE_REPLICA = "one-replica"
+    BACK_OFF = "back-off"
+    CPU_LIMIT = "cpu-limit"
+    ONE_NODE = "one-node"
+    ALL_REPLACED = "all-replaced"
+    SWITCHED_OFF = "switched-off"
+    UNREADY = "unready"
+    NO_REPLICA = "no-replica"
+    EXIT = "exit"
+    ERROR = "error"
+    CRASH = "crash"
+    NODE = "node"
+    MACHINE = "machine"
+    UNKNOWN = "unknown"
+
+
+class Cause(NamedTuple):
+    """A kind of cause, with the replica and the value that its sentence names."""
+
+    kind: Kind
     replica: str = ""
     detail: str = ""
 
@@ -40,11 +67,21 @@ def attribute(record: Record, losses: Iterable[Loss], victims: Collection[str] =
     return [attribution.cause_of(loss) for loss in losses]
 
 
+def _with_unseen_exits(changes: Sequence[Change]) -> list[Change]:
+    """Add the moment in which a replica was down, where it restarted between two polls."""
+    result = [changes[0]]
+    for before, (at, replica) in pairwise(changes):
+        if replica.crashes > before.replica.crashes and replica.is_ready:
+            result.append(Change(at - _MOMENT_S, replica._replace(is_ready=False)))
+        result.append(Change(at, replica))
+    return result
+
+
 class _History:
     """The changes of one replica."""
 
     def __init__(self, changes: Sequence[Change]) -> None:
-        self.changes = changes
+        self.changes = changes = _with_unseen_exits(changes)
         self.first, self.last = changes[0].replica, changes[-1].replica
         self.stopping_at = self.first_time(lambda replica: replica.is_stopping)
         self.gone_at = self.first_time(lambda replica: replica.is_gone)
@@ -85,22 +122,36 @@ class _Attribution:
         history = self._receiver_of(loss)
         cause = self._at_replica(loss, history) if history else None
         # With no replica left, a request is lost wherever it goes.
-        if not loss.late_for and (cause is None or cause.kind in ("closed", "crash", "node")):
+        if not loss.late_for and (
+            cause is None or cause.kind in (Kind.CLOSED, Kind.CRASH, Kind.NODE)
+        ):
             cause = self._in_outage(loss) or cause
         if cause is None and not self._record.has_addresses:
             cause = self._by_timing(loss)
         if cause is None and loss.stage == "status":
-            cause = Cause("error", history.last.name if history else "", loss.reason)
-        cause = cause or Cause("unknown", "", loss.reason)
-        return Cause("machine") if self._is_machines_fault(loss, cause) else cause
+            cause = Cause(Kind.ERROR, history.last.name if history else "", loss.reason)
+        cause = cause or Cause(Kind.UNKNOWN, "", loss.reason)
+        if cause.kind is Kind.UNREADY or (cause.kind is Kind.UNKNOWN and loss.is_timeout):
+            return self._at_cpu_limit(loss, history) or self._on_busy_machine(loss) or cause
+        return cause
 
-    def _is_machines_fault(self, loss: Loss, cause: Cause) -> bool:
-        """Return whether a request or a probe ran out of time while the machine was overloaded."""
-        is_timeout = cause.kind == "unknown" and loss.reason.startswith("no answer")
-        if not is_timeout and cause.kind != "unready":
-            return False
+    def _at_cpu_limit(self, loss: Loss, receiver: _History | None) -> Cause | None:
+        """Return the replica that was throttled for most of the time that a request waited.
+
+        A request that was refused at once had no replica, whose probe may have timed out before.
+        """
+        start = loss.sent_at if loss.is_timeout else loss.sent_at - _REPORT_S
+        for name, periods in self._record.throttled.items():
+            if receiver is None or receiver.last.name == name:
+                shared = [min(last, loss.ended_at) - max(first, start) for first, last in periods]
+                if sum(seconds for seconds in shared if seconds > 0) > (loss.ended_at - start) / 2:
+                    return Cause(Kind.CPU_LIMIT, name)
+        return None
+
+    def _on_busy_machine(self, loss: Loss) -> Cause | None:
         busy = [*self._record.stalls, *self._record.overloads]
-        return overlaps(busy, loss.sent_at - _REPORT_S, loss.ended_at)
+        is_busy = overlaps(busy, loss.sent_at - _REPORT_S, loss.ended_at)
+        return Cause(Kind.MACHINE) if is_busy else None
 
     def _receiver_of(self, loss: Loss) -> _History | None:
         if loss.late_for:
@@ -115,7 +166,7 @@ class _Attribution:
     def _at_replica(self, loss: Loss, history: _History) -> Cause | None:
         cause = self._on_failed_node(loss, history)
         if cause is None and self._had_not_answered_yet(loss, history):
-            cause = Cause("not-listening", history.last.name)
+            cause = Cause(Kind.NOT_LISTENING, history.last.name)
         return cause or self._after_crash(loss, history) or self._while_stopping(loss, history)
 
     def _on_failed_node(self, loss: Loss, history: _History) -> Cause | None:
@@ -123,11 +174,11 @@ class _Attribution:
         was_endpoint = any(state.is_node_down and state.is_ready for state in states)
         later = history.states(loss.sent_at + _SLACK_S, loss.ended_at + _SLACK_S)
         if was_endpoint and any(state.is_node_down for state in later):
-            return Cause("node", history.last.name, history.last.node)
+            return Cause(Kind.NODE, history.last.name, history.last.node)
         return None
 
     def _had_not_answered_yet(self, loss: Loss, history: _History) -> bool:
-        if loss.stage not in ("connect", "status") or not self._record.has_addresses:
+        if not (loss.is_unconnected or loss.stage == "status") or not self._record.has_addresses:
             return False
         if not history.starts or loss.sent_at > history.stopping_at - _SLACK_S:
             return False
@@ -140,7 +191,7 @@ class _Attribution:
         answers = self._record.answers.get(loss.address, [])
         first = bisect_left(answers, since)
         if first == len(answers):
-            return loss.stage == "connect"  # errors that never end are not a slow start
+            return loss.is_unconnected  # errors that never end are not a slow start
         return answers[first] > loss.sent_at
 
     def _after_crash(self, loss: Loss, history: _History) -> Cause | None:
@@ -150,8 +201,8 @@ class _Attribution:
             if loss.sent_at - _REPORT_S <= at <= loss.ended_at + _REPORT_S:
                 if history.stopping_at > at and loss.ended_at > history.stopping_at - _SLACK_S:
                     continue
-                kind = "crash" if replica.name in self._victims else "exit"
-                code = "unknown" if replica.exit_code is None else str(replica.exit_code)
+                kind = Kind.CRASH if replica.name in self._victims else Kind.EXIT
+                code = Kind.UNKNOWN if replica.exit_code is None else str(replica.exit_code)
                 return Cause(kind, replica.name, code)
         return None
 
@@ -170,22 +221,22 @@ class _Attribution:
         was_killed = history.last.exit_code in (None, _SIGKILL)
         is_broken = loss.stage in ("interrupted", "timeout")
         if is_broken and was_killed and seen_by >= history.stopping_at + grace_s:
-            return Cause("killed", name, f"{grace_s:g}")
+            return Cause(Kind.KILLED, name, f"{grace_s:g}")
         if is_broken and loss.ended_at - loss.sent_at > _IN_FLIGHT_S:
-            return Cause("cut-off", name)
-        return Cause("closed", name)
+            return Cause(Kind.CUT_OFF, name)
+        return Cause(Kind.CLOSED, name)
 
     def _by_timing(self, loss: Loss) -> Cause | None:
-        causes: dict[str, Cause] = {}
+        causes: dict[Kind, Cause] = {}
         for history in self._histories.values():
             if cause := self._at_replica(loss, history):
                 causes[cause.kind] = cause
-            for at in history.starts if loss.stage == "connect" else ():
+            for at in history.starts if loss.is_unconnected else ():
                 if at > self._record.first_sample_at and -_SLACK_S < loss.sent_at - at < _START_S:
-                    causes["not-listening"] = Cause("not-listening", history.last.name)
-        if causes.keys() == {"closed", "not-listening"}:
-            return Cause("handover")
-        for kind in ("node", "crash"):  # these lose requests for certain
+                    causes[Kind.NOT_LISTENING] = Cause(Kind.NOT_LISTENING, history.last.name)
+        if causes.keys() == {Kind.CLOSED, Kind.NOT_LISTENING}:
+            return Cause(Kind.HANDOVER)
+        for kind in (Kind.NODE, Kind.CRASH):  # these lose requests for certain
             if kind in causes:
                 return causes[kind]
         return next(iter(causes.values())) if len(causes) == 1 else None
@@ -193,8 +244,11 @@ class _Attribution:
     # -- no replica at all -------------------------------------------------------------------------
 
     def _in_outage(self, loss: Loss) -> Cause | None:
+        # A node that forwarded a request nowhere had no endpoint, and a busy one learns late.
+        has_no_endpoint = self._record.has_addresses and not loss.address
+        slack_s = _REPORT_S if has_no_endpoint else _SLACK_S
         for start, end, cause in self._outages:
-            if start - _SLACK_S <= loss.sent_at <= end + _SLACK_S:
+            if start - slack_s <= loss.sent_at <= end + slack_s:
                 return cause
         return None
 
@@ -215,24 +269,35 @@ class _Attribution:
         return outages
 
     def _cause_of_outage(self, start: float, end: float) -> Cause:
+        if overlaps(self._record.switched_off, start - _SLACK_S, start + _SLACK_S):
+            return Cause(Kind.SWITCHED_OFF)
         histories = self._histories.values()
         last = [item for item in histories if item.was_serving(start - _REPORT_S, start)]
+        # The status before an immediate restart looks like a back-off, but only for a moment.
+        for history in (last or histories) if end - start > _REPORT_S else ():
+            states = history.states(start + _REPORT_S, start + _REPORT_S)
+            if any(state.is_backing_off for state in states):
+                return Cause(Kind.BACK_OFF, history.last.name)
         if not last:
-            return Cause("no-replica")
+            return Cause(Kind.NO_REPLICA)
         states = [history.states(start, start)[0] for history in last]
         are_stopping = all(state.is_stopping for state in states)
         successors = [item for item in histories if start - _REPORT_S < item.changes[0].at <= end]
         new_versions = {item.first.version for item in successors} - {s.version for s in states}
         if are_stopping and new_versions:
-            return Cause("all-replaced")
+            return Cause(Kind.ALL_REPLACED)
         is_node_down = any(state.is_node_down for state in states)
         has_crashed = any(abs(at - start) < _REPORT_S for item in last for at, _ in item.crashes)
         if not (is_node_down or has_crashed or any(state.is_stopping for state in states)):
-            return Cause("unready")
+            return Cause(Kind.UNREADY)
         if is_node_down or has_crashed:  # a replica that a rollout has just stopped was no reserve
             states = [state for state in states if not state.is_stopping] or states
         if len(states) == 1:
-            return Cause("one-replica", states[0].name)
-        if len({state.node for state in states}) == 1 and (is_node_down or are_stopping):
-            return Cause("one-node", "", states[0].node)
-        return Cause("no-replica")
+            return Cause(Kind.ONE_REPLICA, states[0].name)
+        nodes = {state.node for state in states}
+        # Replicas that stopped for a reason other than a drain are replaced on the same node.
+        replacements = [item for item in successors if item not in last]
+        used = {new.node for item in replacements for new in item.states(start, start + _REPORT_S)}
+        if len(nodes) == 1 and (is_node_down or (are_stopping and nodes.isdisjoint(used))):
+            return Cause(Kind.ONE_NODE, "", states[0].node)
+        return Cause(Kind.NO_REPLICA)

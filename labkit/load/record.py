@@ -6,14 +6,16 @@ after it happened.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
 __all__ = ["Change", "Interval", "Loss", "Record", "Replica", "Stage", "overlaps"]
 
-Stage = Literal["connect", "interrupted", "timeout", "status"]
-"""How far a request came: no connection, one that broke, one without an answer, or an error."""
+Stage = Literal["connect", "connect-timeout", "interrupted", "timeout", "not-http", "status"]
+"""How far a request came: its connection was refused, was never accepted, or broke; or the
+response did not end in time, was not HTTP, or was a server error."""
 Interval = tuple[float, float]
 
 
@@ -28,6 +30,16 @@ class Loss(NamedTuple):
     """The address to which the node forwarded it, or "" if there was none or it was not seen."""
     late_for: str = ""
     """For a late request, the name of the stopping replica to which it was sent directly."""
+
+    @property
+    def is_timeout(self) -> bool:
+        """Whether its time ran out."""
+        return self.stage in ("connect-timeout", "timeout")
+
+    @property
+    def is_unconnected(self) -> bool:
+        """Whether it never had a connection."""
+        return self.stage in ("connect", "connect-timeout")
 
 
 class Replica(NamedTuple):
@@ -51,6 +63,8 @@ class Replica(NamedTuple):
     """The port for late requests, or 0 if it gets none."""
     container: str = ""
     """The ID of the container that serves the requests."""
+    is_backing_off: bool = False
+    """Whether that container has exited once more, and the kubelet delays its restart."""
 
 
 class Change(NamedTuple):
@@ -73,6 +87,10 @@ class Record:
     """When the machine kept labkit itself from sending or watching."""
     overloads: list[Interval] = field(default_factory=list)
     """When processes were waiting for a processor nearly all the time."""
+    throttled: dict[str, list[Interval]] = field(default_factory=dict)
+    """By replica, when its container was held at its CPU limit."""
+    switched_off: list[Interval] = field(default_factory=list)
+    """When the workload was scaled to zero or did not exist."""
     first_sample_at: float = 0.0
     changed_at: float = 0.0
 
@@ -102,6 +120,18 @@ class Record:
             if history is None or history[-1].replica != replica:
                 self.histories.setdefault(name, []).append(Change(at, replica))
                 self.changed_at = at
+
+    def set_switched_off(self, at: float, *, is_off: bool) -> None:
+        """Record whether the user wants no replica at all."""
+        if is_off and not self.is_switched_off:
+            self.switched_off.append((at, math.inf))
+        elif self.is_switched_off and not is_off:
+            self.switched_off[-1] = self.switched_off[-1][0], at
+
+    @property
+    def is_switched_off(self) -> bool:
+        """Whether the user wanted no replica in the latest sample."""
+        return bool(self.switched_off) and self.switched_off[-1][1] == math.inf
 
     def current(self) -> list[Replica]:
         """Return the replicas of the latest sample."""

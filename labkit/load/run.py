@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import re
 import sys
 import time
 from collections import Counter
@@ -13,13 +14,14 @@ from dataclasses import asdict, replace
 from functools import partial
 from typing import Protocol
 
-from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.errors import InvalidParameter, LabkitError, NotFound
 from labkit.base.ids import new_id
 from labkit.base.running_kernel import is_user_mode_linux
 from labkit.base.tasks import supervise
 from labkit.base.types import JsonDict
 from labkit.load.pressure import watch_pressure
 from labkit.load.record import Loss, Record, Replica
+from labkit.load.responses import why_untested
 from labkit.load.sender import BUCKET_S, STALL_S, LateRequests, Target
 from labkit.load.settling import Unsettled, unsettled_replicas
 from labkit.load.subject import LoadSubject, Observation
@@ -56,6 +58,9 @@ class LabNodes(Protocol):
     def down(self) -> Collection[str]:
         """Return the names of the nodes that do not run."""
 
+    def throttled_periods(self, replica: Replica) -> int:
+        """Return how often a replica's container has used up its CPU limit, or 0 if unknown."""
+
 
 class Load:
     """One load run. It starts when created, and ends on `stop` or when its time is up."""
@@ -76,6 +81,7 @@ class Load:
         self.started_at = time.time()
         self.ended_at = 0.0
         self._buckets: list[JsonDict] = []
+        self._statuses: Counter[str] = Counter()
         self._replicas: list[JsonDict] = []
         self._phases: list[JsonDict] = []
         self._problem = ""
@@ -87,6 +93,8 @@ class Load:
         """The nodes from which the requests were sent, in order."""
         self._orders: asyncio.StreamWriter | None = None
         self._acted_at = 0.0
+        self._expired_at = 0.0
+        """When the requests ended because their time was up."""
         self._planned: list[str] = []
         self._disturbance: Disturbance | None = None
         self._results: list[JsonDict] = []
@@ -97,22 +105,31 @@ class Load:
 
     async def stop(self) -> None:
         """Stop sending requests and wait for the last responses."""
-        if self._acted_at and not self._ended.is_set():
+        if self._acted_at and not self._ended.is_set() and not self._is_outlasted():
             self._unsettled = self.progress()["unsettled"]
         self._ended.set()
         await asyncio.shield(self._work)
+
+    def _is_outlasted(self) -> bool:
+        """Return whether the run's time was up before the client's command had ended."""
+        return 0 < self._expired_at < self._acted_at
 
     def on_end(self, callback: Callable[[], None]) -> None:
         """Call `callback` once the run has ended."""
         self._work.add_done_callback(lambda _: callback())
 
     async def _run(self) -> None:
+        throttling = self._nodes.throttled_periods if self._nodes else lambda _: 0
         watchers = [
             supervise(f"load {self.id} replicas", self._poll_replicas),
-            supervise(f"load {self.id} pressure", partial(watch_pressure, self._record.overloads)),
+            supervise(
+                f"load {self.id} pressure", partial(watch_pressure, self._record, throttling)
+            ),
         ]
         try:
             await self._send_from_any_node()
+            if not (self._ended.is_set() or self._problem):
+                self._expired_at = time.time()
             await asyncio.sleep(_EXTRA_POLL_S)
         finally:
             for watcher in watchers:
@@ -192,6 +209,7 @@ class Load:
             self._record.stalls += [(start, end) for start, end in bucket.pop("stalls")]
             for address, sent_at in bucket.pop("backends").items():
                 self._record.answers.setdefault(address, []).append(sent_at)
+            self._statuses.update(bucket.pop("statuses"))
             self._buckets.append(bucket)
 
     # -- replicas ----------------------------------------------------------------------------------
@@ -202,13 +220,20 @@ class Load:
         while True:
             with contextlib.suppress(LabkitError):
                 began_at = time.time()
-                self._add_sample(await self._subject.observe())
+                self._add_sample(await self._observe())
                 self._sampled_at = began_at
                 # Another cluster's API may be slow just because it is far away.
                 if self._nodes is not None and time.time() - due_at > STALL_S:
                     self._record.stalls.append((due_at, time.time()))
             due_at = time.time() + _POLL_INTERVAL_S
             await asyncio.sleep(_POLL_INTERVAL_S)
+
+    async def _observe(self) -> Observation:
+        try:
+            return await self._subject.observe()
+        except NotFound:
+            uid, generation = self._sample.uid, self._sample.generation
+            return Observation(uid=uid, generation=generation, is_switched_off=True)
 
     def _add_sample(self, sample: Observation) -> None:
         now, self._sample = time.time(), sample
@@ -220,6 +245,7 @@ class Load:
         before = self._record.current()
         states = [state._replace(is_node_down=state.node in down) for state in sample.states]
         self._record.add_sample(now, states)
+        self._record.set_switched_off(now, is_off=sample.is_switched_off)
         for replica in before:
             if replica.is_ready and self._record.histories[replica.name][-1].replica.is_stopping:
                 self._order_late_requests(replica)
@@ -274,7 +300,13 @@ class Load:
             "timeout_s": unsettled.timeout_s if unsettled else None,
             "unchanged_s": time.time() - max(self._record.changed_at, self._acted_at),
             "replicas": [replica._asdict() for replica in self._record.current()],
+            "is_waiting": not (self._statuses or self._record.losses),
+            "untested": self._untested(),
         }
+
+    def _untested(self) -> JsonDict | None:
+        untested = why_untested(self._statuses, self._record)
+        return untested._asdict() if untested else None
 
     def _find_unsettled(self) -> Unsettled | None:
         record, sample = self._record, self._sample
@@ -286,7 +318,8 @@ class Load:
             return unsettled
         quiet_s = min(max(_QUIET_REQUESTS / self._actual_rate, _QUIET_S_MIN), _QUIET_S_MAX)
         quiet_from = (self._buckets[-1]["at"] + BUCKET_S if self._buckets else 0.0) - quiet_s
-        if record.losses and record.losses[-1].sent_at > quiet_from:
+        is_failing = record.losses and record.losses[-1].sent_at > quiet_from
+        if is_failing and not record.is_switched_off:
             return Unsettled(f"requests still fail ({record.losses[-1].reason})")
         if max(record.changed_at, self._acted_at) > quiet_from:
             return Unsettled("requests are still in flight")
@@ -307,6 +340,10 @@ class Load:
             "id": self.id,
             "service": self.name,
             "url": f"http://{target.host}:{target.port}{target.path}",
+            "path": target.path,
+            "host": target.name,
+            "statuses": dict(self._statuses.most_common()),
+            "untested": self._untested(),
             "rate": self._rate,  # what was asked for, and so what a check may judge
             "actual_rate": self._actual_rate,
             "started_at": self.started_at,
@@ -323,6 +360,7 @@ class Load:
             "generation": self._sample.generation,
             "sent_from": self._origins,
             "unsettled": self._unsettled,
+            "ended_before_command": self._is_outlasted(),
             "stalled_s": max(
                 (round(end - start, 1) for start, end in self._record.stalls), default=0
             ),
@@ -390,12 +428,18 @@ async def start_load(
         raise InvalidParameter("path must begin with /", hint="--path /health")
     if " " in path:
         raise InvalidParameter("path must not contain spaces: write %20")
+    host = body.get("host") or ""
+    if not isinstance(host, str) or not re.fullmatch(r"[\w.:\[\]-]{0,260}", host, re.ASCII):
+        raise InvalidParameter(
+            "host must be a name, with or without a port", hint="--host shop.test"
+        )
     namespace = str(body.get("namespace") or "default")
     subject = await find(str(body.get("service") or ""), namespace)
     target = await subject.target(port, path)
     timeout_s = _number(body, "timeout", target.timeout_s, _TIMEOUT_MAX)
     nodes = await find_nodes(subject) if find_nodes else None
-    return Load(subject, replace(target, timeout_s=timeout_s), rate, seconds, nodes)
+    target = replace(target, name=host or target.name, timeout_s=timeout_s)
+    return Load(subject, target, rate, seconds, nodes)
 
 
 def _percentile(ordered: list[float], fraction: float) -> float:

@@ -11,7 +11,6 @@ import asyncio
 import contextlib
 import errno
 import json
-import socket
 import sys
 import time
 from collections import Counter
@@ -20,6 +19,7 @@ from typing import Any, NamedTuple
 
 from labkit.base.syscalls import CLONE_NEWNET, setns
 from labkit.load.backends import BackendTracker
+from labkit.load.exchange import BadResponse, Exchange, Target, open_socket
 from labkit.load.record import Interval, Loss, Stage
 
 __all__ = ["BUCKET_S", "STALL_S", "Bucket", "LateRequests", "Target", "count", "send_request"]
@@ -33,21 +33,7 @@ _SAMPLE_SIZE = 50
 _IN_FLIGHT_MAX = 400
 _LOCAL_ERRORS = (errno.EMFILE, errno.ENFILE, errno.EADDRNOTAVAIL, errno.ENOBUFS)
 """This machine has run out of something, so the request says nothing about the service."""
-_BODY_MAX = 1 << 20
 _TEXT_MAX = 60
-
-
-@dataclass(frozen=True, slots=True)
-class Target:
-    """The destination and path of the requests."""
-
-    host: str
-    port: int
-    path: str = "/"
-    name: str = "localhost"
-    """The value of the `Host` header."""
-    timeout_s: float = 3.0
-    """How long a request may take before it counts as failed."""
 
 
 class LateRequests(NamedTuple):
@@ -73,6 +59,8 @@ class Bucket:
     backends: dict[str, float] = field(default_factory=dict)
     """When the first request that each address answered was sent."""
     stalls: list[Interval] = field(default_factory=list)
+    statuses: Counter[str] = field(default_factory=Counter)
+    """The number of complete responses and of server errors, by status."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the bucket as the JSON object of one output line."""
@@ -85,11 +73,8 @@ class Bucket:
             "losses": self.losses,
             "backends": self.backends,
             "stalls": self.stalls,
+            "statuses": dict(self.statuses),
         }
-
-
-class _BadStatus(ConnectionError):
-    """A response that reports a server error, or is not HTTP."""
 
 
 async def send_request(target: Target) -> str:
@@ -97,43 +82,8 @@ async def send_request(target: Target) -> str:
 
     A status of 500 or above and a truncated response are failures.
     """
-    return await _exchange(target, *await _connect(target, None))
-
-
-async def _connect(
-    target: Target, sock: socket.socket | None
-) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    if sock is None:
-        return await asyncio.open_connection(target.host, target.port)
-    sock.setblocking(False)
-    await asyncio.get_running_loop().sock_connect(sock, (target.host, target.port))
-    return await asyncio.open_connection(sock=sock.dup())  # the caller still needs its port
-
-
-async def _exchange(
-    target: Target, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
-) -> str:
-    try:
-        request = f"GET {target.path} HTTP/1.1\r\nHost: {target.name}\r\nConnection: close\r\n\r\n"
-        writer.write(request.encode())
-        header_lines = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1").split("\r\n")
-        status = header_lines[0].partition(" ")[2]
-        if not status[:3].isdecimal() or int(status[:3]) >= 500:
-            raise _BadStatus(f"answered {status[:_TEXT_MAX]}")
-        fields = {
-            name.lower(): value.strip()
-            for name, colon, value in (line.partition(":") for line in header_lines[1:])
-            if colon
-        }
-        size = fields.get("content-length", "")
-        if size.isdecimal():
-            body = await reader.readexactly(min(int(size), _BODY_MAX))
-        else:
-            body = await reader.read(_BODY_MAX)
-    finally:
-        writer.close()
-    first = body.decode(errors="replace").strip().partition("\n")[0].strip()
-    return (first if first.isprintable() and first else status)[:_TEXT_MAX]
+    with open_socket(target) as sock:
+        return await Exchange(target).run(sock)
 
 
 async def count(
@@ -141,25 +91,26 @@ async def count(
 ) -> None:
     """Send one request and record its result in `bucket`."""
     sent_at, started = time.time(), time.perf_counter()
-    sock = streams = failure = None
-    first_line = address = ""
+    exchange, failure = Exchange(target), None
+    first_line, address, port = "", "", 0
     try:
-        sock = socket.socket() if tracker else None
-        async with asyncio.timeout(target.timeout_s):
-            streams = await _connect(target, sock)
-            first_line = await _exchange(target, *streams)
-    except (OSError, EOFError, asyncio.LimitOverrunError) as error:
+        with open_socket(target) as sock:
+            try:
+                async with asyncio.timeout(target.timeout_s):
+                    first_line = await exchange.run(sock)
+            finally:
+                port = sock.getsockname()[1]
+    except (OSError, EOFError) as error:
         failure = error
-    if sock and tracker:
-        port = sock.getsockname()[1]
-        sock.close()
-        address = tracker.pop(port, is_unanswered=streams is None)
+    if tracker:
+        address = tracker.pop(port, is_unanswered=not exchange.is_connected)
     if isinstance(failure, OSError) and failure.errno in _LOCAL_ERRORS:
         bucket.stalls.append((sent_at, sent_at + 2 * STALL_S))
         return
+    if failure is None or exchange.status >= 500:
+        bucket.statuses[str(exchange.status)] += 1
     if failure:
-        stage, reason = _describe(failure, target)
-        stage = stage if streams else "connect"
+        stage, reason = _describe(failure, exchange, target.timeout_s)
         bucket.failures[reason] += 1
         bucket.losses.append(Loss(sent_at, time.time(), stage, reason, address, late_for))
         return
@@ -170,19 +121,23 @@ async def count(
         bucket.backends.setdefault(address, sent_at)
 
 
-def _describe(error: Exception, target: Target) -> tuple[Stage, str]:
+def _describe(error: Exception, exchange: Exchange, timeout_s: float) -> tuple[Stage, str]:
+    stage: Stage = "interrupted" if exchange.is_connected else "connect"
     match error:
+        case BadResponse():
+            return error.stage, str(error)
+        case TimeoutError() if exchange.status:
+            return "timeout", f"the response did not end within {timeout_s:g} s"
         case TimeoutError():
-            return "timeout", f"no answer within {target.timeout_s:g} s"
+            stage = "timeout" if exchange.is_connected else "connect-timeout"
+            return stage, f"no answer within {timeout_s:g} s"
         case ConnectionRefusedError():
-            return "connect", "connection refused"
+            return stage, "connection refused"
         case EOFError() | ConnectionResetError() | BrokenPipeError():
-            return "interrupted", "the connection was interrupted"
+            return stage, "the connection was interrupted"
         case OSError(errno=errno.EHOSTUNREACH | errno.ENETUNREACH):
-            return "connect", "no route to host"
-        case _BadStatus():
-            return "status", str(error)[:_TEXT_MAX]
-    return "interrupted", str(error)[:_TEXT_MAX]
+            return stage, "no route to host"
+    return stage, str(error)[:_TEXT_MAX]
 
 
 class _LoadGenerator:

@@ -39,6 +39,8 @@ def unsettled_replicas(record: Record, desired: int, phase: str) -> Unsettled | 
             return Unsettled(f"a {noun} is still stopping", replica.grace_s + _REMOVAL_S)
     if phase.endswith("paused") and not all(replica.is_ready for replica in reachable):
         return Unsettled("the update is paused", _PAUSED_S)
+    if any(replica.is_backing_off for replica in reachable):
+        return Unsettled("a Pod still waits for its restart (CrashLoopBackOff)")
     if any(replica.node and not replica.is_ready for replica in reachable):
         return Unsettled(f"a {noun} is still not ready")
     if any(not replica.node for replica in reachable):

@@ -10,9 +10,11 @@ from typing import Any, NamedTuple, Protocol
 
 from labkit.base.errors import Conflict, NotFound
 from labkit.base.types import JsonDict
+from labkit.kubeapi.crash_loop import is_crash_looping
 from labkit.kubeapi.label_selector import matches
+from labkit.load.exchange import Target
+from labkit.load.names import SubjectName
 from labkit.load.record import Replica
-from labkit.load.sender import Target
 
 __all__ = [
     "DeploymentSubject",
@@ -54,6 +56,8 @@ class Observation(NamedTuple):
     uid: str = ""
     generation: int = 0
     """A number that changes with the workload's specification."""
+    is_switched_off: bool = False
+    """Whether it is scaled to zero or was removed."""
 
     @property
     def replicas(self) -> Counter[str]:
@@ -138,10 +142,11 @@ class ServiceSubject(LoadSubject):
         tasks.sort(key=lambda task: str(task["CreatedAt"]))
         states = [self._replica_of(task) for task in tasks]
         wanted = sum(task["DesiredState"] not in _ENDED_STATES for task in tasks)
-        desired = service["Spec"]["Mode"].get("Replicated", {}).get("Replicas", wanted)
+        replicas = service["Spec"]["Mode"].get("Replicated", {}).get("Replicas")
+        desired = wanted if replicas is None else replicas
         phase = (service.get("UpdateStatus") or {}).get("State", "")
         generation = service["Version"]["Index"]
-        return Observation(phase, states, desired, service["ID"], generation)
+        return Observation(phase, states, desired, service["ID"], generation, replicas == 0)
 
     def _replica_of(self, task: JsonDict) -> Replica:
         spec, status = task["Spec"], task["Status"]
@@ -173,16 +178,41 @@ class ServiceSubject(LoadSubject):
 
 
 class DeploymentSubject(LoadSubject):
-    """A Deployment, reached through the first Service that selects its pods."""
+    """A Deployment, reached through the Service that was named, or the first that selects it."""
 
     def __init__(self, cluster: _KubeApi, space: str, name: str, namespace: int | None) -> None:
         self._cluster = cluster
         self._kube_namespace = space
         self._deployment_name = name
+        self._service_name = ""
         self.name = f"deployment/{name}"
         self.namespace = namespace
         self._target_port: int | str = 0
         self._versions = _Versions()
+
+    async def resolve(self, named: SubjectName) -> None:
+        """Find the Deployment that a name means, which may be a Service's. Raises LabkitError."""
+        deployments = {_name_of(item): item for item in await self._objects("deployments.apps")}
+        services = {_name_of(item): item for item in await self._objects("services")}
+        is_service = named.name in services and named.name not in deployments
+        if named.kind == "deployment" or not (named.kind or is_service):
+            await self._get_deployment()
+            return
+        if named.name not in services:
+            raise NotFound(
+                f'services "{named.name}" not found in namespace {self._kube_namespace}',
+                hint="kubectl get services -A",
+            )
+        names = [name for name, item in deployments.items() if _selects(services[named.name], item)]
+        if len(names) != 1:
+            selected = f"the Deployments {', '.join(names)}" if names else "no Deployment"
+            raise Conflict(
+                f"cannot test Service {named.name}: load watches one Deployment, and that Service "
+                f"selects {selected}",
+                hint=f"write deployment/{names[0]}" if names else "kubectl get services -o wide",
+            )
+        self._service_name, self._deployment_name = named.name, names[0]
+        self.name = f"deployment/{names[0]}"
 
     async def _get_deployment(self) -> JsonDict:
         for deployment in await self._objects("deployments.apps"):
@@ -199,11 +229,12 @@ class DeploymentSubject(LoadSubject):
         return [obj for obj in objects if obj["metadata"].get("namespace") == self._kube_namespace]
 
     async def target(self, port: int, path: str) -> Target:
-        labels = (await self._get_deployment())["spec"]["template"]["metadata"].get("labels") or {}
+        deployment = await self._get_deployment()
         for service in await self._objects("services"):
             spec = service["spec"]
-            selector = spec.get("selector") or {}
-            if not selector or not selector.items() <= labels.items():
+            if self._service_name not in ("", _name_of(service)) or not _selects(
+                service, deployment
+            ):
                 continue
             for service_port in spec.get("ports") or ():
                 is_requested = port in (0, service_port["port"], service_port.get("nodePort"))
@@ -212,6 +243,11 @@ class DeploymentSubject(LoadSubject):
                     return Target(
                         spec["clusterIP"], service_port["port"], path, service["metadata"]["name"]
                     )
+        if self._service_name:
+            raise Conflict(
+                f"Service {self._service_name} has no cluster IP with port {port or 'any'}",
+                hint=f"kubectl get service {self._service_name}",
+            )
         raise Conflict(
             f"no Service exposes port {port or 'any'} of {self.name}",
             hint=f"kubectl expose {self.name} --port 80",
@@ -228,6 +264,7 @@ class DeploymentSubject(LoadSubject):
             deployment["spec"].get("replicas", 1),
             deployment["metadata"]["uid"],
             deployment["metadata"].get("generation", 0),
+            deployment["spec"].get("replicas") == 0,
         )
 
     def _replica_of(self, pod: JsonDict) -> Replica:
@@ -257,6 +294,7 @@ class DeploymentSubject(LoadSubject):
             grace_s=metadata.get("deletionGracePeriodSeconds") or grace_s,
             port=port,
             container=container.get("containerID", "").rpartition("/")[2],
+            is_backing_off=is_crash_looping(container) and not is_stopping,
         )
 
     def _server_of(self, pod: JsonDict) -> tuple[str, int]:
@@ -267,6 +305,16 @@ class DeploymentSubject(LoadSubject):
                 if self._target_port in (port["containerPort"], port.get("name")):
                     return container["name"], port["containerPort"]
         return containers[0]["name"], self._target_port if isinstance(self._target_port, int) else 0
+
+
+def _name_of(obj: JsonDict) -> str:
+    return str(obj["metadata"]["name"])
+
+
+def _selects(service: JsonDict, deployment: JsonDict) -> bool:
+    selector = service["spec"].get("selector") or {}
+    labels = deployment["spec"]["template"]["metadata"].get("labels") or {}
+    return bool(selector) and selector.items() <= labels.items()
 
 
 def _belongs_to(pod: JsonDict, deployment: JsonDict) -> bool:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 
 from labkit.base.types import JsonDict
+from labkit.load.causes import Kind
 from labkit.load.record import Record, overlaps
 from labkit.load.wording import explain_losses
 
@@ -41,7 +42,7 @@ def judge(record: Record, disturbance: Disturbance) -> JsonDict:
     problem = disturbance.problem
     if disturbance.skipped:
         verdict = "skipped"
-    elif avoidable == {"machine"}:
+    elif avoidable == {Kind.MACHINE}:
         verdict = "inconclusive"
     elif avoidable or problem:
         verdict = "failed"

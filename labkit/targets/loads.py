@@ -22,6 +22,7 @@ from labkit.base.stored_file import locked, replace_file
 from labkit.base.types import JsonDict
 from labkit.client import Client
 from labkit.client.kube import KubeClient
+from labkit.load.names import parse_name
 from labkit.load.run import LOADS_MAX, Load, start_load
 from labkit.load.sender import Target
 from labkit.load.subject import (
@@ -129,10 +130,12 @@ class _LoadRuns:
         self._running: dict[str, Load] = {}
 
     async def _find_subject(self, word: str, namespace: str) -> LoadSubject:
-        name = word.rpartition("/")[2]
+        named = parse_name(word)
         if isinstance(self._client, Client):
-            return _RemoteService(self._client, name)
-        return _RemoteDeployment(self._client, namespace, name)
+            return _RemoteService(self._client, named.name)
+        subject = _RemoteDeployment(self._client, namespace, named.name)
+        await subject.resolve(named)
+        return subject
 
     def start(self, body: Query) -> JsonDict:
         load = _run(start_load(dict(body), self._find_subject))

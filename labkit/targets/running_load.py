@@ -3,17 +3,27 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from labkit.base.types import JsonDict
 from labkit.client import LabClient
+from labkit.load.names import parse_name
 
-__all__ = ["RunningLoad"]
+__all__ = ["RunningLoad", "subject_name"]
 
 _POLL_S = 0.2
+_SAMPLE_S = 1.5
+"""How long the first responses are collected, so that they come from several replicas."""
 _SILENT_S = 12.0
 _TIMEOUTS_MAX = 6
 """A workload that keeps changing, as in a crash loop, gets this many timeouts in all."""
+
+
+def subject_name(operands: Sequence[str]) -> str:
+    """Return `deployment/web` for that or for `deployment web`. Raises InvalidParameter."""
+    text = "/".join(operands)
+    parse_name(text)
+    return text
 
 
 class RunningLoad:
@@ -36,6 +46,24 @@ class RunningLoad:
         deadline = time.monotonic() + _SILENT_S
         while not self.progress()["sending"] and time.monotonic() < deadline:
             time.sleep(_POLL_S / 4)
+
+    def wait_for_success(self, timeout_s: float) -> JsonDict | None:
+        """Wait for a response below 400. Return `Untested` as soon as none is to be expected."""
+        started, has_warned = time.monotonic(), False
+        while True:
+            progress, waited_s = self.progress(), time.monotonic() - started
+            untested = progress.get("untested")
+            is_waiting = progress.get("is_waiting") and waited_s < timeout_s
+            if not (untested or is_waiting) or not progress["running"]:
+                return None
+            if untested and waited_s > _SAMPLE_S:
+                if not untested["may_be_starting"] or waited_s > timeout_s:
+                    return dict(untested)
+                if not has_warned:
+                    self.report(f"  waiting up to {timeout_s:g} s: {untested['reason']}")
+                    self.report(f"  unless it is still starting, {untested['hint']}")
+                    has_warned = True
+            time.sleep(_POLL_S)
 
     def settle(self, timeout_s: float) -> str:
         """Wait for the workload to settle. Return what has not, after `timeout_s` of no change."""

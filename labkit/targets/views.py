@@ -107,13 +107,14 @@ def load_source(
 ) -> ViewSource:
     """Return the source of load runs for `service/NAME`, `deployment/NAME`, a name or "".
 
+    `service/NAME` may be a Swarm service, so another cluster's Service is written `svc/NAME`.
     Without a kind, another engine takes precedence over another cluster, and both over the lab.
     With `is_sending`, another cluster needs the kind, so that no load reaches it by accident.
     """
     kind = service.rpartition("/")[0]
     engine = selected_engine()
     target: EngineTarget | ClusterTarget | None = None
-    if not engine.node and not kind.startswith("deploy"):
+    if not engine.node and kind in ("", "service"):
         target = engine
         engine.client.timeout_s = TIMEOUT_S
     elif kind != "service" and (kind or engine.node == DEFAULT_NODE):

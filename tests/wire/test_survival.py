@@ -78,6 +78,38 @@ def test_a_load_outlasts_a_command_that_only_starts_a_rollout(lab):
     assert "had settled: a Pod still has no node" in run.stderr
 
 
+def test_a_path_without_a_page_is_refused_before_anything_is_disturbed(lab):
+    labkit(lab, "kube", "start")
+    labkit(lab, "kubectl", "create", "deployment", "web", "--image", "nginx")
+    labkit(lab, "kubectl", "expose", "deployment", "web", "--port", "80")
+    labkit(lab, "kubectl", "rollout", "status", "deployment/web")
+    run = labkit(lab, "load", "svc/web", "--path", "/typo", "--disturb", "all", check=False)
+    assert (run.returncode, "× 404" in run.stderr, "[1/" in run.stderr) == (1, True, False)
+    causes = [avoidable_causes(disturb(lab, "crash")) - {"not-listening"} for _ in range(2)]
+    assert causes[1] == {"back-off"}
+    assert causes[0] <= {"one-replica"}  # at this rate, a quick restart may lose nothing
+
+
+def test_each_field_goes_back_to_its_manager(lab):
+    def apply(replicas):
+        manifest = Case("python", deployment={"replicas": replicas}).manifest()
+        labkit(lab, "kubectl", "apply", "--server-side", "-f", "-", given=manifest)
+
+    def managers():
+        argv = "get", "deployment/web", "--show-managed-fields", "-o", "json"
+        entries = json.loads(labkit(lab, "kubectl", *argv).stdout)["metadata"]["managedFields"]
+        return {item["manager"]: item["fieldsV1"] for item in entries if "subresource" not in item}
+
+    labkit(lab, "kube", "start")
+    apply(2)
+    labkit(lab, "kubectl", "rollout", "restart", "deployment/web")
+    labkit(lab, "kubectl", "rollout", "status", "deployment/web", "--timeout=180s")
+    before = managers()
+    disturb(lab, "scale,rollout")
+    assert managers() == before
+    apply(3)
+
+
 def test_the_sender_moves_when_its_node_fails(lab):
     deploy(lab, CASES["one-node"])
     kill = (*LABKIT, "chaos", "kill", "kube-1")

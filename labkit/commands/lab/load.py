@@ -18,7 +18,7 @@ from labkit.base.sanitize import for_terminal
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
-from labkit.commands.load_report import show_result
+from labkit.commands.load_report import show_causes, show_result
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -39,21 +39,22 @@ TABLE = Command(
     "[OPTIONS] SERVICE [-- COMMAND]",
     """Send requests to a service at a steady rate, and count those that fail
 
-SERVICE is a Swarm service (web) or a Kubernetes Deployment (deployment/web). Each request opens a
-new connection. With -- COMMAND the load lasts until that command has ended and the service has
-settled.
+SERVICE is a Swarm service (web), or a Kubernetes Deployment (deployment/web) or its Service
+(service/web). Each request is a plain HTTP GET on a new connection. With -- COMMAND the load lasts
+until that command has ended and the service has settled.
 
 With --disturb, it crashes a container, deletes a Pod, scales down, cuts a node's power, drains a
 node and rolls the service out, and undoes each change. The exit status is 0 if only unavoidable
 losses occurred, 1 if there were others, and 2 if the run was inconclusive.""",
     "",
-    operands=(0, 1),
+    operands=(0, 2),
     flags="""
 -r, --rate float       | Requests per second; in User-Mode Linux, at most 5 (default 50)
 -s, --seconds float    | Duration of the load in seconds (default 10)
 -t, --timeout float    | Seconds after which a request counts as failed (default 3)
 -p, --port int         | Port of the service to use; by default, the first
 --path string          | URL path to request (default "/")
+--host string          | Host header of the requests; by default, the service's name
 -n, --namespace string | Namespace of the Deployment; by default, that of kubectl's context
 --disturb string       | Test with all, or some of crash,delete,scale,node,drain,rollout
 --json                 | Print JSON for use in scripts
@@ -64,7 +65,7 @@ losses occurred, 1 if there were others, and 2 if the run was inconclusive.""",
 def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "labkit") -> int:
     """Run one command line. Raises LabkitError with a hint for what cannot be done."""
     from labkit.targets.disturbances.run import disturb, parse_disturbances
-    from labkit.targets.running_load import RunningLoad
+    from labkit.targets.running_load import RunningLoad, subject_name
     from labkit.targets.selection import current_namespace
     from labkit.targets.views import load_source
 
@@ -77,6 +78,7 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "
     command = words[separator + 1 :]
     if not operands or (separator < len(words) and not command):
         raise InvalidParameter("missing service name or command", hint=f"{prog} load web")
+    service = subject_name(operands)
     disturbances = parse_disturbances(flags["disturb"]) if flags.given("disturb") else []
     if disturbances and (command or flags.given("seconds")):
         raise InvalidParameter(
@@ -85,14 +87,16 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "
         )
     options = ("rate", "seconds", "timeout", "port", "path", "namespace")
     body = {name: flags[name] for name in options}
+    if flags["host"]:
+        body["host"] = flags["host"]
     if not body["namespace"]:
         body["namespace"] = "default"
         with contextlib.suppress(CommandError):  # a Swarm service needs no valid kubeconfig
             body["namespace"] = current_namespace()
     if (command or disturbances) and not flags.given("seconds"):
         body["seconds"] = _SECONDS_OF_A_COMMAND
-    lab, _, note = load_source(operands[0], lambda: lab, is_sending=True)
-    load = lab.json("POST", "/v1/loads", {**body, "service": operands[0]})
+    lab, _, note = load_source(service, lambda: lab, is_sending=True)
+    load = lab.json("POST", "/v1/loads", {**body, "service": service})
     if note:
         surface.err(for_terminal(f"{note.removesuffix('.')}: requests go to {load['url']}\n"))
     if load.get("actual_rate", load["rate"]) < load["rate"]:
@@ -105,8 +109,12 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "
     try:
         if disturbances and _is_from_earlier_release(load):
             raise Conflict("cannot disturb: an earlier release runs this lab", hint="labkit down")
+        if flags["host"] and "host" not in load:
+            raise Conflict(
+                "cannot set --host: an earlier release runs this lab", hint="labkit down"
+            )
         if disturbances:
-            disturb(running, disturbances, operands[0], body["namespace"])
+            disturb(running, disturbances, service, body["namespace"])
         elif command:
             watched = None if _is_from_earlier_release(load) else running
             code = _run_command(command, watched, surface, is_quiet=flags["json"])
@@ -115,6 +123,8 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "
                 time.sleep(_POLL_S)
     finally:
         load = lab.json("POST", f"{running.path}/stop")
+        if load.get("disturbances") == []:  # it has lost requests without being disturbed
+            show_causes(load, surface)
     if surface.keep:  # plot() needs the buckets
         load = lab.json("GET", running.path)
     show_result(load, surface, as_json=flags["json"])

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -12,8 +12,6 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from labkit.base.errors import (
     Conflict,
-    InvalidParameter,
-    LabkitError,
     NotFound,
     Unavailable,
     Unsupported,
@@ -21,6 +19,8 @@ from labkit.base.errors import (
 from labkit.base.stored_file import replace_file
 from labkit.base.types import JsonDict
 from labkit.daemon.common.machine import DEFAULT_NODE
+from labkit.load.names import parse_name
+from labkit.load.record import Replica
 from labkit.load.run import LOADS_MAX, LabNodes, Load, start_load
 from labkit.load.subject import DeploymentSubject, LoadSubject, ServiceSubject
 
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from labkit.daemon.nodes.kubernetes import KubernetesManager
     from labkit.daemon.nodes.node import Node
     from labkit.daemon.swarm.agent.membership import Membership
+    from labkit.host.engine.engine import Engine
 
 __all__ = ["Clusters", "Loads", "find_subject"]
 
@@ -40,6 +41,8 @@ class Clusters(Protocol):
     controls: ControlProcesses
     membership: Membership
 
+    @property
+    def engine(self) -> Engine: ...
     @property
     def has_fleet(self) -> bool: ...
     async def fleet(self) -> Fleet: ...
@@ -123,33 +126,37 @@ class Loads:
 
 
 async def find_subject(lab: Clusters, word: str, space: str) -> LoadSubject:
-    """Resolve `service/web` (Swarm) or `deployment/web` (Kubernetes) to a load subject.
+    """Resolve `web`, `service/web` or `deployment/web` to a load subject. Raises LabkitError.
 
-    A bare name is looked up in both. Raises NotFound.
+    A name that both could have is looked up in the swarm first, and then in the cluster.
     """
-    kind, slash, name = word.rpartition("/")
-    if slash and kind not in ("service", "deployment", "deploy", "deployments"):
-        raise InvalidParameter(f"cannot send requests to a {kind}", hint="try deployment/web")
-    if not name:
-        raise InvalidParameter("no service was given to send requests to", hint="%lab load web")
-    problem: LabkitError = NotFound(
-        f"there is no service {name}: no swarm and no cluster is up in this lab",
-        hint="docker swarm init, or labkit kube start",
-    )
-    if not kind.startswith("deploy"):
+    named, has_cluster = parse_name(word), "kube" in lab.controls.all
+    swarm = _Swarm(lab, await _all_nodes(lab))
+    has_swarm = named.may_be_swarm and bool(swarm.managers())
+    if has_swarm:
         try:
-            swarm = _Swarm(lab.membership, await _all_nodes(lab))
-            if swarm.managers():
-                await swarm.ask("GET", f"/services/{name}")
-                return ServiceSubject(swarm, name)
-        except NotFound as error:
-            problem = error
-        if slash:
-            raise problem
-    if "kube" not in lab.controls.all:
-        raise problem
-    subject = DeploymentSubject(await lab.kubernetes(), space, name, None)
-    await subject.sample()
+            await swarm.ask("GET", f"/services/{named.name}")
+            return ServiceSubject(swarm, named.name)
+        except NotFound:
+            if not has_cluster:
+                raise
+    if not has_cluster and named.may_be_swarm:
+        raise NotFound(
+            f"there is no service {named.name}: no swarm and no cluster is up in this lab",
+            hint=f"docker swarm init, or labkit kube start; for another cluster, svc/{named.name}",
+        )
+    if not has_cluster:
+        raise NotFound(
+            f"there is no {word}: no Kubernetes cluster is up in this lab", hint="labkit kube start"
+        )
+    subject = DeploymentSubject(await lab.kubernetes(), space, named.name, None)
+    try:
+        await subject.resolve(named)
+    except NotFound as error:
+        if has_swarm:
+            message = f"the swarm has no service {named.name}, and in the cluster: {error.message}"
+            raise NotFound(message, hint="docker service ls, or kubectl get all -A") from None
+        raise
     return subject
 
 
@@ -159,7 +166,7 @@ async def _all_nodes(lab: Clusters) -> Mapping[str, Node]:
 
 async def _find_nodes(lab: Clusters, subject: LoadSubject) -> LabNodes | None:
     if isinstance(subject, ServiceSubject):
-        swarm = _Swarm(lab.membership, await _all_nodes(lab))
+        swarm = _Swarm(lab, await _all_nodes(lab))
         return swarm if swarm.origins() else None
     status = await (await lab.kubernetes()).status()
     nodes = _KubeNodes([row["name"] for row in status["nodes"]], await _all_nodes(lab))
@@ -170,6 +177,18 @@ async def _find_nodes(lab: Clusters, subject: LoadSubject) -> LabNodes | None:
 
 def _down(nodes: Mapping[str, Node]) -> set[str]:
     return {name for name, node in nodes.items() if node.status != "running"}
+
+
+def _engines(nodes: Mapping[str, Node]) -> list[Engine]:
+    return [node.host.engine for node in nodes.values() if node.host is not None]
+
+
+def _throttled_periods(engines: Iterable[Engine], replica: Replica) -> int:
+    for engine in engines:
+        container = engine.table.by_id.get(replica.container)
+        if container and container.shim and (container.host.nano_cpus or container.host.cpu_quota):
+            return container.shim.stats().throttled_periods
+    return 0
 
 
 class _KubeNodes:
@@ -189,19 +208,22 @@ class _KubeNodes:
     def down(self) -> set[str]:
         return _down(self._nodes)
 
+    def throttled_periods(self, replica: Replica) -> int:
+        return _throttled_periods(_engines(self._nodes), replica)
+
 
 class _Swarm:
     """The swarm of the lab's first manager, through whichever of its nodes still run."""
 
     namespace: int | None = None
 
-    def __init__(self, host: Membership, nodes: Mapping[str, Node]) -> None:
-        self._host, self._nodes = host, nodes
+    def __init__(self, lab: Clusters, nodes: Mapping[str, Node]) -> None:
+        self._lab, self._nodes = lab, nodes
         clusters = [member.cluster for member in self._running().values() if member.manages]
         self._cluster = clusters[0] if clusters else None
 
     def _running(self) -> dict[str, Membership]:
-        members = {DEFAULT_NODE: self._host}
+        members = {DEFAULT_NODE: self._lab.membership}
         for name, node in self._nodes.items():
             if node.status == "running" and node.membership is not None:
                 members[name] = node.membership
@@ -228,3 +250,6 @@ class _Swarm:
 
     def down(self) -> set[str]:
         return _down(self._nodes)
+
+    def throttled_periods(self, replica: Replica) -> int:
+        return _throttled_periods([self._lab.engine, *_engines(self._nodes)], replica)

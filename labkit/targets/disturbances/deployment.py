@@ -12,6 +12,7 @@ from labkit.client import LabClient
 from labkit.client.kube import KubeClient, KubeError
 from labkit.kubeapi.timestamps import micro_stamp
 from labkit.load.record import Replica
+from labkit.targets.disturbances.field_owners import FIELD_MANAGER, owners_of, with_owners
 from labkit.targets.disturbances.workload import (
     BLOCKED_S,
     RESTORE_S,
@@ -23,6 +24,7 @@ from labkit.targets.disturbances.workload import (
 
 __all__ = ["Deployment"]
 
+_ATTEMPTS = 20
 _NODES = "/api/v1/nodes"
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 _RESTARTED_AT = ("spec", "template", "metadata", "annotations", "kubectl.kubernetes.io/restartedAt")
@@ -122,14 +124,17 @@ class Deployment(Workload):
 
     def _set(self, what: str, path: str, field: Sequence[str], value: object) -> None:
         obj = self._client.get(path)
-        uid, before = obj["metadata"]["uid"], field_of(obj, field)
-        self.journal.add("field", what, path=path, uid=uid, field=field, before=before, after=value)
+        self.journal.add(
+            "field", what, path=path, uid=obj["metadata"]["uid"], field=field,
+            before=field_of(obj, field), after=value, owners=owners_of(obj, field),
+        )  # fmt: skip
         self._patch(path, field, value)
 
     def _patch(self, path: str, field: Sequence[str], value: object) -> None:
         for key in reversed(field):
             value = {key: value}
-        self._client.request("PATCH", path, body=value, content="application/merge-patch+json")
+        query = {"fieldManager": FIELD_MANAGER}
+        self._client.request("PATCH", path, query, value, content="application/merge-patch+json")
 
     def _undo(self, entry: JsonDict) -> None:
         try:
@@ -137,15 +142,33 @@ class Deployment(Workload):
                 wait_until(lambda: self._remove_revision(entry), RESTORE_S, every_s=0.5)
                 return
             obj, field = self._client.get(entry["path"]), tuple(entry["field"])
-            if obj["metadata"]["uid"] != entry["uid"] or field_of(obj, field) != entry["after"]:
+            if obj["metadata"]["uid"] != entry["uid"]:
                 return
-            is_added_annotation = field == _RESTARTED_AT and entry["before"] is None
-            if is_added_annotation and len(field_of(obj, field[:-1])) == 1:
-                field = field[:-1]  # leave no empty map
-            self._patch(entry["path"], field, entry["before"])
+            if field_of(obj, field) == entry["after"]:
+                is_added_annotation = field == _RESTARTED_AT and entry["before"] is None
+                if is_added_annotation and len(field_of(obj, field[:-1])) == 1:
+                    field = field[:-1]  # leave no empty map
+                self._patch(entry["path"], field, entry["before"])
+            self._return_field(entry)
         except KubeError as error:
             if error.code != HTTPStatus.NOT_FOUND:
                 raise
+
+    def _return_field(self, entry: JsonDict) -> None:
+        """Give a restored field back to its managers, whose next apply would else be a conflict."""
+        for attempts_left in reversed(range(_ATTEMPTS)):
+            metadata = self._client.get(entry["path"])["metadata"]
+            entries = metadata.get("managedFields") or []
+            restored = with_owners(entries, entry["field"], entry.get("owners", ()))
+            if restored == entries:
+                return
+            patch = {"resourceVersion": metadata["resourceVersion"], "managedFields": restored}
+            try:
+                self._patch(entry["path"], ["metadata"], patch)
+                return
+            except KubeError as error:
+                if not attempts_left or error.code != HTTPStatus.CONFLICT:
+                    raise
 
     def _remove_revision(self, entry: JsonDict) -> bool:
         """Delete the rollout's ReplicaSet once it is empty, or `rollout undo` would choose it."""

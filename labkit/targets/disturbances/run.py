@@ -7,6 +7,7 @@ from contextlib import closing
 from shlex import quote
 
 from labkit.base.errors import Conflict, InvalidParameter, Unavailable
+from labkit.base.types import JsonDict
 from labkit.load.record import Replica
 from labkit.targets.disturbances.guard import guarded
 from labkit.targets.disturbances.selection import open_workload
@@ -57,11 +58,7 @@ def disturb(load: RunningLoad, names: list[str], operand: str, namespace: str) -
         for entry in workload.journal.entries():
             load.report(f"restoring {entry['what']}, which an earlier run left changed")
         workload.restore()
-        if problem := _settle(load, _BASELINE_S):
-            raise Conflict(
-                f"cannot test {service}: even before any disturbance, {problem}",
-                hint=f"check --port, --path and --timeout, or run: labkit explain {quote(service)}",
-            )
+        _require_baseline(load, summary)
         for number, name in enumerate(names, 1):
             try:
                 _run_one(load, workload, name, f"[{number}/{len(names)}]")
@@ -75,6 +72,18 @@ def disturb(load: RunningLoad, names: list[str], operand: str, namespace: str) -
             if needs_wait and (problem := _settle(load, BLOCKED_S)):
                 load.report(f"stopping: {service} has not returned to normal: {problem}")
                 return
+
+
+def _require_baseline(load: RunningLoad, summary: JsonDict) -> None:
+    """Raise Conflict unless the application answers, and has settled."""
+    service = summary["service"]
+    if untested := load.wait_for_success(_BASELINE_S):
+        problem, hint = f"for GET {summary['path']}, {untested['reason']}", untested["hint"]
+    elif problem := _settle(load, _BASELINE_S):
+        hint = f"check --port, --path and --timeout, or run: labkit explain {quote(service)}"
+    else:
+        return
+    raise Conflict(f"cannot test {service}: even before any disturbance, {problem}", hint=hint)
 
 
 def _run_one(load: RunningLoad, workload: Workload, name: str, position: str) -> None:

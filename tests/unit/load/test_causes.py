@@ -1,13 +1,16 @@
 """Records of typical events: the cause of each loss, the verdict, and when all has settled."""
 
+from pathlib import Path
+
 import pytest
 
 from labkit.diagnosis.load_results import as_shown, load_notes
-from labkit.load.causes import attribute
+from labkit.load.causes import Kind, attribute
+from labkit.load.pressure import Sample, add_period
 from labkit.load.record import Loss, Record, Replica
 from labkit.load.settling import unsettled_replicas
 from labkit.load.verdict import Disturbance, judge, overall_verdict
-from labkit.load.wording import explain_losses
+from labkit.load.wording import WORDINGS, explain_losses
 
 A = Replica("a", "node-1", "10.0.0.1", "v1", is_ready=True, grace_s=30)
 B = A._replace(name="b", node="node-2", address="10.0.0.2")
@@ -118,6 +121,62 @@ def test_an_overloaded_machine_excuses_timeouts_and_nothing_else():
     assert kinds(record, *losses) == ["unknown", "closed", "error"]
     record.overloads.append((11, 12))
     assert kinds(record, *losses) == ["machine", "closed", "error"]
+
+
+@pytest.mark.parametrize("lost_at", [9.9, 10.1, 12])
+def test_the_only_replica_is_the_cause_even_if_no_poll_saw_it_down(lost_at):
+    record = record_of({1: [A], 10: [A._replace(crashes=1)]}, {A.address: [1, 10.2]})
+    assert kinds(record, refused(lost_at), victims=["a"]) == ["one-replica"]
+
+
+@pytest.mark.parametrize(("ready_at", "kind"), [(10.4, "one-replica"), (20, "back-off")])
+def test_a_restart_that_the_kubelet_delays_is_a_back_off(ready_at, kind):
+    waiting, restarted = CRASHED._replace(is_backing_off=True), CRASHED._replace(is_ready=True)
+    record = record_of({1: [A], 10: [waiting], ready_at: [restarted]})
+    assert kinds(record, refused(10.2), victims=["a"]) == [kind]
+
+
+@pytest.mark.parametrize("overloads", [[], [(9, 14)]])
+def test_a_replica_at_its_cpu_limit_is_the_cause_on_any_machine(overloads):
+    record = record_of({1: [A, B]})
+    record.throttled, record.overloads = {"a": [(10, 11), (11, 12)]}, overloads
+    otherwise = "machine" if overloads else "unknown"
+    losses = (
+        Loss(10, 13, "timeout", TIMEOUT, A.address),
+        Loss(10, 13, "connect-timeout", TIMEOUT, A.address),
+        Loss(10, 13, "timeout", TIMEOUT, B.address),
+        Loss(11.5, 14.5, "timeout", TIMEOUT, A.address),
+    )
+    assert kinds(record, *losses) == ["cpu-limit", "cpu-limit", otherwise, otherwise]
+
+
+@pytest.mark.parametrize(
+    ("periods", "idle_ticks", "is_throttled", "is_overloaded"),
+    [(10, 150, True, False), (10, 0, True, True), (1, 150, False, True)],
+)
+def test_a_replicas_own_throttling_is_no_overload(periods, idle_ticks, is_throttled, is_overloaded):
+    record, calm = Record(), {"cpu": 0, "memory": 0, "io": 0}
+    after = Sample(1, calm | {"cpu": 0.9}, idle_ticks, 200, {"a": periods})
+    add_period(record, Sample(0, calm, 0, 0, {"a": 0}), after)
+    assert (bool(record.throttled), bool(record.overloads)) == (is_throttled, is_overloaded)
+
+
+def test_a_workload_that_was_scaled_to_zero_needs_no_other_cause():
+    record = record_of({1: [A, NEW], 10: [stopping(A), stopping(NEW)]})
+    record.set_switched_off(10, is_off=True)
+    assert kinds(record, refused(11)) == ["switched-off"]
+
+
+def test_replicas_that_are_replaced_on_their_node_were_not_lost_with_it():
+    heir = A._replace(name="heir", is_ready=False)
+    record = record_of({1: [A, NEW], 10: [stopping(A), stopping(NEW), heir]})
+    assert kinds(record, refused(11)) == ["no-replica"]
+
+
+def test_each_cause_has_its_words_and_is_in_the_manual():
+    manual = Path(__file__).parents[3].joinpath("docs/fault-injection.md").read_text("utf-8")
+    assert WORDINGS.keys() == set(Kind)
+    assert [kind for kind in Kind if f"`{kind}`" not in manual] == []
 
 
 def test_each_orchestrator_gets_its_own_words():

@@ -6,11 +6,19 @@ import asyncio
 import errno
 import socket
 import time
+from collections import Counter
 from unittest.mock import AsyncMock, Mock
 
+import pytest
+
+from labkit.load.record import Record
+from labkit.load.responses import why_untested
 from labkit.load.run import Load
 from labkit.load.sender import Bucket, Target, count
 from labkit.load.subject import Observation
+
+CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+LARGE = b"HTTP/1.1 200 OK\r\nContent-Length: 2000002\r\n\r\n" + b"a\n" * 1_000_001
 
 
 def served(answer: bytes, times: int = 1) -> Bucket:
@@ -46,12 +54,49 @@ def test_answers_are_counted_by_their_first_line() -> None:
     assert served(b"HTTP/1.0 404 Not Found\r\n\r\n").answers["404 Not Found"] == 1
 
 
+@pytest.mark.parametrize(
+    "answer",
+    [
+        CHUNKED + b"1\r\na\r\n0\r\n\r\n",
+        b"HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\na",
+        b"HTTP/1.0 200 OK\n\na\n",  # as `echo | nc -l` sends it
+        LARGE,
+    ],
+    ids=["chunked", "informational", "line feeds", "large"],
+)
+def test_a_complete_response_is_an_answer_in_any_framing(answer):
+    result = served(answer)
+    assert (result.answers, result.statuses) == ({"a": 1}, {"200": 1})
+
+
+@pytest.mark.parametrize(
+    ("answers", "reason", "may_be_starting"),
+    [
+        ([b"HTTP/1.0 404 No\r\n\r\n"], "error status (1 × 404)", False),
+        ([b"HTTP/1.0 503 No\r\n\r\n"], "error status (1 × 503)", True),
+        ([b"", b"-ERR\r\n"], "no request has got a complete HTTP response", False),
+        ([b"HTTP/1.0 404 No\r\n\r\n", b"HTTP/1.0 302 Found\r\n\r\n"], None, None),
+    ],
+)
+def test_a_run_without_any_success_has_tested_nothing(answers, reason, may_be_starting):
+    buckets = [served(answer) for answer in answers]
+    record = Record(losses=[loss for bucket in buckets for loss in bucket.losses])
+    untested = why_untested(sum((bucket.statuses for bucket in buckets), Counter()), record)
+    assert (untested and untested.may_be_starting) == may_be_starting
+    assert reason is None or reason in untested.reason
+
+
 def test_server_errors_and_malformed_responses_count_as_failures() -> None:
     for answer, reason in (
         (b"HTTP/1.1 503 Busy\r\n\r\n", "answered 503 Busy"),
         (b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\none", "the connection was interrupted"),
         (b"", "the connection was interrupted"),
-        (b"nonsense\r\n\r\n", "answered "),
+        (b"nonsense\r\n\r\n", "the response is not HTTP"),
+        (b"-ERR unknown command\r\n", "the response is not HTTP"),
+        (b"HTTP/1.1 two hundred\r\n\r\n", "the response is not valid HTTP"),
+        (CHUNKED + b"1\r\na\r\n", "the connection was interrupted"),
+        (CHUNKED + b"not a size\r\n", "the response is not valid HTTP"),
+        (LARGE[:-1], "the connection was interrupted"),
     ):
         result = served(answer)
         assert result.answered == 0
@@ -79,7 +124,9 @@ def test_a_request_fails_after_its_targets_timeout() -> None:
 
 
 async def test_a_request_that_this_machine_cannot_send_is_not_the_services_loss(monkeypatch):
-    monkeypatch.setattr("asyncio.open_connection", AsyncMock(side_effect=OSError(errno.EMFILE, "")))
+    monkeypatch.setattr(
+        "labkit.load.sender.open_socket", Mock(side_effect=OSError(errno.EMFILE, ""))
+    )
     bucket = Bucket(0.0)
     await count(Target("127.0.0.1", 0), bucket)
     assert (bucket.answered, bucket.losses, len(bucket.stalls)) == (0, [], 1)
@@ -94,6 +141,18 @@ async def test_a_runs_time_begins_with_its_first_request() -> None:
         time.sleep(1)  # noqa: ASYNC251  # a busy machine delays the sender's start
         await ended.wait()
     assert load.summary()["failures"]["connection refused"] > 2
+
+
+async def test_a_command_that_outlasts_the_run_is_no_fault_of_the_orchestrator():
+    subject = Mock(namespace=None, observe=AsyncMock(return_value=Observation()))
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        load, ended = Load(subject, Target(*closed.getsockname()), 20, 0.05), asyncio.Event()
+        load.on_end(ended.set)
+        await ended.wait()
+    load.mark({"event": "acted"})
+    await load.stop()
+    assert (load.summary()["unsettled"], load.summary()["ended_before_command"]) == ("", True)
 
 
 async def test_a_run_at_a_lowered_rate_still_sends_enough_requests_for_a_check(monkeypatch):

@@ -1,0 +1,48 @@
+"""What a run's responses show about the application, before any loss is given a cause."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from labkit.load.record import Record
+
+__all__ = ["Untested", "why_untested"]
+
+
+class Untested(NamedTuple):
+    """Why a run has not reached a working page so far."""
+
+    reason: str
+    hint: str
+    may_be_starting: bool
+    """True if a server that is still starting would behave in the same way."""
+
+
+def _counted(counts: Mapping[str, int]) -> str:
+    """Return counts as in `90 × 200, 10 × 404`, the largest first."""
+    return ", ".join(f"{count} × {name}" for name, count in Counter(counts).most_common())
+
+
+def why_untested(statuses: Mapping[str, int], record: Record) -> Untested | None:
+    """Return what is wrong if requests have ended, and none with a status below 400."""
+    if any(int(status) < 400 for status in statuses) or not (statuses or record.losses):
+        return None
+    if statuses:
+        reason = f"every response has an error status ({_counted(statuses)})"
+        if any(int(status) >= 500 for status in statuses):
+            return Untested(reason, "read the application's log, and check --path", True)
+        hint = "give --path a page that needs no login, and --host the name that the server expects"
+        return Untested(reason, hint, False)
+    failures = _counted(Counter(loss.reason for loss in record.losses))
+    reason = f"no request has got a complete HTTP response ({failures})"
+    stages = {loss.stage for loss in record.losses}
+    if record.is_switched_off:
+        return Untested(reason, "scale the workload up", False)
+    if stages <= {"not-http", "interrupted"}:
+        hint = "choose a web server's port with --port: load speaks only plain HTTP"
+        return Untested(reason, hint, False)
+    if "timeout" in stages:
+        return Untested(reason, "check --timeout, and that the port is for plain HTTP", True)
+    return Untested(reason, "check --port, or ask `labkit explain`", True)
