@@ -29,7 +29,7 @@ def check_container_settings(result: Diagnosis, engines: Engines, source: Contai
         result.unknown("proxy", f"http_proxy is set, and no_proxy exempts {host}. {wget}", command)
         return
     finding = (
-        f"{client.name} has http_proxy, so its HTTP clients ask that proxy for {host}. Add {host} "
+        f"{client.name} has http_proxy, so most HTTP clients ask that proxy for {host}. Add {host} "
         f"to no_proxy, or to `noProxy` if `proxies` in ~/.docker/config.json sets it. {wget}"
     )
     if result.destination.scheme:

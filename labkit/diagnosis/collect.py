@@ -216,6 +216,15 @@ class Facts:
             return bool(info["Swarm"]["LocalNodeState"] == "locked")
         return False
 
+    def known_managers(self, manager: str) -> list[str]:
+        """Return the addresses that a manager counts as managers, which needs no quorum."""
+        with contextlib.suppress(LabkitError, OSError):
+            info = self.engine_of(manager).json("GET", "/info", timeout_s=_BUSY_MANAGER_TIMEOUT_S)
+            return [
+                item["Addr"].rpartition(":")[0] for item in info["Swarm"]["RemoteManagers"] or ()
+            ]
+        return []
+
     def _other_engine(self) -> Engines:
         def get(path: str, **query: Any) -> Any:
             return self.engine.json("GET", path, query=query, timeout_s=_TIMEOUT_S)

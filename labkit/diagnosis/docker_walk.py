@@ -27,6 +27,7 @@ from labkit.diagnosis.model import (
     is_local,
     is_public_name,
     listed,
+    mistaken_scheme,
 )
 from labkit.targets.selection import DEFAULT_NODE
 
@@ -58,6 +59,8 @@ class _Walk:
         self._dns_networks = [name for name in self._source.endpoints if name not in WITHOUT_DNS]
         self._inspect = f"{source.docker} {_NETWORKS} {self._source.name}"
         self._lookup = f"{self._client.shell} nslookup {self._host}"
+        if source.id and not source.is_live:  # `exec` needs a container that runs
+            self._lookup = self._inspect
 
     def run(self) -> None:
         addresses = fixed_addresses(self.result, self._client, self._host) or self._added_hosts()
@@ -413,6 +416,8 @@ class _Walk:
         where = _networks(source.endpoints)
         if host == "host.docker.internal" and self._engines.nodes.rows:
             finding = f"on Linux, {host} exists only with `--add-host {host}:host-gateway`"
+        elif mistaken_scheme(host):
+            finding = mistaken_scheme(host)
         elif domain and not (first in names and not is_public_name(host)):
             self._outside(host)
             return
@@ -423,7 +428,7 @@ class _Walk:
             if domain or (service_name != first and service_name in names):
                 finding += f": did you mean {first if domain else service_name}?"
             else:
-                finding += alternatives(first, names)
+                finding += alternatives(first, names - source.names)
             is_file_unread = source.label(PROJECT) and not self._engines.definitions(source)
             if is_file_unread and not finding.endswith("?"):
                 finding += ". A service of the Compose file has its name only once it is started"

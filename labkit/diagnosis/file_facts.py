@@ -83,6 +83,10 @@ class Files(NamedTuple):
         above = [mount for mount in self.mounts if f"{path}/".startswith(f"{mount.target}/")]
         return max(above, key=lambda mount: len(mount.target), default=None)
 
+    def has_mount(self, path: str) -> bool:
+        """Return whether a path is a mount point, or a directory above one."""
+        return any(f"{mount.target}/".startswith(f"{path}/") for mount in self.mounts)
+
     def empty_mounts(self) -> list[Mount]:
         """Return the writable mounts of directories that have nothing in them."""
         empty = []

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import NamedTuple
@@ -18,8 +18,11 @@ _SECRET_VALUE = re.compile(
     r"|://[^\s:/@]*:(?=[^\s/]*@)|redis-cli .*?-a |mysql.*? -p)[^\s'\"@`”]+"
 )
 _QUOTATION = re.compile(r"“[^”]*”|`[^`]*`")
-_ERROR = re.compile(r"(?i)error|fatal|emerg|panic|exception|fail|denied|forbidden|cannot|can't")
-_WARNING = re.compile(r"\bWARN(ING)?\b|\[warn\]")
+_NO_VALUE = re.compile(
+    r"(unbound|parameter|variable|not|no|is|must|missing|invalid|required|undefined|unset|auth"
+    r"|Permission|No|YES|NO)\W?"
+)
+"""The words with which a complaint goes on after a secret's name: `API_KEY: unbound variable`."""
 _EXCERPT_MAX = 300
 
 
@@ -33,6 +36,8 @@ class Finding(NamedTuple):
     """True for what is no fault so far, but is still starting or changing."""
     is_doubt: bool = False
     """True for what rules out an all-clear, although only the user can tell if it is a fault."""
+    output: tuple[str, ...] = ()
+    """The lines of the command's output that hold the program's complaint."""
 
 
 def note(text: str, command: str) -> Finding:
@@ -99,25 +104,18 @@ def ago(at_s: float) -> str:
     return f"{age_s} s ago" if age_s < 120 else f"{age_s // 60} min ago"
 
 
+def shortened(line: str) -> str:
+    """Return a line without its colours, and cut if it is very long."""
+    line = re.sub(r"\x1b\[[0-9;]*m", "", line)
+    if len(line) > _EXCERPT_MAX:  # a word that is cut could be a secret that `conceal` misses
+        end = max(line.rfind(" ", 0, _EXCERPT_MAX), line.rfind('","', 0, _EXCERPT_MAX) + 1)
+        line = f"{line[:end]} …"
+    return line
+
+
 def quoted(text: str) -> str:
     """Return a program's or a controller's words in one line, and in quotation marks."""
-    line = " ".join(re.sub(r"\x1b\[[0-9;]*m|[“”`]", "", text).split())
-    if len(line) > _EXCERPT_MAX:  # a word that is cut could be a secret that `conceal` misses
-        line = f"{line[:_EXCERPT_MAX].rpartition(' ')[0]} …"
-    return f"“{line}”"
-
-
-def _is_error(line: str) -> bool:
-    error = _ERROR.search(line)
-    return bool(error and not line[0].isspace() and not _WARNING.search(line, 0, error.start()))
-
-
-def log_excerpt(log: str, *, only_errors: bool = False) -> str:
-    """Return the last line near the end of a log that reports an error, or else the last line."""
-    lines = [line for line in log.splitlines() if line.strip()][-20:]
-    errors = [line for line in lines if _is_error(line)]
-    candidates = errors if only_errors else errors or lines
-    return quoted(candidates[-1]) if candidates else ""
+    return f"“{shortened(' '.join(re.sub('[“”`]', '', text).split()))}”"
 
 
 def secret_values(variables: Mapping[str, str]) -> set[str]:
@@ -126,17 +124,26 @@ def secret_values(variables: Mapping[str, str]) -> set[str]:
     return {variables[name] for name in names if not name.endswith(("_FILE", "_PATH"))}
 
 
-def conceal(text: str, secrets: Iterable[str]) -> str:
+def conceal(text: str, secrets: Collection[str]) -> str:
     """Mask secrets in a text's quotations. A mask in our own sentences would reveal them."""
-    values = {" ".join(line.split()) for secret in secrets for line in secret.splitlines()}
 
     def mask(match: re.Match[str]) -> str:
-        quotation = match[0]
-        if re.match(r"`%?(kubectl|docker|compose) ", quotation):
-            return quotation
-        for value in sorted(values, key=len, reverse=True):
-            if len(value) > 2:
-                quotation = quotation.replace(value, "***")
-        return _SECRET_VALUE.sub(r"\1***", quotation)
+        is_command = re.match(r"`%?(kubectl|docker|compose) ", match[0])
+        return match[0] if is_command else mask_secrets(match[0], secrets)
 
     return _QUOTATION.sub(mask, text)
+
+
+def mask_secrets(words: str, secrets: Collection[str]) -> str:
+    """Mask these secrets in a program's words, and whatever follows a name such as `password=`."""
+    values = {line.strip() for secret in secrets for line in secret.splitlines()}
+    values |= {" ".join(value.split()) for value in values}
+    for value in sorted(values, key=len, reverse=True):
+        if len(value) > 2:
+            words = words.replace(value, "***")
+
+    def mask(match: re.Match[str]) -> str:
+        is_prose = match[1].endswith(" ") and _NO_VALUE.fullmatch(match[0], len(match[1]))
+        return match[0] if is_prose else f"{match[1]}***"
+
+    return _SECRET_VALUE.sub(mask, words)

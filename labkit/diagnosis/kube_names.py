@@ -25,6 +25,7 @@ from labkit.diagnosis.model import (
     is_address,
     is_public_name,
     listed,
+    mistaken_scheme,
 )
 from labkit.kubeapi.endpoint_slices import endpoints_in
 
@@ -164,6 +165,9 @@ class Lookup:
                 f"Service {name} is in another namespace ({listed(homes)}), not in {namespace}: "
                 f"write {name}.{homes[0]}"
             )
+        if finding := mistaken_scheme(host):
+            links = ". Kubernetes puts such a URL into the variable NAME_PORT for each Service"
+            return finding + links if host in ("tcp", "udp") else finding
         if cluster.view.get(f"namespaces/{namespace}") is None:
             finding = (
                 f"{host} does not resolve: no namespace, or Service here, is named {namespace}"

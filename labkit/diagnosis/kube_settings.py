@@ -11,8 +11,9 @@ from labkit.cluster.kube.kubelet.volume_files import mount_sources, referenced_o
 from labkit.cluster.kube.pods import is_ready
 from labkit.diagnosis.docker_facts import Container
 from labkit.diagnosis.file_facts import Files
-from labkit.diagnosis.findings import Finding, log_excerpt, note
+from labkit.diagnosis.findings import Finding, note
 from labkit.diagnosis.kube_facts import CLAIMS, Cluster, kubectl, name_of, namespace_of
+from labkit.diagnosis.logs import last_error
 from labkit.diagnosis.mentions import variables_of
 from labkit.diagnosis.model import alternatives, listed
 from labkit.diagnosis.mounts import Filesystem
@@ -136,7 +137,7 @@ def service_link_findings(
                 f"named {service}, and {effect}. If the program expects a port number, set {name} "
                 "in `env`, or `enableServiceLinks: false`",
                 f"{kubectl(pod)} get service {service}",
-                name in defaults or not is_ready(pod) or bool(log_excerpt(log, only_errors=True)),
+                name in defaults or not is_ready(pod) or bool(last_error(log)),
             )
 
 

@@ -134,7 +134,8 @@ def unused_claim(filesystem: Filesystem) -> Iterator[Finding]:
         if uncovered and mount.source.startswith("persistentVolumeClaim "):
             yield doubt(
                 f"in {filesystem.name}, {mount} is empty. The image declares {listed(uncovered)} "
-                "for its data, and files there are lost with the container: check the mountPath",
+                "as a volume. If the program writes there, that is lost with the container: check "
+                "the mountPath",
                 filesystem.inspect,
             )
 

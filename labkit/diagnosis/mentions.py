@@ -48,7 +48,7 @@ _ABOUT_NETWORK = re.compile(
 )
 _NAMED_HOST = re.compile(
     r"(?:(?:address|host name|upstream|resolve) ['\"‘]|lookup (?=\S+(?: on |:))|host: |ENOTFOUND "
-    r"|EAI_AGAIN )([\w.-]+)"
+    r"|EAI_AGAIN )([\w.-]++)(?!://)"
 )
 _OWN_ADDRESS = re.compile(r"(?i)listen|bind|public|external|advertise|origin|proxy|allowed")
 _EPHEMERAL = 32768

@@ -166,6 +166,16 @@ def listed(items: Iterable[object], empty: str = "none") -> str:
     return ", ".join(texts[:_LISTED_MAX]) + rest if texts else empty
 
 
+def mistaken_scheme(host: str) -> str:
+    """Return a sentence on an unknown host that is named like a URL's scheme, or ""."""
+    if host not in ("tcp", "udp", "http", "https"):
+        return ""
+    return (
+        f"nothing is named {host}, which is how a URL begins. The program may have got "
+        f"{host}://… where it expects only a host’s name"
+    )
+
+
 def alternatives(name: str, names: Iterable[str]) -> str:
     """Return the end of a sentence on an unknown name: a similar name, or those that exist."""
     choices = sorted(set(names) - {name})

@@ -139,6 +139,19 @@ class Filesystem:
                     text = f"{self.name} has no {error.path}: {self._contents(parent)}"
                     yield Finding(text, self._list(parent))
 
+    def missing(self, errors: Sequence[PathError]) -> Iterator[Finding]:
+        """Yield what a stopped container has instead of a file that its log misses."""
+        for error in errors:
+            parent = posixpath.dirname(error.path)
+            is_missing = (
+                error.kind == "missing" and self.files.entries.get(error.path, True) is None
+            )
+            if is_missing and self.files.entries.get(parent) and not self.files.mount_at(parent):
+                yield note(
+                    f"{self.name} has no {error.path}: {self._contents(parent)}", self.inspect
+                )
+                return
+
     def _contents(self, directory: str) -> str:
         entry, mount = self.files.entries.get(directory), self.files.mount_at(directory)
         if entry is None or not entry.is_directory:
@@ -251,10 +264,12 @@ class Filesystem:
         # A reload starts new processes. The kernel rounds their start down to a tick.
         if not readers or max(process["started_s"] for process in readers) + 0.02 > changed_s:
             return None
-        consequence = "It" if is_certain else "If it reads that file only at its start, it"
+        condition = (
+            "Unless it reloads by itself" if is_certain else "If it reads that only at its start"
+        )
         return Finding(
             f"{path} changed {ago(changed_s)}, and {self.name} has the new file, but "
-            f"{readers[0]['program']} has been running since before that. {consequence} still "
+            f"{readers[0]['program']} has been running since before that. {condition}, it still "
             "uses the old version: restart or reload it",
             f"{self.shell} ps -o pid,etime,args",
             is_certain,

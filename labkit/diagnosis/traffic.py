@@ -171,7 +171,7 @@ def _check_address(path: Diagnosis, attempt: Attempted, current: _Addresses, com
     if is_old and attempt.last_s > current.since_s:
         finding = (
             f"it connects to {attempt.address}, the old address of {attempt.to.host}, which now "
-            f"has {listed(current.values)}. The program has kept the result of an earlier lookup: "
+            f"has {listed(current.values)}. It may have kept the result of an earlier lookup: "
             "restart or reload it"
         )
         path.hops.insert(0, Hop("address", "failed", finding, command, "response"))

@@ -181,8 +181,9 @@ def early_success(container: Json) -> str | None:
         script,
     ):
         return (
-            "its command puts the server in the background and ends, and the container ends with "
-            "it. Keep the server in the foreground, as with `nginx -g 'daemon off;'` or `httpd -f`"
+            "it looks as if its command puts the server in the background and ends, and the "
+            "container ends with it. Keep the server in the foreground, as with "
+            "`nginx -g 'daemon off;'` or `httpd -f`"
         )
     return None
 

@@ -29,12 +29,17 @@ def describe_code(code: int) -> str:
     return f"code {code} ({signal})" if signal else f"code {code}"
 
 
-def failed_health_check(container: Json) -> str:
+def health_check_output(container: Json) -> str:
     """Return the result of a container's last failed health check, or ""."""
     for check in reversed((container["State"].get("Health") or {}).get("Log") or ()):
         if check["ExitCode"]:
-            return check["Output"].strip()[-200:] or f"exit code {check['ExitCode']}"
+            return check["Output"].strip() or f"exit code {check['ExitCode']}"
     return ""
+
+
+def failed_health_check(container: Json) -> str:
+    """Return the end of `health_check_output`, for use within a sentence."""
+    return health_check_output(container)[-200:]
 
 
 @dataclass

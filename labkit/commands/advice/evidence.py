@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import posixpath
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -22,6 +23,9 @@ if TYPE_CHECKING:
 __all__ = ["EngineEvidence", "FoundFile", "networks_of"]
 
 _TIMEOUT_S = 3.0
+_HASHED_BYTES_MAX = 1 << 22
+RULE_LINES = 40
+"""How many of a log's last lines the rules search."""
 _LIBRARIES = "lib,share,include,node_modules"
 
 
@@ -30,6 +34,16 @@ class FoundFile(NamedTuple):
 
     path: str
     first_line: str
+    is_copied: bool = False
+    """True if the user's build has copied it. Any other may be a namesake of another program's."""
+
+
+class _MergedSurface(BufferSurface):
+    def err(self, text: str) -> None:
+        self.out(text)
+
+    def err_bytes(self, data: bytes) -> None:
+        self.out_bytes(data)
 
 
 def networks_of(container: Json) -> Mapping[str, Json]:
@@ -77,12 +91,16 @@ class EngineEvidence:
         return self.get(f"/images/{image}/json").get("Config") or {}
 
     def logs(self, container: str) -> str:
-        """Return the end of a container's output."""
+        """Return as much of the end of a container's output as the rules search."""
+        return self.log_lines(container, RULE_LINES)[-OUTPUT_CHARACTERS_MAX:]
+
+    def log_lines(self, container: str, count: int) -> str:
+        """Return the last lines of a container's stdout and stderr, in the order of the log."""
         from labkit.commands.docker.dispatch import main
 
-        buffer = BufferSurface()
-        main(["logs", "-n", "40", container], client=self.client, surface=buffer, cwd=Path())
-        return (buffer.stdout + buffer.stderr)[-OUTPUT_CHARACTERS_MAX:]
+        buffer = _MergedSurface()
+        main(["logs", "-n", str(count), container], client=self.client, surface=buffer, cwd=Path())
+        return buffer.stdout
 
     def has_empty_log(self, container: str) -> bool:
         return not self.logs(container).strip()
@@ -101,12 +119,16 @@ class EngineEvidence:
         )
 
     def find_file(self, image: str, name: str) -> FoundFile | None:
-        """Return a file of this base name outside the libraries of one of the lab's images."""
+        """Return a file of this base name outside the libraries of one of the lab's images.
+
+        One that the user's build has copied takes precedence.
+        """
         import tarfile
 
         if not name or not self.client.lab_node:
             return None
         query = {"image": image, "name": name, "prune": _LIBRARIES}
+        digests, first = self._copied_digests(image), None
         with (
             contextlib.suppress(LabkitError, OSError, tarfile.TarError),
             self.client.open("GET", "/build/files", query=query, timeout_s=_TIMEOUT_S) as response,
@@ -114,8 +136,21 @@ class EngineEvidence:
         ):
             for member in tar:
                 path = posixpath.normpath(f"/{member.name}")
-                if path.endswith(f"/{name}") and not member.isdir():
-                    file = tar.extractfile(member) if member.isreg() else None
-                    start = file.read(200) if file else b""
-                    return FoundFile(path, start.partition(b"\n")[0].decode(errors="replace"))
-        return None
+                if not path.endswith(f"/{name}") or member.isdir():
+                    continue
+                file = tar.extractfile(member) if member.isreg() else None
+                content = file.read(_HASHED_BYTES_MAX) if file else b""
+                is_copied = bool(file) and hashlib.sha256(content).hexdigest() in digests
+                line = content[:200].partition(b"\n")[0].decode(errors="replace")
+                if is_copied or not digests:
+                    return FoundFile(path, line, is_copied)
+                first = first or FoundFile(path, line)
+        return first
+
+    def _copied_digests(self, image: str) -> set[str]:
+        """Return the SHA-256 of each file that an image's build has read from its context."""
+        digests = set()
+        for tag in self.get(f"/images/{image}/json").get("RepoTags") or ():
+            for step in self.get("/build/record", tag=tag).get("steps", ()):
+                digests |= {entry.rpartition(" ")[2] for entry in step["files"].values()}
+        return digests

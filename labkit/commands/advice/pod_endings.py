@@ -60,32 +60,32 @@ def explain_kill(pod: Json, read: Read) -> str | None:
                 f"{spec['name']} {cause}, and the kernel killed it: "
                 f"`kubectl describe pod {name}` shows OOMKilled"
             )
-        if reason := _kubelet_reason(pod, spec, ended, read):
-            return (
-                f"the kubelet has killed {spec['name']} because {reason}: "
-                f"`kubectl describe pod {name}` shows the events"
-            )
+        if kill := _kubelet_kill(pod, spec, ended, read):
+            return f"{kill}: `kubectl describe pod {name}` shows the events"
     return None
 
 
-def _kubelet_reason(pod: Json, spec: Json, ended: Json, read: Read) -> str | None:
+def _kubelet_kill(pod: Json, spec: Json, ended: Json, read: Read) -> str | None:
     if {"livenessProbe", "startupProbe", "lifecycle"}.isdisjoint(spec):
         return None
     metadata = pod["metadata"]
     selector = f"fieldSelector=involvedObject.uid%3D{metadata['uid']}"
     events = json.loads(read(f"/api/v1/namespaces/{metadata['namespace']}/events?{selector}"))
-    messages = ""
+    messages, verb = "", "has probably killed"
     for event in sorted(events["items"], key=lambda event: event.get("lastTimestamp") or ""):
         is_own = event["involvedObject"].get("fieldPath", "").endswith(f"{{{spec['name']}}}")
         is_current = (event.get("lastTimestamp") or "") >= (ended.get("startedAt") or "")
         # The kubelet throttles repeated events, so the last kill may have none of its own.
         if is_own and (is_current or ended["exitCode"] in _STOPPED):
             messages += f"{event['message']}\n"
+            if is_current and event.get("reason") in ("Killing", "FailedPostStartHook"):
+                verb = "has killed"
+    lead = f"the kubelet {verb} {spec['name']} because"
     if probes := re.findall(r"failed (liveness|startup) probe", messages):
         failures = re.findall(rf"(?i){probes[-1]} probe failed: *(\S.*)", messages)
         detail = f" with {quoted(failures[-1])}" if failures else ""
-        return f"its {probes[-1]} probe failed{detail}"
-    return "its postStart hook failed" if "FailedPostStartHook" in messages else None
+        return f"{lead} its {probes[-1]} probe failed{detail}"
+    return f"{lead} its postStart hook failed" if "FailedPostStartHook" in messages else None
 
 
 def explain_crash(pod: Json, read: Read) -> str | None:

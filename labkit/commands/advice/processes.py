@@ -47,8 +47,7 @@ _OUTPUT = (
     (r"\(from versions: \d[^)]*\)\s.*No matching distribution found for (\S+)", "no version satisfies {0}: choose one of those that pip lists above"),
     (r"externally-managed-environment", "pip may not change this distribution’s own Python: start from a `python` image, or install into a virtual environment"),
     (r"ModuleNotFoundError: No module named '(\w+)", "Python finds no module {0}: if that is its name, a library needs `RUN pip install` in the Dockerfile’s last stage, and a file of yours needs COPY"),
-    (r"Cannot find (?:module|package) '([\w@][^']*)'", "the container has no package {0}: list it in package.json and `RUN npm install`"),
-    (r'Missing script: "(\S+)"', "package.json has no “{0}” under `scripts`"),
+    (r"Cannot find (?:module|package) '([\w@][^']*)'", "Node.js finds no package {0}: list it in package.json and `RUN npm install`"),
     (r"`npm ci` command can only install", "`npm ci` needs package-lock.json: copy it too, or use `npm install`"),
     (r"""(?:<frozen os>|/os\.py)", line \d+, in __getitem__\s(?:.*\n){0,2}.*KeyError: '(\w+)'""", "the variable {0} is not set in the container, which inherits neither your variables nor a build’s ARG: set it with `-e`, `ENV` or in the YAML file"),
     (r"EOFError: EOF when reading a line", "the program reads input, and the container has none: run it with `-it`"),
@@ -64,7 +63,7 @@ _OUTPUT = (
 )  # fmt: skip
 _OUTPUT_WITHOUT_DOCKERFILE = (
     (r"ModuleNotFoundError: No module named '(\w+)", "Python finds no module {0} in this container, which has only its own files and libraries: a library must be installed there, with `pip install`"),
-    (r"Cannot find (?:module|package) '([\w@][^']*)'", "the container has no package {0}: it must be installed there, with `npm install`"),
+    (r"Cannot find (?:module|package) '([\w@][^']*)'", "Node.js finds no package {0} in this container: it must be installed there, with `npm install`"),
     (r"can't cd to ([^\r\n:]+)", "the container has no directory {0}"),
     (r"""(?:<frozen os>|/os\.py)", line \d+, in __getitem__\s(?:.*\n){0,2}.*KeyError: '(\w+)'""", "the variable {0} is not set in the container, which inherits none of yours: set it with `-e`"),
     (r"unable to find user (\S+): no matching", "the image has no user {0}, and naming one does not create it: give a number"),
@@ -218,7 +217,8 @@ def _program(process: Process) -> str | None:
     file = process.find_file(posixpath.basename(program))
     if file and ("/" not in program or file.path != _absolute(process, program)):
         reason = "does not exist" if "/" in program else "is looked up in PATH only"
-        return f"{program} {reason}; the image has that file at {file.path}"
+        which = "that file" if file.is_copied else "a file of that name"
+        return f"{program} {reason}; the image has {which} at {file.path}"
     if file:
         return f"the image has {program}, but a mount hides it, or its interpreter or C library is missing"
     if program in ("python", "pip") and process.find_file(f"{program}3"):
@@ -256,8 +256,8 @@ def _misplaced_file(process: Process) -> str | None:
     path = _absolute(process, name)
     file = process.find_file(posixpath.basename(path))
     if file and file.path == path:
-        return f"the image has {path}, but the container does not: a mount hides what the image has below its target"
-    if file:
+        return f"the image has {path}, but the program did not find it: check whether a mount hides what the image has below its target"
+    if file and file.is_copied:
         setting = "WORKDIR" if process.has_dockerfile else "`-w`"
         return f"there is no {path}; the image has that file at {file.path}: correct the path, or {setting}"
     if missing[0].startswith(("cat", "FileNotFound", "ENOENT")):
@@ -270,11 +270,14 @@ def _misplaced_file(process: Process) -> str | None:
 def _permission(process: Process) -> str | None:
     user = process.user.partition(":")[0]
     if user in ("", "0", "root") or not re.search(
-        r"[Pp]ermission denied|Operation not permitted|are you root", process.output
+        r"[Pp]ermission denied(?! for | \(publickey)|Operation not permitted|are you root",
+        process.output,
     ):
         return None
     how = "in a Dockerfile, before USER" if process.has_dockerfile else "`--user root`"
-    advice = f"the command runs as user {user}, who may not do that: do it as root ({how})"
+    advice = (
+        f"the command runs as user {user}. If that is why it was refused, do it as root ({how})"
+    )
     if re.search(r"RTNETLINK|SIOC[A-Z]+|iptables", process.output):
         return f"{advice}. To change the network, even root needs `--cap-add NET_ADMIN`"
     # A file's owner and mode give EACCES. EPERM and sockets are a matter of capabilities.

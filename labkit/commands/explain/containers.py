@@ -7,8 +7,10 @@ import time
 from collections.abc import Iterator, Sequence
 from shlex import join, quote
 
+from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
 from labkit.commands.advice.containers import describe_exit, explain_exit
-from labkit.commands.advice.endings import describe_code, failed_health_check
+from labkit.commands.advice.endings import describe_code, health_check_output
+from labkit.commands.advice.evidence import RULE_LINES
 from labkit.commands.advice.messages import advise
 from labkit.commands.advice.processes import Process, explain_failure
 from labkit.commands.advice.stale_images import explain_stale_container
@@ -20,9 +22,11 @@ from labkit.commands.explain.programs import (
     file_findings,
     log_notes,
     logged_error,
+    quoted_log,
     rebuilt_image,
 )
 from labkit.commands.explain.slips import likely_slips
+from labkit.commands.explain.throttling import throttling
 from labkit.diagnosis.docker_facts import SWARM_SERVICE, Container, Engines, docker_command
 from labkit.diagnosis.docker_ports import reach_binding
 from labkit.diagnosis.docker_walk import walk_from_container
@@ -31,13 +35,13 @@ from labkit.diagnosis.findings import (
     Section,
     ago,
     doubt,
-    log_excerpt,
     note,
     quoted,
     secret_values,
     unix_time,
 )
 from labkit.diagnosis.health import Difference, has_just_restarted, project_differences
+from labkit.diagnosis.logs import LINES_READ, last_error, last_lines, log_excerpt
 from labkit.diagnosis.mentions import in_variables
 from labkit.diagnosis.model import BROWSER, Destination, Diagnosis, is_local, is_public_name, listed
 from labkit.diagnosis.mounts import container_filesystem, path_errors, paths_to_read
@@ -127,13 +131,15 @@ class _Examination:
         self._logs = f"{container.docker} logs {container.name}"
         error = self._state.get("Error")
         self._start_error = "" if error == _SHIM_DIED else error
-        self._log = self._start_error or self._engine.logs(container.id)
+        long_log = self._start_error or self._engine.log_lines(container.id, LINES_READ)
+        self._log = last_lines(long_log, RULE_LINES)[-OUTPUT_CHARACTERS_MAX:]
         self._errors = path_errors(self._log, container.config.get("WorkingDir") or "")
         self._files = context.facts.files(container, paths_to_read(container, self._errors))
         # The values of mounted secrets are not read, so they could not be masked.
         targets = [mount["Destination"] for mount in container.details["Mounts"]]
         targets += [mount.target for mount in self._files.mounts]
         self._may_quote = not any("secret" in target for target in targets)
+        self._quotable_log = long_log if self._may_quote else ""
 
     def run(self) -> Section:
         context, container = self._context, self._container
@@ -170,8 +176,12 @@ class _Examination:
         if not container.is_live:
             section.findings += self._not_running(is_explained, was_stopped)
             return section
+        stats = f"{container.docker} stats --no-stream {container.name}"
+        section.findings += throttling(context, container, self._name, stats, section)
         section.findings += [*self._ports(), *self._health()]
-        section.findings += log_notes(context, filesystem, self._log, self._logs)
+        section.findings += log_notes(
+            context, filesystem, self._quotable_log or self._log, self._logs
+        )
         if not any(finding.is_fault for finding in section.findings):
             section.findings += self._untried(traffic)
             section.findings += self._replaced_server()
@@ -221,9 +231,10 @@ class _Examination:
                     f"{container.docker} volume inspect {mount.source}",
                 )
 
-    def _with_log(self, text: str) -> str:
-        excerpt = log_excerpt(self._log) if self._may_quote else ""
-        return f"{text}; its log has {excerpt}" if excerpt else text
+    def _with_log(self, text: str) -> Finding:
+        if not self._may_quote and self._log.strip():
+            text += ". Its log is not shown here, because it may quote a mounted secret"
+        return Finding(text, self._logs, output=log_excerpt(self._quotable_log))
 
     def _not_running(self, is_explained: bool, was_stopped: bool) -> Iterator[Finding]:
         container, code = self._container, self._state["ExitCode"]
@@ -245,14 +256,17 @@ class _Examination:
             yield doubt(f"{self._name} {container.condition}{waits}", listing)
         elif was_stopped:
             yield doubt(cause or f"{self._name} was stopped or killed on request", listing)
+        elif cause and code and not self._state.get("OOMKilled"):
+            yield self._with_log(cause + restarts)
         elif cause:
-            command = self._logs if code and not self._state.get("OOMKilled") else self._inspect
-            yield Finding(cause + restarts, command)
+            yield Finding(cause + restarts, self._inspect)
+            yield from quoted_log(self._name, self._quotable_log, self._logs)
         elif code and not self._log.strip():
             yield Finding(describe_exit(container.details, self._engine) + restarts, listing)
         elif code:
-            text = self._with_log(f"{self._name} exited with {describe_code(code)}")
-            yield Finding(text + restarts, self._logs)
+            if not is_explained:
+                yield from container_filesystem(container, self._files).missing(self._errors)
+            yield self._with_log(f"{self._name} exited with {describe_code(code)}{restarts}")
         elif not self._is_awaited():
             argv = [container.details["Path"], *container.details["Args"]]
             text = (
@@ -260,6 +274,8 @@ class _Examination:
                 f"finished. A container runs only as long as its main process{restarts}"
             )
             yield Finding(text, listing, bool(restarts))
+            if restarts or self._context.is_detailed or last_error(self._log):
+                yield from quoted_log(self._name, self._quotable_log, self._logs)
 
     def _is_awaited(self) -> bool:
         expected = self._container, "service_completed_successfully"
@@ -282,16 +298,19 @@ class _Examination:
         is_failing = status != "healthy" or health.get("FailingStreak")
         if container.state == "paused":
             yield Finding(f"{self._name} is paused", f"{container.docker} ps")
-        elif is_failing and (output := failed_health_check(container.details)):
+        elif is_failing and (output := health_check_output(container.details)):
             state = "counts as healthy so far" if status == "healthy" else f"is {status}"
             text = f"{self._name} {state}: its health check runs inside it, and fails"
-            text += f" with {quoted(output)}" if self._may_quote else ""
+            lines = log_excerpt(output) if self._may_quote else ()
+            if len(lines) == 1:
+                text, lines = f"{text} with {quoted(output)}", ()
             cause = explain_failure(Process((), output, "the health check’s `test`"))
             is_starting = status == "starting"
             if "exceeded timeout" in output:
                 cause = "it takes longer than its `timeout` (`--health-timeout`)"
             text += f": {cause}" if cause else ""
-            yield Finding(text, self._inspect, not is_starting, is_starting)
+            yield Finding(text, self._inspect, not is_starting, is_starting, output=lines)
+            yield from quoted_log(self._name, self._quotable_log, self._logs)
         if has_just_restarted(container):
             restarts, started_s = (
                 container.details["RestartCount"],
@@ -299,7 +318,7 @@ class _Examination:
             )
             text = f"{self._name} exited, and its policy restarted it {ago(started_s)}"
             text += f" (restart {restarts})"
-            yield Finding(self._with_log(text), self._logs, restarts > 2, restarts <= 2)
+            yield self._with_log(text)._replace(is_fault=restarts > 2, is_unsettled=restarts <= 2)
         if self._state.get("OOMKilled"):
             text = f"the kernel has killed a process of {self._name} at its memory limit"
             yield Finding(text, self._inspect)
@@ -319,7 +338,9 @@ class _Examination:
             return
         is_alone = set(container.endpoints) == {"bridge"}
         if re.search(r"(^| )-p \d+:\d+", " ".join(container.config.get("Cmd") or ())):
-            text = f"`-p` is part of the command of {self._name}: options come before the image"
+            text = (
+                f"`-p` is part of the command of {self._name}: Docker’s options precede the image"
+            )
             yield note(text, self._inspect)
         elif "none" in container.endpoints:
             yield note(f"{self._name} runs with `--network none`", self._inspect)
@@ -383,7 +404,7 @@ class _Examination:
         return False
 
     def _storage(self) -> Iterator[Finding]:
-        """Yield where the container has data that a new one would not have."""
+        """Yield where the container has files that a new one would not have."""
         container, files = self._container, self._files
         unused = files.empty_mounts()
         if not (self._context.is_detailed or unused):
@@ -395,10 +416,14 @@ class _Examination:
         remedy = "move that mount to this path" if meant else "mount a named volume at that path"
         for mount in files.mounts:
             entry, built = files.entries.get(mount.target), files.image.get(mount.target)
-            if mount.is_anonymous and entry and entry.names and not (built and built.names):
+            if not (mount.is_anonymous and entry) or (built and built.names):
+                continue
+            if names := [
+                name for name in entry.names if not files.has_mount(f"{mount.target}/{name}")
+            ]:
                 yield remark(
-                    f"{self._name} has its data in {mount}{beside}. After `rm` or `down`, a new "
-                    f"container gets an empty one: to keep the data, {remedy}",
+                    f"{self._name} has {listed(names)} in {mount}{beside}. After `rm` or `down`, a "
+                    f"new container gets an empty one: if that is data to keep, {remedy}",
                     self._inspect,
                 )
         changes = self._context.changes(container)

@@ -13,16 +13,23 @@ from labkit.cluster.kube.pods import grace_s as grace_period_s
 from labkit.cluster.kube.pods import has_ended, is_ready, node_of
 from labkit.cluster.kube.volumes import claim_names_of
 from labkit.commands.advice.endings import describe_code
+from labkit.commands.advice.evidence import RULE_LINES
 from labkit.commands.advice.pod_endings import explain_crash, explain_kill
 from labkit.commands.advice.pods import explain_pod
 from labkit.commands.advice.processes import Process, explain_failure
 from labkit.commands.explain.context import Context
-from labkit.commands.explain.programs import file_findings, log_notes, logged_error, rebuilt_image
+from labkit.commands.explain.programs import (
+    file_findings,
+    log_notes,
+    logged_error,
+    quoted_log,
+    rebuilt_image,
+)
+from labkit.commands.explain.throttling import throttling
 from labkit.diagnosis.docker_facts import Container
 from labkit.diagnosis.findings import (
     Finding,
     Section,
-    log_excerpt,
     note,
     quoted,
     secret_values,
@@ -56,6 +63,7 @@ from labkit.diagnosis.kube_settings import (
 from labkit.diagnosis.kube_slips import pod_slips, unused_claim
 from labkit.diagnosis.kube_waits import last_warning, unscheduled
 from labkit.diagnosis.kube_walk import walk_from_pod
+from labkit.diagnosis.logs import LINES_READ, last_lines, log_excerpt
 from labkit.diagnosis.mentions import in_variables
 from labkit.diagnosis.model import Destination, Diagnosis, is_local, is_public_name, listed
 from labkit.diagnosis.mounts import path_errors, paths_to_read
@@ -182,7 +190,7 @@ class _ContainerExamination:
 
     def _read_log(self, section: Section, *, is_previous: bool) -> str:
         path = f"/api/v1/namespaces/{namespace_of(self._pod)}/pods/{name_of(self._pod)}/log"
-        query = f"container={self._spec['name']}&tailLines=40&limitBytes=65536"
+        query = f"container={self._spec['name']}&tailLines={LINES_READ}&limitBytes={1 << 20}"
         if is_previous:
             query += "&previous=true"
         try:
@@ -209,33 +217,40 @@ class _ContainerExamination:
         if is_running and not has_just_restarted(self._status):
             ended = None
         has_recovered = is_running and self._status["ready"] and self._status["restartCount"] < 3
-        log = self._read_log(section, is_previous=bool(ended) and is_running)
+        long_log = self._read_log(section, is_previous=bool(ended) and is_running)
+        log = last_lines(long_log, RULE_LINES)
         if ended and is_running:
             self._logs += " --previous"
         if container := self._cluster.started(self._pod).get(self._spec["name"]):
             output = f"{ended.get('message', '')}\n{log}" if ended else log
-            section.findings += self._contents(container, output)
+            section.findings += self._contents(container, output, long_log)
+            section.findings += throttling(context, container, self._title, self._describe, section)
+        elif is_running and "cpu" in self._spec.get("resources", {}).get("limits", {}):
+            section.unexamined.append("whether the Pods are throttled at their CPU limits")
         is_explained = any(finding.is_fault for finding in section.findings)
         failures = probe_failures(self._cluster, self._pod, self._spec, self._status)
         kill = explain_kill(self._pod, self._read)
         if failures and (failures[0].is_stopping or not ended):
             section.findings.append(self._failing_probe(failures[0]))
+            section.findings += quoted_log(self._title, long_log, self._logs)
         elif kill:
             is_fault = bool(ended)
             section.findings.append(
                 Finding(kill + self._probe_facts(kill), self._describe, is_fault)
             )
+            if ended:
+                section.findings += quoted_log(self._title, long_log, self._logs)
         elif ended:
             text = self._exit(ended, log, is_explained=is_explained)
-            section.findings.append(Finding(text, self._logs, not has_recovered, has_recovered))
+            finding = Finding(text, self._logs, not has_recovered, has_recovered)
+            section.findings.append(finding._replace(output=log_excerpt(long_log)))
         elif self._is_init and self._spec.get("restartPolicy") != "Always":
             text = f"{self._title} still runs, and the others start only when it has finished"
-            text += f"; its log has {log_excerpt(log)}" if log.strip() else ""
-            section.findings.append(note(text, self._logs))
+            section.findings.append(note(text, self._logs)._replace(output=log_excerpt(long_log)))
         elif self._status["ready"] and not is_explained:
             section.findings += logged_error(context, section.title, log, self._logs, traffic)
 
-    def _contents(self, container: Container, log: str) -> Iterator[Finding]:
+    def _contents(self, container: Container, log: str, long_log: str) -> Iterator[Finding]:
         context, pod, image = self._context, self._pod, self._spec["image"]
         context.secrets |= secret_values(container.variables)
         if "@" not in image:
@@ -249,7 +264,7 @@ class _ContainerExamination:
         filesystem = pod_filesystem(pod, self._spec, container, files)
         yield from file_findings(context, filesystem, errors, is_failing=not self._status["ready"])
         yield from unused_claim(filesystem)
-        yield from log_notes(context, filesystem, log, self._logs)
+        yield from log_notes(context, filesystem, long_log, self._logs)
         if not context.is_detailed:
             return
         for mount in filesystem.files.mounts:
@@ -289,8 +304,6 @@ class _ContainerExamination:
         text = f"{self._title} exited with {describe_code(ended['exitCode'])}"
         if ended.get("reason") == "StartError":
             text = f"{self._title} could not start: {quoted(ended.get('message', ''))}"
-        elif ended["exitCode"] and log.strip():
-            text += f"; its log has {log_excerpt(log)}"
         elif not log.strip():
             with contextlib.suppress(LabkitError):  # the log is listed as not examined
                 return explain_crash(self._pod, self._read) or text
@@ -307,12 +320,14 @@ class _ContainerExamination:
         )
         cause = None if is_explained else explain_failure(process)
         if re.search(r"(?i)address (already )?in use", log) and self._pod["spec"]["containers"][1:]:
-            cause = "the containers of a Pod share their ports"
+            cause = "the containers of a Pod share their ports, so another may hold that one"
         return f"{text}: {cause}" if cause else text
 
     def _failing_probe(self, failure: ProbeFailure) -> Finding:
         """Return what follows from a probe's latest result, and the settings behind it."""
-        result = quoted(failure.message)
+        lead, _, printed = failure.message.partition(": ")
+        output = log_excerpt(printed) if "\n" in printed.strip() else ()
+        result = quoted(lead if output else failure.message)
         probe = self._spec[f"{failure.kind}Probe"]
         if failure.is_stopping:
             grace_s = probe.get("terminationGracePeriodSeconds", grace_period_s(self._pod))
@@ -325,7 +340,7 @@ class _ContainerExamination:
         elif "probe errored" in failure.message:
             effect = "restarts nothing" if failure.kind == "liveness" else "leaves it ready"
             text = f"the {failure.kind} probe of {self._title} could not run, which {effect}: "
-            text += quoted(failure.message.partition(": ")[2])
+            text += quoted(printed)
         else:
             effect = "stop it" if failure.kind == "liveness" else "make it unready"
             text = (
@@ -336,7 +351,7 @@ class _ContainerExamination:
         is_starting = may_be_starting(failure, self._spec, self._status)
         is_starting = is_starting and not (self._listener_fault(probe) and self._listens())
         text += self._probe_facts(failure.message, has_passed=failure.has_passed)
-        return Finding(text, self._describe, not is_starting, is_starting)
+        return Finding(text, self._describe, not is_starting, is_starting, output=output)
 
     def _probe_facts(self, message: str, *, has_passed: bool = False) -> str:
         """Return what the probe that a message names asks for, and the setting that has acted."""

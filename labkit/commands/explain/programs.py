@@ -8,7 +8,8 @@ from collections.abc import Iterator, Sequence
 from labkit.commands.advice.stale_images import explain_stale_image
 from labkit.commands.explain.context import ADDED, Context
 from labkit.diagnosis.docker_facts import Container
-from labkit.diagnosis.findings import Finding, doubt, log_excerpt, note, unix_time
+from labkit.diagnosis.findings import Finding, doubt, note, quoted, unix_time
+from labkit.diagnosis.logs import last_error, log_excerpt
 from labkit.diagnosis.model import listed
 from labkit.diagnosis.mounts import Filesystem, PathError
 from labkit.diagnosis.traffic import Traffic
@@ -17,6 +18,7 @@ from labkit.targets.selection import DEFAULT_NODE
 _REWRITTEN = re.compile(r"/(tmp|run|etc|dev|var(?!/www))\b|.*(/\.|\.(pyc|log|pid|lock)$)")
 """The paths of an image that programs and their entrypoints change as a matter of course."""
 _EDITS_MAX = 20
+_STAND_IN_WARNING = re.compile(r"(?m)^warning: this stand-in .*\n?.*")
 _NO_CONNECTION = re.compile(
     r"(?i)connection refused|ECONNREFUSED|bad address|no route to host|name or service not known"
 )
@@ -44,11 +46,14 @@ def log_notes(context: Context, filesystem: Filesystem, log: str, logs: str) -> 
     is_refusing = re.search("authentication failed|does not exist", log)
     if "Skipping initialization" in log and (has_scripts or is_refusing or context.is_detailed):
         yield note(
-            f"{name} started with an existing database in its volume, so it applied neither "
-            "POSTGRES_PASSWORD, POSTGRES_USER and POSTGRES_DB nor the scripts in "
-            "/docker-entrypoint-initdb.d: they take effect only on an empty volume",
+            f"{name} has logged “Skipping initialization”. The official postgres image applies "
+            "POSTGRES_PASSWORD, POSTGRES_USER, POSTGRES_DB and the scripts in "
+            "/docker-entrypoint-initdb.d only on an empty volume, so later changes have no effect",
             logs,
         )
+    if warning := _STAND_IN_WARNING.search(log):
+        text = f"the image of {name} is a stand-in, and warns that the official one would differ"
+        yield doubt(text, logs)._replace(output=log_excerpt(warning[0]))
     is_unbuffered = container.variables.get("PYTHONUNBUFFERED") or container.config.get("Tty")
     if log.strip() or is_unbuffered:
         return
@@ -56,8 +61,8 @@ def log_notes(context: Context, filesystem: Filesystem, log: str, logs: str) -> 
         has_own_code = any(arg == "-c" or arg.endswith(".py") for arg in process["argv"])
         if process["program"].startswith("python") and has_own_code and "-u" not in process["argv"]:
             yield note(
-                f"the log of {name} is empty. Without a terminal, Python buffers what it prints: "
-                "set PYTHONUNBUFFERED=1",
+                f"the log of {name} is empty. Without a terminal, Python buffers what a program "
+                "prints: if this one should have printed something, set PYTHONUNBUFFERED=1",
                 logs,
             )
 
@@ -70,9 +75,15 @@ def logged_error(
     attempts = [item.attempted for item in traffic if not item.attempted.is_from_exec]
     if attempts and attempts[-1].has_succeeded:  # such errors are over
         lines = [line for line in lines if not _NO_CONNECTION.search(line)]
-    excerpt = log_excerpt("\n".join(lines), only_errors=True)
-    if excerpt and not 0 < context.status < 400:
-        yield doubt(f"{name} has logged {excerpt}", f"{logs} --timestamps")
+    error = last_error("\n".join(lines))
+    if error and not 0 < context.status < 400:
+        yield doubt(f"{name} has logged {quoted(error)}", f"{logs} --timestamps")
+
+
+def quoted_log(name: str, log: str, logs: str) -> Iterator[Finding]:
+    """Yield the telling lines of a log, beside a finding that another command shows."""
+    if lines := log_excerpt(log):
+        yield note(f"{name} has logged this", logs)._replace(output=lines)
 
 
 def edited_files(context: Context, container: Container, name: str) -> Iterator[Finding]:

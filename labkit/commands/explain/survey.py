@@ -24,7 +24,7 @@ from labkit.commands.unexpected import log_internal_error
 from labkit.diagnosis.collect import Facts
 from labkit.diagnosis.diagnose import diagnose
 from labkit.diagnosis.docker_facts import Container
-from labkit.diagnosis.findings import Finding, Report, Section, conceal
+from labkit.diagnosis.findings import Finding, Report, Section, conceal, mask_secrets
 from labkit.diagnosis.health import Difference, container_differences, service_differences
 from labkit.diagnosis.load_results import with_last_load
 from labkit.diagnosis.model import BROWSER, Destination, listed
@@ -255,13 +255,14 @@ class _Survey:
 
     def _condense(self) -> None:
         """Mask secrets, and drop what a hop, another object or another replica says already."""
-        path = self._report.connection
+        path, secrets = self._report.connection, self._context.secrets
         hop_texts = {hop.finding for hop in path.hops} if path else set()
         shown: set[Finding] = set()  # with their commands, which tell namesakes apart
         patterns: dict[tuple[str, ...], Section] = {}
         for section in self._report.sections:
             name = section.title.split()[1]
-            words = (re.sub(r"\d+", "", item.text.replace(name, "")) for item in section.findings)
+            texts = [text for item in section.findings for text in (item.text, *item.output[-1:])]
+            words = (re.sub(r"\d+", "", text.replace(name, "")) for text in texts)
             first = patterns.setdefault((section.group, *words), section)
             if section.group and first is not section:
                 first.alike += 1
@@ -270,5 +271,6 @@ class _Survey:
             for finding in findings:
                 if finding.text not in hop_texts and finding not in shown:
                     shown.add(finding)
-                    text = conceal(finding.text, self._context.secrets)
-                    section.findings.append(finding._replace(text=text))
+                    text = conceal(finding.text, secrets)
+                    output = tuple(mask_secrets(line, secrets) for line in finding.output)
+                    section.findings.append(finding._replace(text=text, output=output))

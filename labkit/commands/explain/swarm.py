@@ -46,6 +46,8 @@ def examine_machines(context: Context) -> Section:
                 f"`{docker_command(name)} swarm unlock` gives it the unlock key"
             )
             section.findings.append(Finding(text, f"{docker_command(name)} info"))
+    if has_swarm and engines.is_swarm_unseen:
+        section.findings += _departed_managers(context)
     for is_cut, fault in ((True, "a partition cuts"), (False, "loss or delay was injected into")):
         links = [link for link in engines.nodes.links if bool(link["cut"]) == is_cut]
         if pairs := [" – ".join(sorted((link["from"], link["to"]))) for link in links]:
@@ -56,6 +58,31 @@ def examine_machines(context: Context) -> Section:
             text = f"the swarm gives {name} no new tasks: {node['Spec']['Availability']}"
             section.findings.append(note(text, command))
     return section
+
+
+def _departed_managers(context: Context) -> Iterator[Finding]:
+    """Yield the nodes that are no managers any more, and that the quorum still counts."""
+    engines = context.facts.engines
+    rows, manager = engines.nodes.rows, engines.manager_node
+    names = {row["address"]: name for name, row in rows.items()}
+    addresses = context.facts.known_managers(manager)
+    members = [names[address] for address in addresses if address in names]
+    running = [name for name in members if rows[name]["status"] == "running"]
+    departed = [name for name in running if not rows[name]["is_manager"]]
+    departed = sorted(name for name in departed if not context.facts.is_locked(name))
+    if not departed:
+        return
+    quorum = len(addresses) // 2 + 1
+    text = (
+        f"{listed(departed)} left the swarm, but {manager} still counts {len(addresses)} managers, "
+        f"of which the quorum needs {quorum}"
+    )
+    if len(addresses) - len(departed) < quorum:
+        text += (
+            f". No node can join without a quorum: `{engines.manager} swarm init "
+            f"--force-new-cluster` makes {manager} the only manager, and keeps the services"
+        )
+    yield Finding(text, f"{engines.manager} info")
 
 
 def swarm_nodes(context: Context) -> list[Json]:

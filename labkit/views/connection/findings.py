@@ -69,8 +69,14 @@ def findings_text(report: Report) -> str:
         lines.append(_title(section))
         for finding in section.findings:
             lines += [f"  {_mark(finding)[0]} {finding.text}", f"    $ {finding.command}"]
+            lines += [f"    │ {line}" for line in finding.output]
         lines.append("")
     return for_terminal("\n".join([*lines, *_footer(report)]).rstrip())
+
+
+def _output(finding: Finding) -> str:
+    lines = "<br>".join(map(escape, finding.output))
+    return lines and f'<pre style="margin:4px 0 2px;white-space:pre-wrap">{lines}</pre>'
 
 
 def findings_html(report: Report) -> str:
@@ -82,7 +88,8 @@ def findings_html(report: Report) -> str:
             sentence = re.sub(r"`([^`]+)`", r"<code>\1</code>", escape(finding.text))
             parts.append(
                 f'<div style="border-left:3px solid {colour};margin:4px 0;padding:2px 10px">'
-                f"{sign} {sentence}<br><code>{escape(finding.command)}</code></div>"
+                f"{sign} {sentence}<br><code>{escape(finding.command)}</code>"
+                f"{_output(finding)}</div>"
             )
     parts += [
         f'<p style="opacity:.75;margin:10px 0 0">{escape(row)}</p>' for row in _footer(report)

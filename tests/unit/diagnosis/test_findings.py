@@ -5,7 +5,9 @@ import struct
 
 import pytest
 
-from labkit.diagnosis.findings import conceal, log_excerpt
+from labkit.diagnosis.findings import conceal, mask_secrets
+from labkit.diagnosis.logs import last_error
+from labkit.diagnosis.mentions import in_output
 from labkit.diagnosis.mounts import path_errors
 from labkit.diagnosis.traffic import attempts_in
 from labkit.host.engine.reports.connections import sockets
@@ -53,8 +55,32 @@ def test_a_quoted_password_is_masked_although_it_is_unknown(text):
 
 def test_a_warning_that_mentions_a_failure_is_no_error():
     warning = "1:M # WARNING Memory overcommit must be enabled! A background save may fail"
-    assert not log_excerpt(warning, only_errors=True)
-    assert log_excerpt(f"error: no level WARN\n{warning}") == "“error: no level WARN”"
+    assert not last_error(warning)
+    assert last_error(f"error: no level WARN\n{warning}") == "error: no level WARN"
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "/start.sh: line 4: API_KEY: unbound variable",
+        "sh: TOKEN: parameter not set",
+        "Access denied for user 'shop' (using password: YES)",
+        "no basic auth credentials",
+    ],
+)
+def test_a_complaint_about_a_secret_keeps_its_words(line):
+    assert mask_secrets(line, ()) == line
+
+
+def test_a_known_secret_is_masked_even_if_it_looks_like_a_complaint():
+    assert mask_secrets("password: missing, a  b", ["missing", "a  b"]) == "password: *** ***"
+
+
+@pytest.mark.parametrize(
+    "line", ["nc: bad address 'tcp://10.0.0.1:6379'", 'could not translate host name "http://db"']
+)
+def test_a_urls_scheme_is_no_host(line):
+    assert {to.host for to in in_output(line, ())}.isdisjoint({"tcp", "tc", "http", "htt"})
 
 
 def handshake(address, own_port, *, is_reply=False):
