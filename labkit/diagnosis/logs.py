@@ -11,7 +11,7 @@ __all__ = ["LINES_READ", "last_error", "last_lines", "log_excerpt"]
 
 LINES_READ = 200
 """How much of a log's end is searched. A stack trace can put its first error far from the end."""
-GAP = "…"
+_GAP = "…"
 _LINES_SHOWN = 8
 _BEFORE_ERROR, _AFTER_ERROR, _AT_END = 2, 2, 4
 _ERROR = re.compile(r"(?i)error|fatal|emerg|panic|exception|fail|denied|forbidden|cannot|can't")
@@ -56,7 +56,7 @@ def log_excerpt(log: str) -> tuple[str, ...]:
         if number in shown or {number - 1, number + 1} <= shown:
             excerpt.append(lines[number])
         elif number - 1 in shown:
-            excerpt.append(GAP)
+            excerpt.append(_GAP)
     return tuple(excerpt)
 
 

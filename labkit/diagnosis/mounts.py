@@ -143,13 +143,10 @@ class Filesystem:
         """Yield what a stopped container has instead of a file that its log misses."""
         for error in errors:
             parent = posixpath.dirname(error.path)
-            is_missing = (
-                error.kind == "missing" and self.files.entries.get(error.path, True) is None
-            )
+            is_missing = error.kind == "missing" and self.files.nearest(error.path) == parent
             if is_missing and self.files.entries.get(parent) and not self.files.mount_at(parent):
-                yield note(
-                    f"{self.name} has no {error.path}: {self._contents(parent)}", self.inspect
-                )
+                text = f"{self.name} has no {error.path}: {self._contents(parent)}"
+                yield note(text, self.inspect)
                 return
 
     def _contents(self, directory: str) -> str:

@@ -122,9 +122,8 @@ class _Attribution:
         history = self._receiver_of(loss)
         cause = self._at_replica(loss, history) if history else None
         # With no replica left, a request is lost wherever it goes.
-        if not loss.late_for and (
-            cause is None or cause.kind in (Kind.CLOSED, Kind.CRASH, Kind.NODE)
-        ):
+        may_be_outage = cause is None or cause.kind in (Kind.CLOSED, Kind.CRASH, Kind.NODE)
+        if may_be_outage and not loss.late_for:
             cause = self._in_outage(loss) or cause
         if cause is None and not self._record.has_addresses:
             cause = self._by_timing(loss)
@@ -202,7 +201,7 @@ class _Attribution:
                 if history.stopping_at > at and loss.ended_at > history.stopping_at - _SLACK_S:
                     continue
                 kind = Kind.CRASH if replica.name in self._victims else Kind.EXIT
-                code = Kind.UNKNOWN if replica.exit_code is None else str(replica.exit_code)
+                code = "unknown" if replica.exit_code is None else str(replica.exit_code)
                 return Cause(kind, replica.name, code)
         return None
 

@@ -418,9 +418,8 @@ class _Examination:
             entry, built = files.entries.get(mount.target), files.image.get(mount.target)
             if not (mount.is_anonymous and entry) or (built and built.names):
                 continue
-            if names := [
-                name for name in entry.names if not files.has_mount(f"{mount.target}/{name}")
-            ]:
+            names = [name for name in entry.names if not files.has_mount(f"{mount.target}/{name}")]
+            if names:
                 yield remark(
                     f"{self._name} has {listed(names)} in {mount}{beside}. After `rm` or `down`, a "
                     f"new container gets an empty one: if that is data to keep, {remedy}",
