@@ -76,7 +76,8 @@ def findings_text(report: Report) -> str:
 
 def _output(finding: Finding) -> str:
     lines = "<br>".join(map(escape, finding.output))
-    return lines and f'<pre style="margin:4px 0 2px;white-space:pre-wrap">{lines}</pre>'
+    style = "margin:4px 0 2px;padding:4px 8px;white-space:pre-wrap;background:rgb(128 128 128/12%)"
+    return lines and f'<pre style="{style}">{lines}</pre>'
 
 
 def findings_html(report: Report) -> str:
