@@ -375,12 +375,13 @@ def _load_module(path: Path) -> ModuleType:
     name = f"labkit_checks_{path.parent.name.replace('-', '_')}"
     spec = importlib.util.spec_from_file_location(name, path)
     assert spec is not None
-    assert spec.loader is not None
     module = importlib.util.module_from_spec(spec)
     # Dataclasses and postponed annotations look their module up by name while it runs.
     sys.modules[name] = module
     try:
-        spec.loader.exec_module(module)
+        # Cached bytecode would survive a correction of the same size within the same second.
+        code = compile(path.read_bytes(), path, "exec", dont_inherit=True)
+        exec(code, vars(module))  # noqa: S102 - the author's own code
     except Exception as error:
         raise InvalidParameter(
             f"cannot read the checks of {path.parent.name}: {type(error).__name__}: {error}"
