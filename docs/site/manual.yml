@@ -12,6 +12,7 @@
     - docs/teaching.md
     - docs/courses.md
     - docs/reviewing.md
+    - docs/correcting.md
     - docs/gradebook.md
     - docs/grading.md
     - docs/other-graders.md

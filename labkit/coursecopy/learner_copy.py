@@ -101,12 +101,19 @@ class CopyResult:
     trashed: list[str] = field(default_factory=list)
     notices: list[str] = field(default_factory=list)
     """Sentences on renamed, dropped and replaced notebooks, and on unapplied corrections."""
+    corrected: list[str] = field(default_factory=list)
+    """The exercises whose checks, settings or files have changed for this learner's notebook."""
 
     def update_notices(self) -> list[str]:
         """Return sentences that name the updated notebooks, so that a correction is noticed."""
         notices = [f"{name} was updated" for name in self.updated]
         if len(notices) > _MAX_NAMED:
             notices = [f"{len(notices)} notebooks were updated"]
+        for name in map(for_terminal, self.corrected):
+            notices.append(
+                f"the exercise {name} was corrected: if you have worked on it, run Check again, "
+                "and hand in again if you change your work"
+            )
         return [*notices, *self.kept_notices()]
 
     def kept_notices(self) -> list[str]:

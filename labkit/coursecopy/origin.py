@@ -22,6 +22,7 @@ from labkit.coursecopy.learner_copy import CopyResult, copy_course
 from labkit.coursefiles.course_config import Course, load_course
 from labkit.coursefiles.course_copy import MARK, STATE
 from labkit.coursefiles.course_directory import COURSE_FILE, SOURCE
+from labkit.coursefiles.editions import HANDOUT, edition_folder
 from labkit.coursefiles.published_list import LIST_FILE, verified_files, written_hashes
 
 __all__ = [
@@ -53,7 +54,7 @@ def update_copy(folder: Path, surface: Surface, *, trust: bool = False) -> CopyR
     _confirm(folder, origin or str(folder.resolve()), surface, trust)
     # Without an origin, the copy is the published directory itself: a clone, or a zip file's.
     source, trashed = origin or str(folder.resolve()), []
-    remote = _remote_of_clone(source, surface)
+    remote, before = _remote_of_clone(source, surface), _exercise_digests(folder)
     try:
         if origin or remote or (folder / SOURCE / LIST_FILE).exists():
             with _fetched(remote or source) as course:
@@ -67,7 +68,24 @@ def update_copy(folder: Path, surface: Surface, *, trust: bool = False) -> CopyR
             raise
         reason = "; ".join(filter(None, (error.message, error.hint)))
         surface.err(f"The course was not updated: {for_terminal(reason)}\n")
-    return copy_course(folder, trashed)
+    after = _exercise_digests(folder)
+    result = copy_course(folder, trashed)
+    result.corrected = [name for name in before if after.get(name, before[name]) != before[name]]
+    return result
+
+
+def _exercise_digests(folder: Path) -> dict[str, str]:
+    """Return a digest of the files that judge each exercise of a copy, in the learner's edition."""
+    digests = {}
+    for checks in sorted((folder / SOURCE).glob("exercises/*/checks.py")):
+        name, digest = checks.parent.name, hashlib.sha256()
+        with contextlib.suppress(LabkitError, OSError):  # the update repairs a damaged course
+            edition = edition_folder(checks.parent, folder / "exercises" / name / f"{name}.ipynb")
+            for file, path in files_in(edition).items():
+                if not file.startswith(HANDOUT) and path.suffix != ".ipynb":
+                    digest.update(os.fsencode(file) + content_hash(path.read_bytes()).encode())
+            digests[name] = digest.hexdigest()
+    return digests
 
 
 def _remote_of_clone(source: str, surface: Surface) -> str:

@@ -54,6 +54,8 @@ class Handout:
     edition: str
     variants: dict[str, tuple[str, ...]] = field(default_factory=dict)
     """The variants that it listed, by incident."""
+    values: dict[str, dict[str, str]] = field(default_factory=dict)
+    """The digests of what the exercise's own incidents drew, by incident."""
 
 
 class Editions:
@@ -170,7 +172,8 @@ def read_handouts(root: Path, exercise: str = "") -> list[Handout]:
                 notebook, solution = _parse(entry["notebook"]), _parse(entry["solution"])
                 files, edition = entry.get("files", {}), str(entry.get("edition", ""))
                 variants = parse_variant_lists(entry.get("variants", {}), name)
-                handouts.append(Handout(name, notebook, solution, files, edition, variants))
+                values = {key: dict(item) for key, item in entry.get("values", {}).items()}
+                handouts.append(Handout(name, notebook, solution, files, edition, variants, values))
     except (OSError, ValueError, LookupError, TypeError, AttributeError, LabkitError) as error:
         raise InvalidParameter(
             f"cannot read {path}: {error}",

@@ -1,7 +1,8 @@
 """What an exercise's directory says about its incidents.
 
     incidents.py     the exercise's own incidents, if it has any
-    exercise.toml    under [variants], the variants of each incident that this edition offers
+    exercise.toml    under [variants], the variants of each incident that this edition offers;
+                     under [withdrawn], those that turned out to be faulty, each with the reason
 
 The grader's sandbox and an exam's task lack that directory, and get both files in CARRIED.
 """
@@ -11,6 +12,7 @@ from __future__ import annotations
 import re
 import tomllib
 from pathlib import Path
+from typing import Any
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.text_files import read_text
@@ -22,6 +24,7 @@ __all__ = [
     "carried_files",
     "parse_variant_lists",
     "read_variant_lists",
+    "read_withdrawn",
 ]
 
 INCIDENTS_FILE = "incidents.py"
@@ -33,11 +36,24 @@ _SETTINGS = "exercise.toml"
 
 def read_variant_lists(folder: Path) -> dict[str, tuple[str, ...]]:
     """Return the variants that an exercise lists, by incident. Raises InvalidParameter."""
+    return parse_variant_lists(_settings(folder).get("variants", {}), f"{folder.name}/{_SETTINGS}")
+
+
+def read_withdrawn(folder: Path) -> dict[str, str]:
+    """Return the reason for each variant that is withdrawn. Raises InvalidParameter."""
+    table = _settings(folder).get("withdrawn", {})
+    if not isinstance(table, dict) or not all(isinstance(text, str) for text in table.values()):
+        raise InvalidParameter(
+            f"{folder.name}/{_SETTINGS}: withdrawn cannot be {table!r}",
+            hint='below [withdrawn], write a line for each variant: VARIANT = "REASON"',
+        )
+    return table
+
+
+def _settings(folder: Path) -> dict[str, Any]:
     path, name = folder / _SETTINGS, f"{folder.name}/{_SETTINGS}"
-    if not path.is_file():
-        return {}
     try:
-        return parse_variant_lists(tomllib.loads(read_text(path, name)).get("variants", {}), name)
+        return tomllib.loads(read_text(path, name)) if path.is_file() else {}
     except tomllib.TOMLDecodeError as error:
         raise InvalidParameter(f"{name}: {error}") from error
 

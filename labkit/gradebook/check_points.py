@@ -10,18 +10,12 @@ from labkit.grading.reports.result import Result
 from labkit.grading.reports.result_json import GradedCheck, GradedIncident
 from labkit.judging.report_json import Points
 
-__all__ = ["decided_checks", "incident_hints", "incident_points", "is_replay_in_doubt"]
-
-
-def is_replay_in_doubt(row: Result) -> bool:
-    """Return whether the instructor has yet to decide if the replay's points stand."""
-    is_doubtful = row.saved_score is not None or row.status == "timeout"
-    return is_doubtful and bool(row.review) and row.status != MARKED
+__all__ = ["decided_checks", "incident_hints", "incident_points"]
 
 
 def decided_checks(row: Result) -> list[GradedCheck]:
     """Return the checks with the points that the final mark stands for, or none if unknown."""
-    if row.checks_score is None or is_replay_in_doubt(row):
+    if row.checks_score is None or row.is_undecided:
         return []
     checks = row.checks
     if row.status != MARKED:

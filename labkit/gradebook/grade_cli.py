@@ -46,9 +46,10 @@ from labkit.exam.grader import ExamGrader, with_exam_doubts
 from labkit.gradebook import sample_class
 from labkit.gradebook.grade_directory import GradeDirectory, Publication, RunSettings
 from labkit.gradebook.incident_answers import answer_text, marker_notes, quoted_share, shown_texts
+from labkit.gradebook.levels import answered_levels
 from labkit.gradebook.lms.matching import RosterIndex
 from labkit.gradebook.lms.roster import Roster, read_roster
-from labkit.gradebook.mark_changes import with_change_recorded
+from labkit.gradebook.mark_changes import describe_changes, with_change_recorded
 from labkit.gradebook.marks import read_marks
 from labkit.gradebook.merging import ABSENT
 from labkit.gradebook.seeds import (
@@ -66,11 +67,12 @@ from labkit.grading.replay.exclusive import RunLock
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.result_json import GradedIncident
+from labkit.grading.review_reason import ReasonKind, has_reason
 from labkit.grading.runner import Cancelled, Grader, open_grader
 from labkit.grading.self_check import format_duration, run_self_check
 from labkit.grading.submissions.discovery import Submission, find_submissions
 from labkit.judging.exercise import Exercise
-from labkit.practice.drills.incident import drill_of
+from labkit.practice.drills.variants import find_offer
 from labkit.sandbox.factory import offers_user_ids
 
 __all__ = ["TABLE", "Options", "main", "open_grader", "read_options"]
@@ -277,6 +279,12 @@ def _grade(options: Options) -> int:
     if not exam and options.seed is None:
         listed = roster or directory.roster
         submissions = _with_seed_doubts(submissions, exercise, course, listed, options)
+    if not directory.hide_from_git():
+        print(
+            f"warning: Git may pick up students' names and marks in {options.out}, which is a "
+            "course, a repository or has its own .gitignore; give --out a new directory",
+            file=sys.stderr,
+        )
     read_marks(out)  # a damaged file is reported before the run, not after it
     WrittenMarks(out)
     if other := directory.store.other_exercise(exercise.name):
@@ -615,6 +623,7 @@ class _GradingRun:
             origin=submission.origin,
             code=self._grader.own_code(submission)[:_MAX_CODE],
             work=work.hexdigest(),
+            levels=answered_levels(exercise, submission.notebook) if submission.notebook else [],
             written=self._grader.written_answers(submission),
             hints_read=submission.receipt.hints if submission.receipt else None,
         )
@@ -627,11 +636,14 @@ class _GradingRun:
         incidents, notes, shown = [], [], []
         for name, recorded in variants.items():
             try:
-                drill = drill_of(name, seed, recorded, exercise.folder)
+                offer = find_offer(name, exercise.folder)
+                drill = offer.drill(seed, recorded)
             except LabkitError:  # a mistake in the exercise, which its checks report
                 continue
             checks = [check.name for check in exercise.checks if check.cell in cells[name]]
             incidents.append(GradedIncident(name=name, variant=drill.names[0], checks=checks))
+            if drill.names[0] in offer.withdrawn and result.status != "blank":
+                incidents[-1]["is_withdrawn"] = True
             if answer_text(result.written):
                 notes.append(marker_notes(drill))
                 shown += shown_texts(name, drill)
@@ -687,6 +699,12 @@ class _GradingRun:
         if earlier := sorted(name for name, result in self._results.items() if result.edition):
             names = for_terminal(abbreviate(earlier, _MAX_NAMED))
             print(f"{len(earlier)} handed in an earlier edition, graded by its own checks: {names}")
+        for line in describe_changes(self._results.values(), self._stored, publication.grades):
+            print(for_terminal(line))
+        withdrawn = [r for r in publication.grades if has_reason(r.review, ReasonKind.WITHDRAWN)]
+        if withdrawn:
+            names = for_terminal(", ".join(row.student for row in withdrawn))
+            print(f"{len(withdrawn)} had a withdrawn variant, and need your decision: {names}")
         review = sum(bool(row.review) for row in publication.grades)
         if review or publication.similar:
             print(f"{review} to review, {publication.similar} similar: {publication.review_page}")

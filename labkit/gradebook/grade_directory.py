@@ -14,8 +14,10 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 from labkit.base.errors import Conflict, InvalidParameter
+from labkit.base.git_ignore import hide_from_git
 from labkit.base.listing import abbreviate
 from labkit.base.text_files import read_settings
+from labkit.coursefiles.course_directory import is_course
 from labkit.gradebook.incident_answers import with_answer_doubts
 from labkit.gradebook.lms.roster import Roster, read_roster
 from labkit.gradebook.mark_changes import with_fall_listed
@@ -136,6 +138,16 @@ def _with_edition_doubts(results: Sequence[Result], settings: RunSettings) -> li
     return checked
 
 
+def _with_withdrawal_listed(result: Result) -> Result:
+    """List work on a variant that is withdrawn: its checks may be wrong, or impossible to meet."""
+    reasons = list(result.review)
+    for incident in result.incidents or ():
+        if incident.get("is_withdrawn"):
+            text = f"had the variant {incident['variant']}, which is withdrawn"
+            reasons.append(ReviewReason(ReasonKind.WITHDRAWN, text))
+    return replace(result, review=reasons)
+
+
 class GradeDirectory:
     """A directory of grades. Hold `locked()` to change it."""
 
@@ -173,8 +185,13 @@ class GradeDirectory:
                     f"another labkit command is writing to {self.path}",
                     hint="wait until it has finished",
                 ) from None
+            self.hide_from_git()
             private_folder(self.path / "notebooks")
             yield OutputFiles(self.path)
+
+    def hide_from_git(self) -> bool:
+        """Return whether the directory ignores itself. One that holds a course must not."""
+        return not is_course(self.path) and hide_from_git(self.path)
 
     @property
     def settings(self) -> RunSettings:
@@ -241,7 +258,9 @@ class GradeDirectory:
         ]
         for add_doubts in (_with_solution_doubts, _with_group_doubts, _with_edition_doubts):
             results = add_doubts(results, settings)
-        results = with_answer_doubts(list(map(with_fall_listed, results)))
+        results = with_answer_doubts(
+            [with_fall_listed(_with_withdrawal_listed(r)) for r in results]
+        )
         if settings.is_course_due:
             results = [_in_timezone(result, settings.timezone) for result in results]
         graded = {result.student for result in results}

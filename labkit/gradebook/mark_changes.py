@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from labkit.grading.reports.result import MarkChange, Result
+from labkit.grading.reports.result import MARKED, MarkChange, Result
 from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
 from labkit.judging.report import format_points
 
-__all__ = ["with_change_recorded", "with_fall_listed"]
+__all__ = ["describe_changes", "with_change_recorded", "with_fall_listed"]
+
+_NO_CAUSE = "it was run again, and nothing is known to have changed"
 
 
 def with_change_recorded(result: Result, stored: Result | None) -> Result:
@@ -18,13 +22,20 @@ def with_change_recorded(result: Result, stored: Result | None) -> Result:
     result = replace(result, changes=list(stored.changes), was_reproduced=stored.was_reproduced)
     # A run without a mark, on a busy machine for example, must not erase the mark before it.
     old = stored.last_score if stored.score is None else stored.score
+    cause = _cause(stored, result) or stored.last_cause
     if result.score is None:
-        result.last_score = old
+        result.last_score, result.last_cause = old, cause
     elif old is not None and old != result.score:
-        result.changes.append(MarkChange(old, result.score, _cause(stored, result)))
-        is_corrected = stored.conditions != result.conditions or stored.version != result.version
+        result.changes.append(MarkChange(old, result.score, cause or _NO_CAUSE))
+        is_corrected = (
+            stored.version != result.version
+            if stored.version
+            else stored.conditions != result.conditions
+        )
         was_listed = has_reason(stored.review, ReasonKind.MISMATCH) and not stored.was_reproduced
         result.was_reproduced = is_corrected and stored.score is not None and not was_listed
+        figures = f"{format_points(old)} points before, and {format_points(result.score)} now"
+        result.notes = [*result.notes, f"graded again: {figures}; {result.changes[-1].cause}"]
     return result
 
 
@@ -38,7 +49,28 @@ def _cause(stored: Result, result: Result) -> str:
         return "the exercise, the grader's options or its images have changed"
     if release != result.judged_by.labkit:
         return f"labkit was upgraded from {release}"
-    return "it was run again, and nothing is known to have changed"
+    return ""
+
+
+def describe_changes(
+    results: Iterable[Result], stored: Mapping[str, Result], grades: Sequence[Result]
+) -> Iterator[str]:
+    """Yield the lines that list each mark which differs from the `stored` one, by cause."""
+    final = {row.submitted_as or row.student: row for row in grades}
+    lines: dict[str, list[str]] = defaultdict(list)
+    for result in sorted(results, key=lambda result: result.student):
+        if not result.changes or result.changes == stored[result.student].changes:
+            continue
+        change, row = result.changes[-1], final.get(result.student, result)
+        line = f"  {result.student}: {format_points(change.old)} → {format_points(change.new)}"
+        if row.status == MARKED:
+            line += f", but the {format_points(row.checks_score or 0)} that you gave stays"
+        elif row.is_undecided:
+            line += ", undecided until you review it"
+        lines[change.cause].append(line)
+    for cause, group in lines.items():
+        yield f"{len(group)} {'mark has' if len(group) == 1 else 'marks have'} changed; {cause}:"
+        yield from group
 
 
 def with_fall_listed(result: Result) -> Result:

@@ -11,7 +11,7 @@ from labkit.gradebook.lms.roster import Person, Roster
 from labkit.gradebook.marks import Mark
 from labkit.gradebook.policy import Policy, late_doubts
 from labkit.gradebook.written_marks import WrittenMarks
-from labkit.grading.reports.result import Result
+from labkit.grading.reports.result import MARKED, Result
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.origin import Origin
 from labkit.judging.report import format_points
@@ -21,8 +21,6 @@ __all__ = ["ABSENT", "DRAFT", "MARKED", "assign", "merge"]
 ABSENT = "nothing was handed in"
 """The reason of a student who is on the roster only."""
 DRAFT = ReviewReason(ReasonKind.DRAFT, "Moodle calls the submission a draft (not submitted)")
-MARKED = "marked"
-"""The status of a grade whose points were set by hand."""
 
 
 def merge(

@@ -71,7 +71,7 @@ class ReviewServer(ThreadingHTTPServer):
         if not keys:
             raise InvalidParameter("no student is selected")
         with self._writing, self.directory.locked() as files:
-            cases = {case_key(row): row for row in self.directory.grades() if row.review}
+            cases = {case_key(row): row for row in self.directory.grades()}
             if keys.keys() - cases.keys():
                 raise Conflict("a case was decided or regraded since the page was loaded")
             marks = read_marks(self.directory.path)

@@ -28,6 +28,7 @@ __all__ = [
 GRADES_COLUMNS = ("student", "exercise", "score", "max", "status", "attempt", "seconds")
 _POLICY_COLUMNS = ("earned", "penalty", "bonus")
 _INCIDENT_COLUMNS = ("variant", "incident_points", "incident_hints")
+_UNDECIDED = "undecided"
 _REVIEW_COLUMNS = ("student", "exercise", "status", "score", "reason")
 # A cell starts at the beginning of the text and after the separators of other locales, since
 # quoting protects only commas. Some spreadsheets also accept full-width signs.
@@ -81,6 +82,10 @@ class Gradebook:
         columns += incident_columns
         for index, result in enumerate(ordered):
             grades[index] += tuple(map(_as_text, _incident_cells(result, len(incident_columns))))
+        if any(result.is_undecided for result in ordered):
+            columns += (_UNDECIDED,)
+            for index, result in enumerate(ordered):
+                grades[index] += ("yes" if result.is_undecided else "",)
         review = [
             (
                 result.student,
@@ -103,6 +108,7 @@ class Gradebook:
         points = {result.student: _points(result) for result in ordered}
         checks = list(dict.fromkeys(check for scores in points.values() for check in scores))
         titles = [title if number == 1 else f"{title} ({number})" for title, number in checks]
+        has_undecided = any(result.is_undecided for result in ordered)
         has_policy = any(result.adjustments for result in ordered)
         incident_columns = _incident_columns(ordered)
         columns = (
@@ -119,6 +125,7 @@ class Gradebook:
             "comment",
             *(_POLICY_COLUMNS if has_policy else ()),
             *incident_columns,
+            *([_UNDECIDED] if has_undecided else ()),
         )
         rows = [
             (
@@ -128,6 +135,7 @@ class Gradebook:
                 *(_flat(result.origin.late), _flat(result.submitted_as), result.comment),
                 *(_policy(result) if has_policy else ()),
                 *_incident_cells(result, len(incident_columns)),
+                *(["yes" if result.is_undecided else None] if has_undecided else ()),
             )
             for result in ordered
         ]

@@ -79,11 +79,15 @@ def _row(grades: dict[int, Result], count: int) -> tuple[str, ...]:
     known = max(grades.values(), key=lambda row: (bool(_account(row)), len(row.origin.name)))
     name = known.origin.name or known.student
     account = _account(known) or (known.student if known.student != name else "")
-    total = sum(row.score or 0 for row in grades.values() if not row.unmarked)
+    total = sum(row.score or 0 for row in grades.values() if not _is_open(row))
     return (name, account, *(_cell(grades.get(i)) for i in range(count)), format_points(total))
 
 
 def _cell(row: Result | None) -> str:
     if row is None or row.reason == ABSENT:
         return "–"
-    return "?" if row.score is None or row.unmarked else format_points(row.score)
+    return "?" if row.score is None or _is_open(row) else format_points(row.score)
+
+
+def _is_open(row: Result) -> bool:
+    return bool(row.unmarked) or row.is_undecided

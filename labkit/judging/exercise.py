@@ -20,6 +20,8 @@ exercise.toml:
     disk = "256m"
     [variants]                   # of each incident, those among which a seed selects
     volumes = ["volumes-owner", "volumes-mount-point"]
+    [withdrawn]                  # variants that nobody gets any more, each with the reason
+    volumes-owner = "Its report names the wrong directory."
 """
 
 from __future__ import annotations
@@ -85,6 +87,7 @@ _KEYS: dict[str, tuple[Any, str]] = {
     "editable": _NAMES,
     "files_only": (bool, "true or false, without quotes"),
     "variants": (dict, "a table, [variants]"),
+    "withdrawn": (dict, 'a table, [withdrawn], with lines such as VARIANT = "REASON"'),
 }
 
 

@@ -159,6 +159,7 @@ ALLOWED: dict[str, tuple[str, ...]] = {
     ),
     # Instructors get a copy of it, so it uses only the public API.
     "labkit.authoring.exercise.example_incidents": ("labkit.checks", "labkit.incidents"),
+    "labkit.authoring.exercise.example_kubernetes_incidents": ("labkit.checks", "labkit.incidents"),
     # The trace that a student investigates is a run of the cluster's own Raft.
     "labkit.practice.drills.catalog.incidents.consensus": (
         "labkit.cluster.raft_simulation",

@@ -45,7 +45,7 @@ ALLOWED = {
         lesson_targets._say_once node_contexts.select_lesson_context
         kept_points.with_kept_points relapse._write relapse.remove solution_files.save
         last_check.remember_check hint_counts.count_hint incident_records.save_incident
-        variants_command._start cli._remove
+        variants_command._start cli._remove validation_record.record_validation
         incident_setup._files_set_aside incident_setup._put_back
         course_copy.remember_copy course_copy._create labs.save labs._create_copy_id
         trash._drop_files trash._describe environment.create_environment own_kernel.has_consent

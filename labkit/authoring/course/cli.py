@@ -21,6 +21,7 @@ from labkit.authoring.course.publish import (
 )
 from labkit.authoring.course.workshop import TIMETABLE, create_workshop
 from labkit.authoring.exercise.template import TEMPLATE_FLAGS
+from labkit.authoring.exercise.validation_record import validation_warning
 from labkit.authoring.lecture.edition import write_lecture
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.sanitize import for_terminal
@@ -37,6 +38,7 @@ from labkit.coursefiles.course_directory import COURSE_FILE
 from labkit.coursefiles.links import notebooks_of, supporting_files
 from labkit.coursefiles.published_list import PUBLISHED_RECORD, written_hashes
 from labkit.coursefiles.schedule import course_time, week_dates
+from labkit.judging.exercise import Exercise
 from labkit.outline.index import exercise_title
 
 __all__ = [
@@ -201,6 +203,8 @@ def copy(call: Call) -> int:
 def _report(call: Call, result: CopyResult) -> int:
     """Say what changed in a copy. Return 1 if a notebook there is unreadable, otherwise 0."""
     counts = f"{len(result.new)} notebooks new, {len(result.updated)} brought up to date"
+    if result.corrected:
+        counts += f", {len(result.corrected)} corrected"
     _say(call, f"{result.folder}: {counts}; your own work was kept.")
     _say(call, *(f"{notice}." for notice in result.update_notices()))
     for name in result.unreadable:
@@ -269,14 +273,22 @@ def _kind(call: Call) -> str:
 def add(call: Call) -> None:
     """Run `labkit course add`."""
     kind, course, name = _kind(call), _own_course(), call.args[1]
-    incident, borrowed = call.flags["incident"], call.flags["borrow"]
+    incident, borrowed, platform = (call.flags[name] for name in ("incident", "borrow", "platform"))
     if kind == "exercise":
-        files = scaffold.add_exercise(course, name, incident=incident, borrowed=borrowed)
-    elif incident or borrowed:
+        if incident and not platform:
+            platform = scaffold.main_platform(course)
+        files = scaffold.add_exercise(
+            course, name, incident=incident, borrowed=borrowed, platform=platform
+        )
+    elif incident or borrowed or platform:
         raise InvalidParameter("a chapter has no incident", hint="labkit course add exercise …")
     else:
         files = scaffold.add_chapter(course, name)
     _say(call, *map(os.path.relpath, files))
+    if platform and not call.flags["platform"]:
+        _say(
+            call, f"The example is for {platform}, after your chapters; --platform chooses another."
+        )
     if len(load_course(course.root).sections) > len(course.sections):
         _say(call, f"It is a draft at the end of {COURSE_FILE}, until you date it or move it.")
     else:
@@ -352,9 +364,11 @@ def publish(call: Call) -> None:
     whole, out, dry_run = _own_course(), Path(call.args[0]), call.flags["dry-run"]
     # A correction must not take back a week that was released early.
     course = _released(call, whole, max([course_time(whole), *release_times(out)]))
+    warnings = [validation_warning(Exercise.load(path)) for path in course.exercises.values()]
     changes = publish_changes(course, out, dry_run=dry_run)
     count = _report_changes(call, changes)
     _report_weeks(call, whole, course)
+    _say(call, *(f"warning: {warning}" for warning in warnings if warning))
     if dry_run:
         _say(call, f"{out}: {count} files would change; nothing was written")
         return

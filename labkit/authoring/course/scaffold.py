@@ -27,7 +27,14 @@ from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
 from labkit.coursefiles.part_numbers import THIS_VERSION
 from labkit.judging.exercise import Exercise
 
-__all__ = ["add_chapter", "add_exercise", "create_course", "take_over", "write_course"]
+__all__ = [
+    "add_chapter",
+    "add_exercise",
+    "create_course",
+    "main_platform",
+    "take_over",
+    "write_course",
+]
 
 _AGENTS_FILE = "for-assistants.md"
 _DATE = re.compile(
@@ -114,7 +121,8 @@ def write_course(folder: Path, schedule: str, pages: dict[str, str]) -> None:
     files[folder / COURSE_FILE] = head + schedule
     if not (folder / ".gitignore").exists():
         files[folder / ".gitignore"] = (
-            "/preview/\n/lectures/\nclass-report.*\n.labkit/\n.ipynb_checkpoints/\n__pycache__/\n"
+            "/preview/\n/lectures/\n/grades/\nclass-report.*\n"
+            ".labkit/\n.ipynb_checkpoints/\n__pycache__/\n"
         )
     _create(files)
 
@@ -200,8 +208,14 @@ def add_chapter(course: Course, name: str) -> list[Path]:
     return [path, checks]
 
 
+def main_platform(course: Course) -> str:
+    """Return "kubernetes" if at least half of the chapters with a topic are on it, or "compose"."""
+    topics = [course.topics[number] for number in course.chapters if number in course.topics]
+    return "kubernetes" if 2 * topics.count("kubernetes") >= max(len(topics), 1) else "compose"
+
+
 def add_exercise(
-    course: Course, name: str, *, incident: str = "", borrowed: str = ""
+    course: Course, name: str, *, incident: str = "", borrowed: str = "", platform: str = ""
 ) -> list[Path]:
     """Write a small working exercise, make it part of the course, and return its files."""
     if name in course.exercises or "/" in name:
@@ -209,9 +223,10 @@ def add_exercise(
             f"cannot add the exercise {name}: the name is taken, or is a path",
             hint="choose another, or change the existing one: labkit course edit exercise NAME",
         )
-    files = create_exercise(course.root / "exercises" / name, incident=incident, borrowed=borrowed)
+    folder = course.root / "exercises" / name
+    files = create_exercise(folder, incident=incident, borrowed=borrowed, platform=platform)
     drafts = [week for week in load_course(course.root).sections if week.is_draft]
-    if not any(course.root / "exercises" / name in week.exercises for week in drafts):
+    if not any(folder in week.exercises for week in drafts):
         _append_entry(course, "exercises", name)
     return files
 

@@ -13,6 +13,7 @@ from labkit.authoring.exercise.release import release_exercise
 from labkit.authoring.exercise.solution_files import describe_unwatched
 from labkit.authoring.exercise.template import TEMPLATE_FLAGS, create_exercise
 from labkit.authoring.exercise.validation import validate_exercise
+from labkit.authoring.exercise.validation_record import validation_warning
 from labkit.base.errors import InvalidParameter
 from labkit.base.sanitize import for_terminal
 from labkit.commands.grammar.tree import Call, Command, Tree
@@ -97,7 +98,8 @@ def main(argv: Sequence[str]) -> int:
 def new(call: Call) -> None:
     """Run `labkit exercise new`."""
     incident, borrowed = call.flags["incident"], call.flags["borrow"]
-    for path in create_exercise(Path(call.args[0]), incident=incident, borrowed=borrowed):
+    folder, platform = Path(call.args[0]), call.flags["platform"]
+    for path in create_exercise(folder, incident=incident, borrowed=borrowed, platform=platform):
         call.surface.out(f"{path}\n")
     call.surface.out(f"next: labkit exercise validate {quote(call.args[0])}\n")
 
@@ -152,8 +154,9 @@ def release(call: Call) -> None:
     exercise = Exercise.load(Path(call.args[0]))
     exercise = exercise.in_course(course_of(exercise.folder))
     people = read_roster(Path(call.flags["roster"])).people if call.flags["roster"] else ()
-    if unwatched := describe_unwatched(exercise):
-        call.surface.err(f"warning: {unwatched}\n")
+    unvalidated = validation_warning(exercise)
+    if warning := describe_unwatched(exercise) or unvalidated:
+        call.surface.err(f"warning: {for_terminal(warning)}\n")
     folder = release_exercise(exercise, Path(call.flags["out"]), people)
     if not exercise.folder.is_relative_to(builtin_course() / "exercises"):
         record_edition(exercise, exercise.folder.parent)

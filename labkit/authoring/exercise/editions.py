@@ -7,6 +7,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
+from labkit.authoring.exercise.drawn_values import drawn_values
+from labkit.authoring.exercise.incident_mistakes import offers_of
 from labkit.base.stored_file import locked, replace_file
 from labkit.base.text_files import read_settings
 from labkit.coursefiles.editions import Editions, read_handouts
@@ -68,6 +70,7 @@ def _public(edition: dict[str, Any], exercise: Exercise) -> dict[str, Any]:
     texts = set(map(source_of, private))
     cells = [cell for cell in edition["notebook"]["cells"] if source_of(cell) not in texts]
     notebook = _cells(public_document({"cells": cells}))
+    edition = {key: value for key, value in edition.items() if key != "values"}
     return {**edition, "notebook": notebook, "solution": {"cells": []}}
 
 
@@ -85,6 +88,9 @@ def _edition(exercise: Exercise) -> dict[str, Any]:
     entry = {"notebook": _cells(exercise.notebook.document), "solution": solution, "files": files}
     if lists := read_variant_lists(exercise.folder):
         entry["variants"] = {incident: list(names) for incident, names in lists.items()}
+        values = {offer.incident.name: drawn_values(offer) for offer in offers_of(exercise)}
+        if any(values.values()):
+            entry["values"] = values
     return entry
 
 

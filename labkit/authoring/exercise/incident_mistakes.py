@@ -8,8 +8,10 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import get_args
 
+from labkit.authoring.exercise.drawn_values import moved_values
+from labkit.authoring.exercise.undefined_names import undefined_names
 from labkit.base.errors import LabkitError, NotFound
-from labkit.coursefiles.incident_files import INCIDENTS_FILE, read_variant_lists
+from labkit.coursefiles.incident_files import INCIDENTS_FILE, read_variant_lists, read_withdrawn
 from labkit.coursefiles.incident_question import incident_names
 from labkit.judging.exercise import Exercise
 from labkit.practice.drills.drill import Drill
@@ -38,7 +40,7 @@ def incident_mistakes(exercise: Exercise) -> Iterator[str]:
     """Yield each mistake as a sentence."""
     try:
         yield from _list_mistakes(exercise)
-        offers = offers_of(exercise)
+        offers, withdrawn = offers_of(exercise), read_withdrawn(exercise.folder)
     except LabkitError as error:
         yield _sentence(error)
         return
@@ -47,7 +49,15 @@ def incident_mistakes(exercise: Exercise) -> Iterator[str]:
     for offer in offers:
         yield from _changed_list(exercise, offer)
         if offer.incident.file:
-            yield from dict.fromkeys(_declaration_mistakes(offer))
+            mistakes = [*undefined_names(offer.incident.file)] or [*_declaration_mistakes(offer)]
+            yield from dict.fromkeys(mistakes) or moved_values(exercise, offer)
+    listed = [name for offer in offers if offer.folder for name in offer.incident.variants]
+    for name in withdrawn:
+        if name not in listed:
+            yield (
+                f"exercise.toml withdraws {name}, which is no variant of an incident under "
+                f"[variants]; those are: {', '.join(listed) or 'none'}"
+            )
 
 
 def _list_mistakes(exercise: Exercise) -> Iterator[str]:
@@ -75,7 +85,8 @@ def _changed_list(exercise: Exercise, offer: Offer) -> Iterator[str]:
             yield (
                 f"students have got {name} with the variants {', '.join(released)}, and another "
                 "list would change their faults. Restore it in exercise.toml, and use `labkit "
-                "exercise edition` with --add or --retire"
+                "exercise edition` with --add or --retire. To stop a faulty one at once, name it "
+                "under [withdrawn]"
             )
             return
 
@@ -83,7 +94,7 @@ def _changed_list(exercise: Exercise, offer: Offer) -> Iterator[str]:
 def _declaration_mistakes(offer: Offer) -> Iterator[str]:
     incident = offer.incident
     yield from (f"{INCIDENTS_FILE}: {text}" for text in _name_mistakes(incident))
-    for name in offer.names:
+    for name in offer.available:
         try:
             mistakes = [*_type_mistakes(incident, name)] or [*_text_mistakes(incident, name)]
         except LabkitError as error:
@@ -129,6 +140,7 @@ def _text_mistakes(incident: Incident, name: str) -> Iterator[str]:
     drills = [Drill(seed, (name,), incident.suffix, declared_in=incident) for seed in _SAMPLE_SEEDS]
     drill, evidence = drills[0], evidence_of(drills[0])
     drill.files(broken=True)  # raises Conflict
+    yield from _file_mistakes(drill)
     try:
         re.compile(drill.fill(variant.shows))
     except re.error as error:
@@ -144,6 +156,16 @@ def _text_mistakes(incident: Incident, name: str) -> Iterator[str]:
         yield "every student has the same evidence: use a drawn value, such as <wrong_port>"
     elif any(variant.evidence.answer in text for text in shown):
         yield "the report, a goal or a hint gives the evidence away"
+
+
+def _file_mistakes(drill: Drill) -> Iterator[str]:
+    """Yield the errors in the scene's manifests and Compose files, as they are without a fault."""
+    from labkit.editing.assistant import find_problems  # loads Kubernetes' schemas
+
+    for name, text in drill.files(broken=False).items():
+        for problem in find_problems(name, text)[:1] if name.endswith((".yaml", ".yml")) else ():
+            hint = f"; {problem.hint}" if problem.hint else ""
+            yield f"{name}, line {problem.line}: {problem.message}{hint}"
 
 
 def _sentence(error: LabkitError) -> str:

@@ -18,8 +18,12 @@ from labkit.practice.drills.variants import find_offer
 
 __all__ = ["borrowed_incident_files", "own_incident_files"]
 
-_EXAMPLE = Path(__file__).with_name("example_incidents.py")
-_EXAMPLE_NAME, _EXAMPLE_VARIANTS = "example", ["wrong-port", "renamed-file"]
+_EXAMPLES = {
+    "compose": ("example_incidents.py", ["wrong-port", "renamed-file"]),
+    "kubernetes": ("example_kubernetes_incidents.py", ["wrong-port", "forgotten-selector"]),
+}
+"""The file and the variants of each platform's example."""
+_EXAMPLE_NAME = "example"
 _LIMITS = "\n[limits]\ncell_s = 120\ntotal_s = 400\n"
 _CHECKS = '''\
 """The points for the incident. Its goals decide whether it is repaired."""
@@ -55,17 +59,24 @@ answer("{key}", find_evidence("{incident}", seed))"""
 _BLANK = "# YOUR CODE HERE"
 
 
-def own_incident_files(name: str, incident: str) -> dict[str, str]:
+def own_incident_files(name: str, incident: str, platform: str = "compose") -> dict[str, str]:
     """Return the files of the exercise `name`, with a new incident. Raises InvalidParameter."""
     if not NAME.fullmatch(incident):
         raise InvalidParameter(
             f"an incident cannot be named {incident!r}",
             hint="use lowercase letters, digits and hyphens",
         )
+    if platform not in _EXAMPLES:
+        raise InvalidParameter(
+            f"there is no example for the platform {platform!r}",
+            hint="give compose or kubernetes; for docker or swarm, change the one for compose",
+        )
+    file, variants = _EXAMPLES[platform]
     settings = toml_lines(title=name, minutes=20, images=["busybox"], files=[]) + _LIMITS
-    source = _EXAMPLE.read_text("utf-8").replace(f'"{_EXAMPLE_NAME}"', f'"{incident}"')
+    source = Path(__file__).with_name(file).read_text("utf-8")
+    source = source.replace(f'"{_EXAMPLE_NAME}"', f'"{incident}"')
     files = _files(name, incident, "evidence")
-    files["exercise.toml"] = settings + variants_table({incident: _EXAMPLE_VARIANTS})
+    files["exercise.toml"] = settings + variants_table({incident: variants})
     return {INCIDENTS_FILE: source, **files}
 
 

@@ -11,8 +11,10 @@ from pathlib import Path
 
 from labkit.authoring.exercise.incident_mistakes import incident_mistakes
 from labkit.authoring.exercise.solution_files import ADVICE, solution_leftovers
+from labkit.authoring.exercise.undefined_names import undefined_names
 from labkit.authoring.toml_text import toml_lines
 from labkit.base.errors import Conflict, InvalidParameter
+from labkit.base.git_ignore import hide_from_git
 from labkit.base.text_files import read_text
 from labkit.coursefiles.given_files import given_entries, is_leftover
 from labkit.coursefiles.incident_files import INCIDENTS_FILE, read_variant_lists
@@ -61,6 +63,7 @@ def release_exercise(exercise: Exercise, out: Path, people: Sequence[Person] = (
             _write_notebook(exercise, folder, seed)
             _keep_original(folder)
         write_deliveries(copies, exercise.name, people, seeds)
+        hide_from_git(copies)
         return copies.rename(target)
 
 
@@ -125,7 +128,7 @@ def _refuse_unfit(exercise: Exercise, target: Path, *, has_seeds: bool) -> None:
             f"{prefix}: {exercise.notebook_path.name} holds the answer to {grade_id!r}",
             hint='remove it; if the cell is meant to be given, set "solution" to false',
         )
-    for mistake in incident_mistakes(exercise):
+    for mistake in (*undefined_names(exercise.folder / "checks.py"), *incident_mistakes(exercise)):
         raise InvalidParameter(f"{prefix}: {mistake}")
     for pattern in exercise.listed_files or ():
         if not given_entries(exercise.folder, [pattern]):

@@ -17,6 +17,7 @@ __all__ = [
 TEMPLATE_FLAGS = """
 --borrow string   | Give the exercise the incident of this name from labkit's course
 --incident string | Give the exercise a new incident of this name, with two variants
+--platform string | The platform of the new incident: compose or kubernetes
 """
 
 _SETTINGS = """\
@@ -72,7 +73,9 @@ _ANSWER = 'answer("pid", 1)'
 _BLANK = "# YOUR CODE HERE"
 
 
-def create_exercise(folder: Path, *, incident: str = "", borrowed: str = "") -> list[Path]:
+def create_exercise(
+    folder: Path, *, incident: str = "", borrowed: str = "", platform: str = ""
+) -> list[Path]:
     """Write a template into a new directory and return its files. Raises LabkitError.
 
     The exercise has a new `incident`, or labkit's incident `borrowed`, or else two plain levels.
@@ -80,6 +83,8 @@ def create_exercise(folder: Path, *, incident: str = "", borrowed: str = "") -> 
     name = folder.name
     if incident and borrowed:
         raise InvalidParameter("--incident and --borrow cannot be combined", hint="give one")
+    if platform and not incident:
+        raise InvalidParameter("--platform is that of a new incident", hint="add --incident NAME")
     if not re.fullmatch(r"\w[\w.-]*", name) or name == "solution":
         raise InvalidParameter(
             f"cannot create the exercise {name!r}: its notebook could not have that name",
@@ -88,7 +93,7 @@ def create_exercise(folder: Path, *, incident: str = "", borrowed: str = "") -> 
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
         raise Conflict(f"cannot create the exercise: {folder} exists", hint="choose another name")
     if incident:
-        files = own_incident_files(name, incident)
+        files = own_incident_files(name, incident, platform or "compose")
     else:
         files = borrowed_incident_files(name, borrowed) if borrowed else _plain_files(name)
     for path, text in files.items():

@@ -11,6 +11,8 @@ from pathlib import Path
 
 from labkit.authoring.exercise.incident_mistakes import incident_mistakes, offers_of
 from labkit.authoring.exercise.solution_files import ADVICE, WriteWatcher, solution_leftovers
+from labkit.authoring.exercise.undefined_names import undefined_names
+from labkit.authoring.exercise.validation_record import record_validation
 from labkit.base.errors import InvalidParameter, Unavailable
 from labkit.base.text_files import read_text
 from labkit.coursefiles.notebook_file import Notebook, public_notebook, read_notebook
@@ -41,16 +43,35 @@ class Finding:
     is_ok: bool
     text: str
     details: tuple[str, ...] = ()
+    is_essential: bool = False
+    """Whether no student can solve the exercise if this fails."""
 
 
 def validate_exercise(grader: Grader, say: Callable[[str], None]) -> Iterator[Finding]:
-    """Yield a finding for each notebook and each structural mistake. Raises LabkitError."""
+    """Yield a finding for each notebook and each structural mistake. Raises LabkitError.
+
+    A validation that reaches its end is recorded, for `publish` and `release`.
+    """
+    failures = []
+    _ = grader.exercise.digest  # of the files as they are now: the author may edit them meanwhile
+    for finding in _findings(grader, say):
+        if not finding.is_ok:
+            failures.append(finding)
+        yield finding
+    essential = [finding for finding in failures if finding.is_essential]
+    first = next((finding.text for finding in essential or failures), "")
+    record_validation(grader.exercise, first, can_run=not essential)
+
+
+def _findings(grader: Grader, say: Callable[[str], None]) -> Iterator[Finding]:
     exercise = grader.exercise
     solution = _read(exercise.solution_path)
     planted = [(path, _read(path), points) for path, points in _planted(exercise).items()]
     mistakes = list(structural_mistakes(exercise, solution))
     yield from (Finding(False, text) for text in mistakes)
-    if any(incident_mistakes(exercise)):
+    misspelt = list(undefined_names(exercise.folder / "checks.py"))
+    yield from (Finding(False, text) for text in misspelt)
+    if misspelt or any(incident_mistakes(exercise)):
         return  # every run would only repeat them
     for number, question in enumerate(written_questions(exercise.notebook), 1):
         label = f"written question {number}"
@@ -78,15 +99,15 @@ def validate_exercise(grader: Grader, say: Callable[[str], None]) -> Iterator[Fi
         unlisted = [name for name in offer.incident.variants if name not in offer.names]
         if unlisted and offer.incident.file:
             say(f"note: exercise.toml does not list {', '.join(unlisted)}, so nobody gets that")
-        for name in offer.names:
-            trials.append(_try_variant(grader, offer, name))
+        for name in offer.available:
+            trials.append(replace(_try_variant(grader, offer, name), is_essential=True))
             yield trials[-1]
     if not all(finding.is_ok for finding in trials):
         return  # the solution would fail for the same reason, and say less
     watcher = WriteWatcher(exercise)
-    yield _run(
-        replace(grader, after_cell=watcher), "reference solution", solution, exercise.max_score
-    )
+    watched = replace(grader, after_cell=watcher)
+    finding = _run(watched, "reference solution", solution, exercise.max_score)
+    yield replace(finding, is_essential=True)
     watcher.save()
     for text in structural_mistakes(exercise, solution):
         if text not in mistakes:  # the run has shown which files the solution writes
@@ -94,7 +115,8 @@ def validate_exercise(grader: Grader, say: Callable[[str], None]) -> Iterator[Fi
     if notebook_seed(exercise.notebook) is not None:
         seed = default_seed(exercise.notebook) + _SEED_OFFSET
         label = f"reference solution with seed {seed}"
-        yield _run(replace(grader, seed=seed), label, solution, exercise.max_score)
+        finding = _run(replace(grader, seed=seed), label, solution, exercise.max_score)
+        yield replace(finding, is_essential=True)
     yield _run(grader, "untouched exercise", exercise.notebook, 0)
     for path, notebook, points in planted:
         finding = _run(grader, f"{PLANTED}/{path.name}", notebook, points)

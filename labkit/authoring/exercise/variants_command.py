@@ -54,7 +54,7 @@ def variants(call: Call) -> None:
 
 def _show(call: Call, offer: Offer) -> None:
     say(call, f"The incident {offer.incident.name} gives each seed one of these variants.", "")
-    for name in offer.names:
+    for name in offer.available:
         seed = offer.seed_of(name)
         drill = offer.drill(seed)
         variant, evidence = drill.variant, evidence_of(drill)
@@ -75,6 +75,9 @@ def _show(call: Call, offer: Offer) -> None:
             textwrap.indent("\n".join(repair), "    "),
             "",
         )
+    for name in offer.names:
+        if name in offer.withdrawn:
+            say(call, f"Withdrawn: {name} ({offer.withdrawn[name]})", "")
     if unlisted := [name for name in offer.incident.variants if name not in offer.names]:
         say(call, f"Declared, but not in this edition: {', '.join(unlisted)}", "")
 

@@ -85,6 +85,8 @@ def fill_sheet(
             reason = "handed in nothing" if is_absent else "need a mark by hand"
         elif row is not None and row.unmarked:
             reason = "have a written answer that is not marked yet"
+        elif row is not None and row.is_undecided:
+            reason = "have a mark that you have not decided yet"
         elif _is_locked(roster, person):
             reason = "locked in Moodle"
         elif row is not None and DRAFT in row.review:

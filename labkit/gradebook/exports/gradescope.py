@@ -18,6 +18,8 @@ def gradescope_results(row: Result) -> dict[str, Any]:
     lines += [f"cell {trouble['cell']}: {trouble['error']}" for trouble in row.troubles]
     if row.score is None:
         lines.insert(0, "The 0 is provisional: an instructor must review this submission.")
+    elif row.is_undecided:
+        lines.insert(0, "The score is provisional: an instructor must review this submission.")
     checks = row.checks if row.score is not None else []
     tests = [_test(number, entry) for number, entry in enumerate(checks, 1)]
     for number, answer in enumerate(row.written, 1):

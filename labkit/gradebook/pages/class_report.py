@@ -13,7 +13,6 @@ from labkit.gradebook.check_points import (
     decided_checks,
     incident_hints,
     incident_points,
-    is_replay_in_doubt,
 )
 from labkit.gradebook.pages.charts import BLUE, VERMILION, as_image, new_axes
 from labkit.gradebook.pages.page import render_page, shortened
@@ -101,7 +100,7 @@ def _section(exercise: GradedExercise, *, is_anonymous: bool) -> _ExerciseSectio
 
 def _is_final(row: Result) -> bool:
     """Return whether a row has a mark that is not waiting for the instructor."""
-    return row.score is not None and not row.unmarked and not is_replay_in_doubt(row)
+    return row.score is not None and not row.unmarked and not row.is_undecided
 
 
 def _hardest_checks(grades: Sequence[Result]) -> list[_CheckStatistics]:

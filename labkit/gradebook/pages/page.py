@@ -1,6 +1,7 @@
 """The HTML pages in `templates/`: self-contained, without scripts or network access.
 
-Templates escape every value. Only charts, which `charts.as_image` has escaped, are marked `safe`.
+Templates escape every value. Only charts, which `charts.as_image` has escaped, are marked `safe`,
+and the filter `markdown` escapes any HTML in its text.
 """
 
 from __future__ import annotations
@@ -49,7 +50,16 @@ def _environment(shows_control_characters: bool) -> Environment:
         auto_reload=False,
     )
     environment.filters.update(points=_points, percent="{:.0%}".format, shortened=shortened)
+    environment.filters.update(markdown=_markdown)
     return environment
+
+
+def _markdown(text: str) -> object:
+    import mistune
+    from markupsafe import Markup
+
+    convert = mistune.create_markdown(escape=True, plugins=["table"])
+    return Markup(convert(for_terminal(text)))  # noqa: S704 - mistune has escaped it
 
 
 def _printable(value: object) -> object:

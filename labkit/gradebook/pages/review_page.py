@@ -1,4 +1,4 @@
-"""review.html: the cases that need a person, and the submissions that resemble each other."""
+"""review.html: the cases that need a person, every student's work, and similar submissions."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from labkit.gradebook.pages.marking_page import answer_groups
 from labkit.gradebook.pages.page import render_page
 from labkit.gradebook.resemblance import Pair
 from labkit.grading.reports.result import Result, slug
+from labkit.grading.reports.result_json import GradedCheck
 from labkit.grading.reports.student_view import describe_adjustments
 from labkit.grading.review_reason import ReasonKind, has_reason
 from labkit.judging.report import format_points
@@ -23,8 +24,17 @@ _MAX_PAIRS = 50
 
 
 @dataclass
+class _Level:
+    """A level's results, beside the student's answer. That is None if it has no cells."""
+
+    title: str
+    answer: str | None
+    checks: list[GradedCheck]
+
+
+@dataclass
 class _Case:
-    """A row to review. `report` and `notebook` are paths relative to the page."""
+    """A row on the page. `report` and `notebook` are paths relative to the page."""
 
     row: Result
     key: str
@@ -33,6 +43,7 @@ class _Case:
     notebook: str | None
     command: str
     choices: dict[str, str]
+    levels: list[_Level]
 
 
 def case_key(row: Result) -> str:
@@ -58,6 +69,8 @@ def render_review(
         grades=grades,
         questions=answer_groups(grades),
         cases=[_case(row, out) for row in cases],
+        others=[_case(row, out) for row in grades if not row.review],
+        changed=[row for row in grades if row.changes],
         command=join(["labkit", "gradebook", "review", str(out)]),
         pairs=pairs,
         max_pairs=_MAX_PAIRS,
@@ -78,7 +91,19 @@ def _case(row: Result, out: Path) -> _Case:
         notebook=notebook if row.report is not None and (out / notebook).exists() else None,
         command=join(["labkit", "gradebook", "mark", str(out), *separator, row.student]),
         choices=_choices(row),
+        levels=_levels(row),
     )
+
+
+def _levels(row: Result) -> list[_Level]:
+    checks, levels = row.checks, []
+    for level in row.levels:
+        own = [check for check in checks if check["name"] in level["checks"]]
+        levels.append(_Level(level["title"], level["answer"], own))
+    placed = {name for level in row.levels for name in level["checks"]}
+    if rest := [check for check in checks if check.get("name") not in placed]:
+        levels.append(_Level("Other checks" if levels else "", None, rest))
+    return levels
 
 
 def _choices(row: Result) -> dict[str, str]:
@@ -89,6 +114,10 @@ def _choices(row: Result) -> dict[str, str]:
         kind = "earlier" if is_earlier else "saved"
         choices["saved"] = f"Give the {kind} mark: {format_points(row.saved_score)}"
     if row.checks_score is not None:
-        action = "Keep the mark" if row.status == MARKED else "Accept the replayed mark"
+        action = (
+            "Keep the mark"
+            if row.status == MARKED or not row.review
+            else "Accept the replayed mark"
+        )
         choices["replayed"] = f"{action}: {format_points(row.checks_score)}"
     return choices or {"zero": "Give 0"}

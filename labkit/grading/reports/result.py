@@ -17,6 +17,7 @@ from pathlib import Path
 from labkit.base.stored_file import replace_file
 from labkit.coursefiles.judged_by import JudgedBy
 from labkit.grading.reports.result_json import (
+    AnsweredLevel,
     FailedCell,
     GradedCheck,
     GradedIncident,
@@ -24,13 +25,14 @@ from labkit.grading.reports.result_json import (
     ReviewEvidence,
 )
 from labkit.grading.reports.status import NEVER_ZERO
-from labkit.grading.review_reason import ReasonKind, ReviewReason
+from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
 from labkit.grading.submissions.discovery import Submission
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.written import WrittenAnswer
 from labkit.judging.exercise import Exercise, Limits
 
 __all__ = [
+    "MARKED",
     "MarkChange",
     "Result",
     "ResultStore",
@@ -44,6 +46,8 @@ __all__ = [
 ]
 
 
+MARKED = "marked"
+"""The status of a grade whose points were set by hand."""
 _RELEASED_KINDS = {
     "earns less than with labkit": ReasonKind.EARLIER_MARK,
     "the same code, character for character": ReasonKind.SAME_CODE,
@@ -127,8 +131,11 @@ class Result:
     """How earlier runs have marked the same files, oldest first."""
     last_score: float | None = None
     """The mark of an earlier run for the same files, if this one has none."""
+    last_cause: str = ""
+    """What has changed since the run that gave `last_score`."""
     was_reproduced: bool = False
     """Whether a run before a change of the exercise agreed with the mark that the student saw."""
+    levels: list[AnsweredLevel] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         self.review = list(map(_as_reason, self.review))
@@ -147,6 +154,13 @@ class Result:
     def visible_checks(self) -> list[GradedCheck]:
         """The results of the checks that the student may see."""
         return [check for check in self.checks if not check.get("hidden")]
+
+    @property
+    def is_undecided(self) -> bool:
+        """Whether the instructor has yet to decide if the checks' points stand."""
+        is_doubtful = self.saved_score is not None or self.status == "timeout"
+        is_doubtful |= has_reason(self.review, ReasonKind.WITHDRAWN)
+        return is_doubtful and bool(self.review) and self.status != MARKED
 
     @property
     def variants(self) -> list[str]:

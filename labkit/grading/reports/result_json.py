@@ -11,6 +11,7 @@ from typing import NotRequired, TypedDict
 from labkit.judging.report_json import CheckJson, Points, ReplayedCell
 
 __all__ = [
+    "AnsweredLevel",
     "CellDifference",
     "FailedCell",
     "GradedCheck",
@@ -45,6 +46,17 @@ class GradedIncident(TypedDict):
     name: str
     variant: str
     """The name of the fault that it was graded with."""
+    checks: list[str]
+    """The names of the checks that judge it."""
+    is_withdrawn: NotRequired[bool]
+
+
+class AnsweredLevel(TypedDict):
+    """The part of an exercise under one heading. `title` is "" above the first."""
+
+    title: str
+    answer: str
+    """The code that the student wrote there."""
     checks: list[str]
     """The names of the checks that judge it."""
 

@@ -45,6 +45,8 @@ class StudentView(TypedDict):
     comment: str
     adjustments: str
     images: dict[str, str]
+    is_undecided: NotRequired[bool]
+    """Whether the instructor may still change the score."""
     seed: NotRequired[int]
     """The seed of a rehearsal."""
 
@@ -55,7 +57,7 @@ def student_view(result: Result, title: str) -> StudentView:
     notes = list(result.notes)
     if result.score is not None and (hidden := _lost_unseen(result)):
         notes.append(hidden)
-    return {
+    view: StudentView = {
         "student": result.student,
         "exercise": result.exercise,
         "title": title,
@@ -72,6 +74,9 @@ def student_view(result: Result, title: str) -> StudentView:
         "adjustments": describe_adjustments(result),
         "images": result.images,
     }
+    if result.is_undecided:
+        view["is_undecided"] = True
+    return view
 
 
 def _visible_check(check: GradedCheck, quotes: dict[str, str]) -> VisibleCheck:

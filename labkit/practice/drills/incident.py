@@ -96,6 +96,9 @@ def judge_repair(world: World, name: str) -> Verdict:
         )
     [verdict] = judge_drill(world, drill)
     verdict = replace(verdict, doubt=_doubt(world, name))
+    if not verdict.passed and drill.names[0] in _offer_in(world, name).withdrawn:
+        hint = "Your instructor has withdrawn this fault. Start the incident again to get another."
+        return replace(verdict, hint=hint, remedy=(START_AGAIN, restart_line(name)))
     if not verdict.passed and (loss := describe_loss(world, drill)):
         hint = f"{loss} Starting the incident again brings it back, and costs no points."
         return replace(verdict, hint=hint, remedy=(START_AGAIN, restart_line(name)), final=True)

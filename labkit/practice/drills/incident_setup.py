@@ -57,6 +57,8 @@ def start(call: Call) -> None:
         )
     seed = record.seed if record and not call.flags.given("seed") else call.flags["seed"]
     drill = offer.drill(seed, _earlier_variant(name))
+    if call.flags["again"] and drill.names[0] in offer.withdrawn and not is_grading():
+        drill = offer.drill(seed)
     if not is_lab_selected():
         session.say(call, f"This level is left out: {OTHER_ENGINE}.")
         return
@@ -76,6 +78,13 @@ def start(call: Call) -> None:
                 )
     if outcome:
         session.say(call, outcome.strip())
+    if drill.names[0] in offer.withdrawn:
+        session.say(
+            call,
+            f"Your instructor has withdrawn this fault: {offer.withdrawn[drill.names[0]]}",
+            f"To get another, {_how_to_start_again(call, name)}. If you hand in your work on this "
+            "one, your instructor decides its mark.",
+        )
     report = session.describe(call, drill, parent, record.observation)
     question = (
         f"Evidence: {evidence_of(drill).question} Find it before you repair, and record it with "

@@ -101,7 +101,7 @@ def model_explanation(drill: Drill) -> str:
 def worked_variants(offer: Offer) -> list[str]:
     """Return a Markdown section on each variant of an edition, with a seed that selects it."""
     sections = []
-    for name in offer.names:
+    for name in offer.available:
         seed = offer.seed_of(name)
         sections.append(f"### {name} (seed {seed})\n\n{model_explanation(offer.drill(seed))}")
     return sections

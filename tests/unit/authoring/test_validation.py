@@ -55,7 +55,7 @@ def test_a_notebook_with_too_many_points_fails_with_the_checks_that_give_them(cl
 
 
 def test_a_bug_in_a_check_is_named(classroom):
-    replace_text(classroom.exercise / "checks.py", "world.seed", "world.sead")
+    replace_text(classroom.exercise / "checks.py", "world.seed", "world.seed.sead")
     assert validate(classroom) == 1
     assert "✘ reference solution: no mark" in classroom.out
     assert "sead" in classroom.out

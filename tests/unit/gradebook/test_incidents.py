@@ -23,6 +23,7 @@ from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
 from labkit.judging.checks import expect
 from labkit.judging.exercise import Exercise
 from labkit.lesson_labs.incident_records import VariantRecord
+from labkit.practice.drills import variants
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import debrief, drill_of, evidence_of, hint_texts
@@ -96,8 +97,8 @@ def variant_of(seed):
 
 def hand_in(room, student, seed, *, unmet=(), saved=None, receipt=None, answer="", is_old=False):
     """Hand in the right evidence for the `saved` variant, which the incident's output records."""
-    variants = receipt.variants if receipt else {}
-    evidence = evidence_of(drill_of("volumes", seed, variants.get("volumes", saved))).answer
+    packed = receipt.variants if receipt else {}
+    evidence = evidence_of(drill_of("volumes", seed, packed.get("volumes", saved))).answer
     sources = {
         "parameters": f"seed = {seed}",
         "incident-evidence": f"record('evidence', {evidence!r})",
@@ -253,7 +254,15 @@ def test_a_regrade_in_place_never_lowers_a_mark_of_the_release_silently(course):
     grades(course)
     path = Path("grades/grader/ada.json")
     stored = json.loads(path.read_text()) | {"score": 4}
-    added = ("judged_by", "version", "changes", "last_score", "was_reproduced", "review_kinds")
+    added = (
+        "judged_by",
+        "version",
+        "changes",
+        "last_score",
+        "last_cause",
+        "was_reproduced",
+        "review_kinds",
+    )
     for key in ("incidents", "quoted_share", "is_zeroed", *added):
         del stored[key]
     path.write_text(json.dumps(stored))
@@ -272,7 +281,15 @@ def test_a_fall_that_was_decided_with_0_9_0_stays_decided(course):
     work = grades(course)["ada"].work
     path = Path("grades/grader/ada.json")
     stored = json.loads(path.read_text()) | {"earlier_score": 4}
-    for key in ("judged_by", "version", "changes", "last_score", "was_reproduced", "review_kinds"):
+    for key in (
+        "judged_by",
+        "version",
+        "changes",
+        "last_score",
+        "last_cause",
+        "was_reproduced",
+        "review_kinds",
+    ):
         del stored[key]
     path.write_text(json.dumps(stored))
     assert grades()["ada"].review == ["the same files got 4 before; labkit was upgraded from 0.8.0"]
@@ -375,3 +392,15 @@ def test_0_for_the_checks_leaves_the_written_answer_to_be_marked(course):
     grades(course)
     course.labkit("gradebook", "mark", "grades", "ada", 0)
     assert grades()["ada"].unmarked == 1
+
+
+def test_the_students_of_a_withdrawn_variant_are_named_and_undecided(course, monkeypatch):
+    hand_in(course, "ada", MOUNT[0], saved=variant_of(MOUNT[0]), unmet=[OLD_GOAL])
+    hand_in(course, "bo", OWNER[0], saved=variant_of(OWNER[0]))
+    hand_in(course, "cy", MOUNT[1])  # it records no variant
+    monkeypatch.setattr(variants, "read_withdrawn", lambda _: {"volumes-mount-point": "Faulty."})
+    results = grades(course)
+    assert "2 had a withdrawn variant, and need your decision: ada, cy" in course.out
+    assert results["ada"].review == ["had the variant volumes-mount-point, which is withdrawn"]
+    assert [row.is_undecided for row in results.values()] == [True, False, True]
+    assert [row.checks_score for row in results.values()] == [1, 4, 4]

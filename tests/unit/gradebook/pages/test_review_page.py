@@ -28,16 +28,16 @@ def test_cases_without_a_mark_come_first_and_each_leads_to_the_next():
     review = page(case(saved_score=3.0), case(student="bo", status="unreadable"), result())
     assert table(review.find(".//table")) == [
         ["bo", "no mark", "", "a reason"],
-        ["ann", "1.5 of 4", "3", "a reason"],
+        ["ann", "1.5 of 4, undecided", "3", "a reason"],
     ]
-    first, last = review.iter("article")
+    first, last = review.findall(".//main/article")
     assert first.find("nav/a[.='next']").get("href") == f"#{last.get('id')}"
     assert "next" not in texts(last, "nav/a")
 
 
 def test_saved_marks_are_offered_only_if_a_case_has_one():
-    assert "Give the saved marks" in text(page(case(saved_score=0.0), is_served=True))
-    assert "Give the saved marks" not in text(page(case(), is_served=True))
+    assert "Give the saved or earlier marks" in text(page(case(saved_score=0.0), is_served=True))
+    assert "Give the saved or earlier marks" not in text(page(case(), is_served=True))
 
 
 def test_absent_and_decided_students_are_listed_apart_from_the_cases():
@@ -54,10 +54,9 @@ def test_absent_and_decided_students_are_listed_apart_from_the_cases():
 def test_a_case_shows_the_reasons_the_failed_checks_and_the_code():
     shown = article(case(code="x = 1", troubles=[{"cell": 2, "error": "NameError: y"}]))
     assert texts(shown, "ul/li") == ["a reason"]
-    assert table(shown.find("table")) == [
-        ["open <i>", "0 of 2", "<img src=x>", "2"],
-        ["COVERT (hidden)", "0 of 2", "COVERT-EXPECTED", ""],
-    ]
+    results = texts(shown, "div/ul/li")
+    assert "✘ open <i>: 0 of 2 Expected <img src=x> Found 2" in results
+    assert "✘ COVERT (hidden): 0 of 2 Expected COVERT-EXPECTED Found" in results
     for detail in ("cell 2: NameError: y", "x = 1", "Attempt 1 of 1"):
         assert detail in text(shown)
 
