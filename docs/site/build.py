@@ -31,7 +31,7 @@ PAGES = (
     "labkit/toolbox/sample-apps/shop/README.md",
 )
 ASSETS = ("docs/img/*", "notebooks/diagrams/*")
-# MkDocs would make the README the first page, and the samples are stills of these chapters.
+# Zensical would make the README the first page, and the samples are stills of these chapters.
 RELINKED = {
     "](README.md": "](about.md",
     "](../README.md": "](../about.md",
@@ -68,10 +68,10 @@ def add_manual(pages: Pages, url: str) -> None:
 
 def add_home(build: SiteBuild, contents: str) -> None:
     """Add the first page, with the election that was recorded for it."""
-    html = f"<style>{(HERE / 'home.css').read_text('utf-8')}</style>"
+    html = ""
     if run := kept_run(ELECTION, build.runs):
         figures = Figures(build.pages, run, "election", ".", caption=ELECTION_CAPTION)
-        html += "".join(figures.of_widget.values())
+        html = "".join(figures.of_widget.values())
         if not any(
             moments[0].snapshot["layouts"][0]["state"]["election"] for moments in run.views.values()
         ):

@@ -203,7 +203,7 @@ class Verdicts:
             card = replace(
                 card, remarks=remarks, output=run.recording.output, has_failed=has_failed
             )
-        show(card)
+        show(card, {"labkit": {"verdict": card.outcome}})
 
     def report_broken(self, step: Step, reason: str, report: Checklist | None = None) -> None:
         self.state.mark_disturbed()

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import json
+import os
+import re
+import socket
 import subprocess
 import sys
 import threading
 from collections.abc import Iterator
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -39,16 +43,23 @@ Why `last`?
 %lab chaos kill leader
 %lab until ' leader ' -- labkit raft
 
-%lab view layers web"""
+%lab view layers web
+
+import os
+print("This job was not run on", os.uname().nodename, "in", os.getcwd(), os.environ["LOGNAME"])
+print(os.environ["LABKIT_HOME"], os.path.expanduser("~"), *os.listdir("/"))
+print(open("/proc/mounts").read())"""
+USER = "quillfeather"
 
 
 def labkit(folder: Path, line: str) -> None:
-    subprocess.run([sys.executable, "-m", "labkit.cli", *line.split()], cwd=folder, check=True)
+    command = [sys.executable, "-m", "labkit.cli", *line.split()]
+    subprocess.run(command, cwd=folder, env={**os.environ, "LOGNAME": USER}, check=True)
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """The address of the site on a web server."""
+def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The directory of the course and of its site."""
     folder = tmp_path_factory.mktemp("site")
     course = folder / "cs"
     labkit(folder, "course new cs")
@@ -62,10 +73,16 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     document["cells"][5:5] = added  # below the template's explanation
     notebook.write_text(json.dumps(document))
     labkit(course, "course site ../site")
-    handler = partial(SimpleHTTPRequestHandler, directory=folder / "site")
+    return folder
+
+
+@pytest.fixture(scope="module")
+def site(folder: Path) -> Iterator[str]:
+    """The address of the site on a web server, below a sub-path."""
+    handler = partial(SimpleHTTPRequestHandler, directory=folder)
     with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
         threading.Thread(target=server.serve_forever).start()
-        yield f"http://127.0.0.1:{server.server_port}"
+        yield f"http://127.0.0.1:{server.server_port}/site"
         server.shutdown()
 
 
@@ -76,7 +93,7 @@ def page(request: pytest.FixtureRequest, site: str, browser: Any) -> Iterator[An
     problems: list[str] = []
     page.on("pageerror", lambda error: problems.append(str(error)))
     page.on("request", lambda sent: sent.url.startswith(site) or problems.append(sent.url))
-    page.on("response", lambda response: response.ok or problems.append(response.url))
+    page.on("response", lambda response: response.status < 400 or problems.append(response.url))
     page.goto(f"{site}/notebooks/30-first.html")
     yield page
     assert page.evaluate("document.documentElement.scrollWidth") <= request.param
@@ -88,6 +105,35 @@ def view(page: Any, index: int) -> Any:
     element = page.locator("iframe.view").nth(index)
     element.scroll_into_view_if_needed()
     return element.content_frame
+
+
+def test_the_site_has_nothing_of_the_builders_machine(folder: Path) -> None:
+    chapter = (folder / "site/notebooks/30-first.html").read_text()
+    assert re.search(r"was not run on \S+ in /home/student/\S+ student", chapter)
+    mounts = [line.split() for line in Path("/proc/mounts").read_text().splitlines()]
+    own = {USER, socket.gethostname(), str(folder), sys.prefix, "labkit-nb-", "labkit-site-"}
+    own |= {source for source, *_ in mounts if source.startswith("/dev/")}
+    own |= {point for _, point, *_ in mounts if point.startswith(("/mnt/", "/media/", "/home/"))}
+    pages = [*folder.glob("site/**/*.html"), *folder.glob("site/*.json")]
+    for path, name in product(pages, own - {"localhost"}):
+        text = re.sub(r";base64,[\w+/=]+", "", path.read_text())
+        assert not re.search(rf"(?<![^\W_]){re.escape(name)}\b", text), (path, name)
+
+
+def test_the_first_page_plays_a_view(page: Any, site: str) -> None:
+    page.goto(f"{site}/index.html")
+    expect(view(page, 0).get_by_role("button", name="↻ Replay it")).to_be_visible(timeout=60_000)
+
+
+def test_the_404_page_leads_to_the_first_page(folder: Path, site: str, browser: Any) -> None:
+    page = browser.new_page()
+    page.route(
+        "**/gone.html", lambda route: route.fulfill(status=404, path=folder / "site/404.html")
+    )
+    page.goto(f"{site}/notebooks/old/gone.html")
+    page.get_by_role("link", name="Go to the first page").click()
+    expect(page).to_have_url(f"{site}/index.html")
+    page.close()
 
 
 def test_questions_are_answered_by_keyboard_before_the_output_appears(page: Any) -> None:

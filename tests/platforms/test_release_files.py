@@ -45,4 +45,4 @@ def test_the_site_extra_resolves_with_the_lock_file(wheel: Path, short_tmp: Path
     # No test target installs this extra, and a pin can need a newer Python than Debian 12's.
     options = ("--dry-run", "--ignore-installed", "-c", ROOT / "constraints.txt")
     output = run(sys.executable, "-m", "pip", "install", *options, f"{wheel}[site]", cwd=short_tmp)
-    assert re.search(r"^Would install .* mkdocs-\d", output, re.MULTILINE)
+    assert re.search(r"^Would install .* zensical-\d", output, re.MULTILINE)

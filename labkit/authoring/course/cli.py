@@ -380,9 +380,9 @@ def publish(call: Call) -> None:
 
 def site(call: Call) -> int:
     """Run `labkit course site`."""
-    if not find_spec("material") or not find_spec("ipykernel"):
+    if not find_spec("zensical") or not find_spec("ipykernel"):
         hint = "install labkit with its extra [site]; in its clone, run `make .venv/.site`"
-        raise CommandError("cannot build a site without MkDocs Material and ipykernel", hint=hint)
+        raise CommandError("cannot build a site without Zensical and ipykernel", hint=hint)
     from labkit.authoring.course.site.build import build_course_site
 
     whole, out, names = _own_course(), Path(call.args[0]), call.args[1:]

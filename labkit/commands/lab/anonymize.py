@@ -22,9 +22,9 @@ from urllib.parse import unquote
 from labkit.base.paths import LabPaths
 from labkit.commands.lab.report import redact
 
-__all__ = ["Anonymizer"]
+__all__ = ["DIRECTORY", "HOST", "USER", "Anonymizer", "identifying_names"]
 
-_USER, _HOST, _ADDRESS = "[user]", "[host]", "[address]"
+USER, HOST, DIRECTORY, _ADDRESS = "[user]", "[host]", "[directory]", "[address]"
 _IMPERSONAL = ("", "root", "user", "localhost", "/", "/tmp", "/usr", "/var/tmp")  # noqa: S108
 _SERVER_SETTINGS = re.compile(r"(?i)\w+_(proxy|mirrors?|registries|channel|index_url)|DOCKER_HOST")
 _PUBLIC_HOST = re.compile(
@@ -50,10 +50,7 @@ class Anonymizer:
     """A mask for the names of the user and the machine, as they are when it is created."""
 
     def __init__(self) -> None:
-        impersonal = set(_IMPERSONAL)
-        with suppress(OSError):  # a cloud image's user is `ubuntu`, and the report names the system
-            impersonal.add(platform.freedesktop_os_release()["ID"])
-        names = {name: mask for name, mask in _names() if name.lower() not in impersonal}
+        names = dict(identifying_names())
         # A path goes before the user's name in it, and a domain name before its first label.
         self._masks = {name: names[name] for name in sorted(names, key=len, reverse=True)}
         alternatives = "|".join(map(re.escape, self._masks)) or "(?!)"
@@ -61,7 +58,7 @@ class Anonymizer:
 
     def mask(self, text: str) -> str:
         """Return `text` without credentials, names, home directories and addresses."""
-        text = _EMAIL.sub(_USER, redact(_COLOUR.sub("", text)))
+        text = _EMAIL.sub(USER, redact(_COLOUR.sub("", text)))
         for pattern in (_URL_HOST, _DOMAIN):
             text = pattern.sub(_mask_host, text)
         text = _MAC.sub(_ADDRESS, text)
@@ -72,7 +69,7 @@ class Anonymizer:
 
 
 def _mask_host(match: re.Match[str]) -> str:
-    return match[0] if _PUBLIC_HOST.fullmatch(match[0]) else _HOST
+    return match[0] if _PUBLIC_HOST.fullmatch(match[0]) else HOST
 
 
 def _mask_address(match: re.Match[str]) -> str:
@@ -85,30 +82,37 @@ def _mask_address(match: re.Match[str]) -> str:
     return match[0] if is_harmless else _ADDRESS
 
 
+def identifying_names() -> Iterator[tuple[str, str]]:
+    """Return each text that identifies the user or the machine, with its mask."""
+    impersonal = set(_IMPERSONAL)
+    with suppress(OSError):  # a cloud image's user is `ubuntu`, and the report names the system
+        impersonal.add(platform.freedesktop_os_release()["ID"])
+    return ((name, mask) for name, mask in _names() if name.lower() not in impersonal)
+
+
 def _names() -> Iterator[tuple[str, str]]:
-    """Yield each text that identifies the user or the machine, with its mask."""
     directories = [sys.prefix, tempfile.gettempdir(), str(LabPaths.from_environment().own.home)]
     with suppress(OSError):  # the current directory was removed
         directories.append(os.getcwd())
     for directory in directories:
-        yield directory, "[directory]"
-        yield _HOME.sub("~", directory), "[directory]"
+        yield directory, DIRECTORY
+        yield _HOME.sub("~", directory), DIRECTORY
     home = os.path.expanduser("~")
     yield home, "~"
     yield os.path.realpath(home), "~"
     yield "~", "~"
-    yield Path(home).name, _USER
+    yield Path(home).name, USER
     for variable in ("USER", "LOGNAME", "SUDO_USER", "JUPYTERHUB_USER"):
-        yield os.environ.get(variable, ""), _USER
+        yield os.environ.get(variable, ""), USER
     with suppress(KeyError):  # a container's user may have no entry
         account = pwd.getpwuid(os.getuid())
-        yield account.pw_name, _USER
+        yield account.pw_name, USER
         for name in re.findall(r"\w{2,}", account.pw_gecos.partition(",")[0]):
-            yield name, _USER
+            yield name, USER
     hostname = socket.gethostname()
     for name in (hostname, hostname.partition(".")[0]):
-        yield name, _HOST
-        yield name.lower(), _HOST
+        yield name, HOST
+        yield name.lower(), HOST
     for variable in filter(_SERVER_SETTINGS.fullmatch, os.environ):
         for url in os.environ[variable].split(","):
             yield from _names_in_url(url.strip())
@@ -122,4 +126,4 @@ def _names_in_url(url: str) -> Iterator[tuple[str, str]]:
         yield unquote(credential), "[redacted]"
     host = re.match(r"[A-Za-z][\w.-]*", server)
     if host and not _PUBLIC_HOST.fullmatch(host[0]):
-        yield host[0], _HOST
+        yield host[0], HOST

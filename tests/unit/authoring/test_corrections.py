@@ -240,9 +240,16 @@ def test_an_undecided_mark_is_undecided_in_every_table(room):
     assert "bo 4 of 5, undecided" in text(parse(Path("grades/review.html").read_text()))
     room.labkit("gradebook", "report", "grades")
     assert "bo,,?,0" in Path("class-report.term.csv").read_text()
-    Path("sheet.csv").write_text("student,grade\nada,\nbo,\ncy,\n")
-    room.labkit("gradebook", "fill", "grades", "sheet.csv", "--column", "grade")
-    assert [row["grade"] for row in rows(Path("grades/sheet.filled.csv"))] == ["5", "", "5"]
+    students = "".join(f"{name},{number},,{name},A,\n" for number, name in enumerate(grades(), 1))
+    Path("sheet.csv").write_text(
+        f"Student,ID,SIS User ID,SIS Login ID,Section,Sum (7)\nPoints Possible,,,,,5\n{students}"
+    )
+    assert room.labkit("gradebook", "fill", "grades", "sheet.csv") == 0, room.err
+    assert [row["Sum (7)"] for row in rows(Path("grades/sheet.filled.csv"))[1:]] == [
+        "5.00",
+        "",
+        "5.00",
+    ]
     room.labkit("gradebook", "mark", "grades", "bo")
     assert "undecided" not in Path("grades/grades.csv").read_text()
 

@@ -1,15 +1,22 @@
 """`labkit course site`, as far as it needs no lab. tests/browser/test_site.py runs a chapter."""
 
 import json
+import os
+import re
+import socket
 from html.parser import HTMLParser
 from pathlib import Path
 
 import pytest
 
 from labkit.authoring.course.cli import main
+from labkit.authoring.course.site import privacy
+from labkit.authoring.course.site.chapter import ChapterText
 from labkit.authoring.course.site.outputs import output_html
+from labkit.authoring.course.site.pages import Pages
+from labkit.authoring.course.site.privacy import MachineMask
 from labkit.authoring.course.site.route import cells_of_parts
-from labkit.authoring.course.site.run import Run, keep_run, kept_run
+from labkit.authoring.course.site.run import Moment, Run, keep_run, kept_run
 from labkit.base.errors import Conflict, LabkitError
 from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.course_directory import builtin_course
@@ -23,6 +30,7 @@ title = "Ports <b> & pipes"
 page = "welcome.md"
 [[weeks]]
 date = 2020-01-06
+due = 2020-01-12
 chapters = ["30-first"]
 [[weeks]]
 date = 2999-01-07
@@ -69,7 +77,7 @@ def test_the_site_has_only_what_is_published(own_course):
     chapter = text_of((OUT / "notebooks/30-first.html").read_text())
     assert "was not run for this site" in chapter
     assert "labkit lab https://example.org/cs.git" in chapter
-    everything = "".join(pages.values()) + (OUT / "search/search_index.json").read_text()
+    everything = "".join(pages.values()) + (OUT / "search.json").read_text()
     assert "hedgehog" not in everything
     assert "walrus" not in everything.lower()
     assert not [*OUT.rglob("*.ipynb"), *OUT.rglob("*.py")]
@@ -78,6 +86,87 @@ def test_the_site_has_only_what_is_published(own_course):
     solved = set(map(source_of, read_document(Path("exercises/30-first/solution.ipynb"))["cells"]))
     assert solved - given
     assert not [answer for answer in solved - given if answer in exercise]
+
+
+def test_the_first_page_has_the_dates_and_says_how_to_begin(own_course):
+    course(f"site {OUT} --no-run --url https://example.org/cs.git")
+    home = text_of((OUT / "index.html").read_text())
+    for text in ("From 2020-01-06 · due 2020-01-12 23:59", "From 2999-01-07", "Exercise: 30-first"):
+        assert text in home
+    assert "labkit lab https://example.org/cs.git" in home
+
+
+def test_no_page_depends_on_the_sites_address(own_course):
+    course(f"site {OUT} --no-run")
+    for page in OUT.rglob("*.html"):
+        assert not re.findall(r'(?:href|src)="/[^"]*', page.read_text()), page
+
+
+def test_no_paragraph_of_the_author_is_dropped(own_course):
+    add_text("**How to work.** In pairs.\n\n**Other engines.** Podman will do.")
+    course(f"site {OUT} --no-run")
+    chapter = text_of((OUT / "notebooks/30-first.html").read_text())
+    assert "How to work. In pairs." in chapter
+    assert "Podman will do." in chapter
+
+
+def test_the_repair_is_folded_away_with_the_answer_to_a_diagnosis(own_course):
+    cells = [
+        ("markdown", "### Diagnose: it has stopped"),
+        ("code", "#| name: look\n#| gap: logs web\n%docker logs web"),
+        ("code", "%docker start web"),
+        ("markdown", "## Summary"),
+    ]
+    document = json.loads(CHAPTER.read_text())
+    for number, (kind, source) in enumerate(cells):
+        cell = {"cell_type": kind, "id": f"added-{number}", "metadata": {}, "source": source}
+        document["cells"].append(cell)
+    pages = Pages(Path("pages"))
+    markdown = ChapterText(pages, read_lesson("30", document), None).markdown(document["cells"])
+    pages.add_page("index.md", markdown)
+    html = (pages.convert("CS", ["index.md"])[0] / "index.html").read_text()
+    folded, _, rest = html.rpartition('<details class="answer">')[2].partition("</details>")
+    assert "docker start web" in text_of(folded)
+    assert "Summary" in rest
+
+
+MOUNTS = r"""/dev/mapper/adas--vg-root / ext4 rw 0 0
+tmpfs /run/user/52341 tmpfs rw 0 0
+proc /proc proc rw 0 0
+nas.cs.example:/photos /mnt/holiday\040photos/2026 nfs4 rw,addr=10.1.2.3 0 0
+"""
+
+
+@pytest.fixture
+def machine(tmp_path, monkeypatch):
+    """Pretend to be the machine adas-laptop."""
+    (tmp_path / "mounts").write_text(MOUNTS)
+    monkeypatch.setattr(privacy, "_MOUNTS", tmp_path / "mounts")
+    monkeypatch.setattr(socket, "gethostname", lambda: "adas-laptop")
+    monkeypatch.setattr(os, "getuid", lambda: 52341)
+    monkeypatch.setattr(os, "listdir", lambda _: ["bin", "etc", "thesis", "usr"])
+    monkeypatch.setenv("HOME", "/home/aquill")
+
+
+def test_a_run_has_nothing_of_the_machine(machine):
+    text = (
+        f"{MOUNTS}/mnt/holiday photos/20…\n\x1b[1madas-laptop\x1b[0m uid=52341(aquill)\n"
+        "/home/aquill/.docker /srv/cs340/notebooks\nbin  thesis\netc  usr\n"
+    )
+    snapshot = {"class": "a:B", "text": text, "uid": 52341, "/run/user/52341": {}}
+    run = Run(
+        "", {"a": [{"text": text}]}, {"a": [text]}, {"v": [Moment("a", snapshot, [(0, snapshot)])]}
+    )
+    masked = MachineMask("", [Path("/srv/cs340")]).run(run)
+    for word in ("adas", "aquill", "52341", "nas.cs", "holiday", "10.1.2.3", "cs340", "thesis"):
+        assert word not in repr(masked)
+    assert "proc /proc proc rw" in masked.outputs["a"][0]["text"]
+    assert "/home/student/.docker" in masked.outputs["a"][0]["text"]
+
+
+def test_the_chapters_own_words_and_its_pictures_are_not_masked(machine):
+    text = "adas-laptop, aquills, data:image/png;base64,AA/aquill+AA"
+    assert MachineMask("docker run --name adas-laptop").text(text) == text
 
 
 def test_a_new_build_removes_its_own_old_pages_and_no_file_of_the_user(own_course):

@@ -8,17 +8,17 @@ import tempfile
 import time
 from collections.abc import Callable, Container, Iterator
 from contextlib import contextmanager
-from html import escape
 from pathlib import Path
 
 from labkit.authoring.course.publish import write_preview
 from labkit.authoring.course.site.course_pages import CoursePages
+from labkit.authoring.course.site.home import home_page
 from labkit.authoring.course.site.pages import HOME, Menu, Pages
 from labkit.authoring.course.site.recorder import record_notebook
 from labkit.authoring.course.site.run import keep_run
 from labkit.base.errors import CommandError, Conflict, LabkitError
 from labkit.base.stored_file import replace_file
-from labkit.base.text_files import read_settings, read_text
+from labkit.base.text_files import read_settings
 from labkit.base.written_files import WrittenFiles, content_hash
 from labkit.coursefiles.course_config import Course, load_course
 from labkit.coursefiles.course_directory import SOURCE
@@ -38,7 +38,7 @@ class SiteBuild:
     def __init__(
         self, course: Course, scratch: Path, runs: Path, say: Callable[[str], None]
     ) -> None:
-        self._scratch, self._say = scratch, say
+        self._say = say
         self._copy = write_preview(course, scratch / "course").folder
         self.course = load_course(self._copy / SOURCE)
         self.runs = runs
@@ -71,8 +71,8 @@ class SiteBuild:
 
     def write(self, title: str, menu: Menu, out: Path) -> None:
         """Convert the pages, and bring `out` up to date. Raises Conflict for a user's file."""
-        site = self._scratch / "site"
-        self.problems += self.pages.convert(title, menu, site)
+        site, dead_links = self.pages.convert(title, menu)
+        self.problems += dead_links
         paths = sorted(path for path in site.rglob("*") if path.is_file())
         files = {path.relative_to(site).as_posix(): path for path in paths}
         record = out / _RECORD
@@ -119,8 +119,8 @@ def build_course_site(
         setup += f"\n\n```sh\nlabkit lab {shlex.quote(url or 'URL')}\n```"
         pages = CoursePages(build.pages, build.course, build.runs, setup)
         menu = pages.add()
-        welcome = read_text(build.course.page) if build.course.page else ""
-        home = [f"# {escape(course.title)}", welcome, "## Chapters", pages.contents()]
-        build.pages.add_page(HOME, "\n\n".join(home))
+        build.pages.add_page(HOME, home_page(build.course, pages, setup))
+        if not pages.has_view:
+            say("The first page has no picture, because no chapter that was run opens a view.")
         build.write(course.title, [{"Home": HOME}, *menu], out)
     return build.problems

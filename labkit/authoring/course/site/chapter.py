@@ -36,9 +36,7 @@ _ACT_BELOW = (
     "Act in the view below it, which then plays a recording.</p>"
 )
 _NO_TERMINAL = '<p class="aside">In the lab, a terminal opens here. It was not recorded.</p>'
-_NOTEBOOK_ONLY = re.compile(
-    r"^\*\*(?:Other engines|How to work)\.\*\* .+?(?:\n\n|\Z)", re.MULTILINE | re.DOTALL
-)
+_HEADING = re.compile(r"(?m)^#{1,3} ")
 _LATER_HEADING = re.compile(r"\n(?=#{2,} )")
 _PREDICTION_NOTES = {
     "open": "Predict first, and then see what happened.",
@@ -69,28 +67,41 @@ class ChapterText:
         self._embed = pages.embed
         self._lesson = lesson
         self._run = run or Run("")
-        self._figures = Figures(pages, self._run, lesson.number, "notebooks", lesson.steps)
+        self.figures = Figures(pages, self._run, lesson.number, "notebooks", lesson.steps)
         self._steps = {step.id: step for step in lesson.steps}
         self._asked = {step.question_id: step for step in lesson.steps if step.question}
         self._parts = {part.id: part for part in lesson.parts}
 
     def markdown(self, cells: Sequence[Cell]) -> str:
-        """Return these cells. What answers a question or fills a gap is folded away."""
+        """Return these cells. What answers a question or fills a gap is folded away.
+
+        The answer to a diagnosis lasts until the next heading, because the repair gives it away.
+        """
         blocks: list[str] = []
-        is_folded = False
+        is_folded = is_in_diagnosis = False
         for cell in cells:
             if is_folded and not self._is_answer(cell):
                 blocks.append(self._embed("</details>"))
                 is_folded = False
+            if is_in_diagnosis and self._begins_section(cell):
+                blocks.append(self._embed("</details>"))
+                is_in_diagnosis = False
             step = self._steps.get(cell.get("id", ""))
             if step is None:
                 blocks += self._other_cell(cell)
+                continue
+            blocks += self._step(step)
+            if step.gap and step.is_diagnosis and not is_in_diagnosis:
+                is_in_diagnosis = True
             else:
-                blocks += self._step(step)
                 is_folded = bool(self._fold_title(step))
-        if is_folded:
-            blocks.append(self._embed("</details>"))
+        blocks += [self._embed("</details>")] * (is_folded + is_in_diagnosis)
         return "\n\n".join(blocks)
+
+    def _begins_section(self, cell: Cell) -> bool:
+        if cell["cell_type"] == "markdown":
+            return not self._is_answer(cell) and bool(_HEADING.search(source_of(cell)))
+        return cell.get("id") in self._parts
 
     def _is_answer(self, cell: Cell) -> bool:
         """Return whether a cell may name the result of the step above it."""
@@ -100,7 +111,7 @@ class ChapterText:
     def _other_cell(self, cell: Cell) -> list[str]:
         cell_id = cell.get("id", "")
         if cell["cell_type"] == "markdown":
-            text = _NOTEBOOK_ONLY.sub("", source_with_pictures(cell))
+            text = source_with_pictures(cell)
             if "try-in-lab" not in _tags(cell):
                 return [text]
             invitation, *next_section = _LATER_HEADING.split(text, maxsplit=1)
@@ -131,12 +142,12 @@ class ChapterText:
     def _fold_title(self, step: Step) -> str:
         if step.gap:
             return "You can type only in the lab. Think of your answer, then show ours"
-        if step.question or (step.actions and step.id in self._figures.after_cell):
+        if step.question or (step.actions and step.id in self.figures.after_cell):
             return "Show what happened"
         return ""
 
     def _step(self, step: Step) -> list[str]:
-        figure = self._figures.after_cell.get(step.id, "")
+        figure = self.figures.after_cell.get(step.id, "")
         blocks = [code_block(step.shown)]
         if step.actions and figure:  # it opens before the action, so it gives nothing away
             blocks.insert(0, self._embed(_ACT_BELOW))
@@ -161,7 +172,7 @@ class ChapterText:
                 break
             widget = data.get(WIDGET, {}).get("model_id", "")
             if not _outcome_in(output):
-                blocks.append(self._figures.of_widget.get(widget) or output_html(output))
+                blocks.append(self.figures.of_widget.get(widget) or output_html(output))
         return [self._embed(html) for html in blocks if html]
 
     def _verdicts(self, step: Step) -> str:

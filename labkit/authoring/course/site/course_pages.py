@@ -9,15 +9,17 @@ from pathlib import Path
 from urllib.parse import quote
 
 from labkit.authoring.course.site.chapter import RUN_IT, Cell, ChapterText, code_block
+from labkit.authoring.course.site.figures import Sample
 from labkit.authoring.course.site.pages import Menu, Pages
 from labkit.authoring.course.site.route import cells_of_parts
 from labkit.authoring.course.site.run import Run, kept_run
 from labkit.base.text_files import read_text
-from labkit.coursefiles.course_config import Course
+from labkit.coursefiles.course_config import Course, Section
 from labkit.coursefiles.links import AGENTS, links_in, supporting_files
 from labkit.coursefiles.markup import is_on_route, read_marks, source_of
 from labkit.coursefiles.notebook_file import read_document
 from labkit.coursefiles.pictures import source_with_pictures
+from labkit.coursefiles.schedule import week_dates
 from labkit.outline.index import Chapter, exercise_title, lesson_of
 from labkit.outline.navigation import Navigation
 
@@ -54,6 +56,7 @@ class CoursePages:
         routes = [route for route in course.routes.values() if route.is_default and route.parts]
         self._route = routes[0] if routes else None
         self._on_route = list(self._route.chapters) if self._route else []
+        self._samples: list[tuple[Sample, Chapter]] = []
 
     def add(self) -> Menu:
         """Add all pages, and return their menu."""
@@ -84,13 +87,51 @@ class CoursePages:
             lines.append("")
         return "\n".join(lines)
 
+    @property
+    def has_view(self) -> bool:
+        """Whether a page that was added has a recorded view."""
+        return bool(self._samples)
+
+    def opening_view(self) -> str:
+        """Return Markdown with the recorded view that best opens the site, or "" if none does."""
+        if not self._samples:
+            return ""
+        sample, chapter = max(self._samples, key=lambda pair: pair[0].rank)
+        return self._pages.embed(sample.frame(self._pages, f"A recording from {chapter.title}"))
+
+    def first_page(self) -> str:
+        """Return the address of the page on which a reader begins."""
+        if self._on_route:
+            return quote(self._route_page(self._on_route[0]))
+        return quote(_page_of(next(iter(self._chapters.values()))))
+
+    def schedule(self) -> str:
+        """Return each week with its dates as Markdown. One that is not released has no links."""
+        lines = []
+        for week in self._course.sections:
+            dates = week_dates(self._course, week)
+            links = [(c.title, _page_of(c)) for c in self._chapters_of(week)]
+            links += [(f"Exercise: {exercise_title(f)}", _exercise_page(f)) for f in week.exercises]
+            times = [f"From {dates.release_text}"] if dates.release else []
+            times += [f"due {dates.due_text}"] if dates.due else []
+            lines += [f"### {escape(week.title)}", ""]
+            if times:
+                lines += [escape(" · ".join(times)), "{ .aside }", ""]
+            lines += [escape(week.about), ""]
+            lines += [f"- [{escape(text)}]({quote(page)})" for text, page in links]
+            lines.append("")
+        return "\n".join(lines)
+
+    def _chapters_of(self, section: Section) -> list[Chapter]:
+        return [c for c in self._chapters.values() if c.notebook in section.chapters]
+
     def _sections(self) -> dict[str, list[tuple[str, str]]]:
         """Return the titles and pages of each section's chapters, and of exercises without one."""
         sections: dict[str, list[tuple[str, str]]] = {}
         chapters = self._chapters.values()
         after_chapters = {chapter.exercise for chapter in chapters}
         for section in self._course.sections:
-            links = [(c.title, _page_of(c)) for c in chapters if c.notebook in section.chapters]
+            links = [(c.title, _page_of(c)) for c in self._chapters_of(section)]
             others = [folder for folder in section.exercises if folder not in after_chapters]
             links += [(exercise_title(folder), _exercise_page(folder)) for folder in others]
             if links:
@@ -100,6 +141,7 @@ class CoursePages:
     def _add_chapter(self, chapter: Chapter) -> None:
         run = kept_run(chapter.notebook, self._runs)
         text = ChapterText(self._pages, lesson_of(chapter), run)
+        self._samples += [(sample, chapter) for sample in text.figures.samples]
         document = read_marks(read_document(chapter.notebook))
         whole = self._navigation.without_other_routes(document)
         cells = self._navigation.add_to(chapter.number, whole)["cells"]

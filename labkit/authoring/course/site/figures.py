@@ -6,6 +6,7 @@ import pkgutil
 import posixpath
 import re
 from collections.abc import Sequence
+from dataclasses import dataclass
 from html import escape
 from itertools import pairwise
 
@@ -16,11 +17,33 @@ from labkit.coursefiles.action_marks import matches
 from labkit.outline.lesson import Step
 from labkit.views.common.page import Scene, recording_page
 
-__all__ = ["Figures"]
+__all__ = ["Figures", "Sample"]
 
 _MAX_DELAY_MS = 1000
+_OPENING = "views/opening.html"
 _ACTIONS_BELOW = "The buttons that change the lab appear further down, at the steps that use them."
 _NO_ACTIONS = "The buttons that change the lab are left out."
+
+
+@dataclass(frozen=True)
+class Sample:
+    """A scene that could open the site. `module` is the code of its view."""
+
+    module: str
+    scene: Scene
+    is_answer: bool
+    """Whether it shows the result of a question or of a task."""
+
+    @property
+    def rank(self) -> tuple[bool, bool, bool]:
+        """Prefer a scene that moves, and one that gives nothing away."""
+        return self.scene.start is not None, not self.is_answer, bool(self.scene.messages)
+
+    def frame(self, pages: Pages, caption: str) -> str:
+        """Return HTML for the site's first page, where site.js plays the scene."""
+        scene = self.scene._replace(caption=caption, waits=self.scene.start is not None, actions=())
+        pages.add_text(_OPENING, recording_page("A recorded view", self.module, [scene]))
+        return _frame(_OPENING, 0, scene)
 
 
 class Figures:
@@ -39,6 +62,7 @@ class Figures:
         """Each view as its cell opened it."""
         self.after_cell: dict[str, str] = {}
         """The docked view, for each later cell that changed it."""
+        self.samples: list[Sample] = []
         steps_by_id = {step.id: step for step in steps}
         about_actions = _ACTIONS_BELOW if any(step.actions for step in steps) else _NO_ACTIONS
         for number, (widget, moments) in enumerate(run.views.items(), 1):
@@ -47,7 +71,7 @@ class Figures:
             view_class = pkgutil.resolve_name(moments[0].snapshot["class"])
             has_actions = moments[0].snapshot["layouts"][-1]["state"].get("actions")
             opening = f"{caption} {about_actions}" if has_actions and steps else caption
-            scenes = [Scene(moments[0].snapshot, opening)]
+            scenes, answers = [Scene(moments[0].snapshot, opening)], set()
             for before, moment in pairwise(moments):
                 step = steps_by_id.get(moment.cell)
                 if moment.cell == before.cell:  # the view, left to itself
@@ -55,8 +79,12 @@ class Figures:
                     scenes[0] = Scene(moment.snapshot, opening, start, messages, waits=True)
                 elif scene := _scene(before, moment, step, run.commands.get(moment.cell, [])):
                     self.after_cell[moment.cell] = _frame(address, len(scenes), scene)
+                    if step and (step.question or step.gap):
+                        answers.add(len(scenes))
                     scenes.append(scene)
             self.of_widget[widget] = _frame(address, 0, scenes[0])
+            for index, scene in enumerate(scenes):
+                self.samples.append(Sample(str(view_class._esm), scene, index in answers))
             pages.add_text(path, recording_page("A recorded view", str(view_class._esm), scenes))
 
 

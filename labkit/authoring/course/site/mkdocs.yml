@@ -1,10 +1,10 @@
-# pages.py adds the name, the menu and the directories.
+# Zensical reads MkDocs' format. pages.py adds the name, the menu and the directories.
 use_directory_urls: false
 validation:
   anchors: warn
 
 theme:
-  name: material
+  variant: classic
   font: false  # The site loads nothing from other hosts, so it works in a room without internet.
   icon: {logo: material/flask-outline}
   features: [navigation.footer, navigation.tabs, search.highlight, toc.integrate]

@@ -12,6 +12,7 @@ from labkit.views.common.style import CSS
 
 __all__ = ["output_html"]
 
+_PHONE_COLUMNS, _MAX_LINES = 35, 18
 _LAB_LINK = re.compile(r"<a href='[^']*'[^>]*>(.*?)</a>")
 # The page came from a container. It may load nothing, and the sandbox stops its scripts and links.
 _PAGE_HEAD = (
@@ -34,7 +35,9 @@ def output_html(output: JsonDict) -> str:
     elif "text/html" in data:
         html = data["text/html"].replace(f"<style>{CSS}</style>", "")  # the site has it once
     else:
-        html = f"<pre>{text}</pre>" if text else ""
+        may_scroll = text.count("\n") + len(text) // _PHONE_COLUMNS > _MAX_LINES
+        focus = ' tabindex="0"' if may_scroll else ""  # so that the keyboard can scroll it
+        html = f"<pre{focus}>{text}</pre>" if text else ""
     if "page" in output:
         html = _LAB_LINK.sub(r"\1", html) + _opened_page(output["page"])
     return html and f'<div class="output" data-search-exclude>{html}</div>'

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any
 
 from labkit.authoring.course.kernel import Kernel
+from labkit.authoring.course.site.privacy import MachineMask
 from labkit.authoring.course.site.run import Moment, Run, has_changed
-from labkit.authoring.course.walkthrough import is_broken
 from labkit.base.cell_phase import DISPLAY_PREFIX
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
@@ -48,6 +48,8 @@ def record_notebook(document: Mapping[str, Any], folder: Path) -> Run:
         environment.pop("KUBECONFIG", None)
         environment.pop("DOCKER_CONTEXT", None)
         environment["DOCKER_CONFIG"] = str(Path(environment["LABKIT_HOME"]).with_name("docker"))
+        chapter = "\n".join(map(source_of, document["cells"]))
+        mask = MachineMask(chapter, [folder.parents[1], Path(environment["LABKIT_HOME"]).parent])
         try:
             kernel = Kernel(folder, environment)
         except RuntimeError as error:  # jupyter_client's report of a kernel that died or is silent
@@ -58,7 +60,7 @@ def record_notebook(document: Mapping[str, Any], folder: Path) -> Run:
                 if cell["cell_type"] == "code":
                     recorder.record_cell(cell)
             recorder.finish()
-    return recorder.run
+    return mask.run(recorder.run)
 
 
 class _Recorder:
@@ -80,7 +82,9 @@ class _Recorder:
         outputs = self._execute(cell_id, source)
         text = "\n".join(o.get("text") or o.get("data", {}).get("text/plain", "") for o in outputs)
         may_raise = "raises-exception" in cell.get("metadata", {}).get("tags", ())
-        if is_broken(text) or (any("is_error" in o for o in outputs) and not may_raise):
+        records = [output.get("metadata", {}).get("labkit", {}) for output in outputs]
+        is_unmet = any(record.get("verdict", "met") != "met" for record in records)
+        if is_unmet or (any("is_error" in o for o in outputs) and not may_raise):
             raise CommandError(f"this cell failed:\n{source}\n{without_colours(text)[-1500:]}")
         self.run.outputs[cell_id] = outputs
         if source.startswith(("%%ask", "%%why")):

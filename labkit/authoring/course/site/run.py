@@ -16,6 +16,9 @@ from labkit.coursefiles.notebook_file import read_document
 
 __all__ = ["Moment", "Run", "has_changed", "keep_run", "kept_run"]
 
+_FORMAT = "2"
+"""Runs of the first format have the names of the machine that made them."""
+
 
 @dataclass(frozen=True, slots=True)
 class Moment:
@@ -55,7 +58,7 @@ def _code_digest(notebook: Path) -> str:
     cells = read_document(notebook)["cells"]
     code = [[cell.get("id"), source_of(cell)] for cell in cells if cell["cell_type"] == "code"]
     checks = notebook.with_suffix(".checks.py")
-    code.append([__version__, checks.read_text("utf-8") if checks.exists() else ""])
+    code.append([__version__, _FORMAT, checks.read_text("utf-8") if checks.exists() else ""])
     return hashlib.sha256(json.dumps(code).encode()).hexdigest()
 
 

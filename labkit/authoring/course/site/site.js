@@ -41,6 +41,16 @@ function linkToResult(action) {
   });
 }
 
+// The first page's view plays by itself, once its frame has reported that it is ready.
+function playOnce(frame) {
+  const play = ({ source }) => {
+    if (source !== frame.contentWindow) return;
+    removeEventListener("message", play);
+    frame.contentWindow.postMessage({ play: true }, "*");
+  };
+  addEventListener("message", play);
+}
+
 const views = /** @type {HTMLIFrameElement[]} */ (all("iframe.view"));
 addEventListener("message", ({ source, data }) => {
   for (const frame of views)
@@ -50,3 +60,4 @@ addEventListener("message", ({ source, data }) => {
 for (const frame of views) frame.contentWindow?.postMessage({}, "*");
 all("[data-question]").forEach(drawQuestion);
 all(".action").forEach(linkToResult);
+if (!matchMedia("(prefers-reduced-motion: reduce)").matches) all(".hero iframe.view").forEach(playOnce);
