@@ -53,7 +53,8 @@ def test_only_work_without_a_record_is_listed_for_a_newer_goal(own_lab, tmp_path
     handed_in = tmp_path / "in"
     handed_in.mkdir()
     (handed_in / "recorded.ipynb").write_text(path.read_text())
-    (handed_in / "released.ipynb").write_text(path.read_text().replace('"variants"', '"other"'))
+    unrecorded = path.read_text().replace('"variants"', '"other"').replace('"judged_by"', '"more"')
+    (handed_in / "released.ipynb").write_text(unrecorded)
     paths = ["--submissions", str(handed_in), "--out", str(tmp_path / "grades")]
     assert grade_cli.main([str(ROOT / "exercises" / NAME), *paths]) == 0
     recorded, released = sorted(
