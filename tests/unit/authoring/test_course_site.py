@@ -151,7 +151,7 @@ def machine(tmp_path, monkeypatch):
 def test_a_run_has_nothing_of_the_machine(machine):
     text = (
         f"{MOUNTS}/mnt/holiday photos/20…\n\x1b[1madas-laptop\x1b[0m uid=52341(aquill)\n"
-        "/home/aquill/.docker /srv/cs340/notebooks\nbin  thesis\netc  usr\n"
+        "/home/aquill/.docker /srv/cs340/notebooks /var/lib/thesis, /run\nbin  thesis\netc  usr\n"
     )
     snapshot = {"class": "a:B", "text": text, "uid": 52341, "/run/user/52341": {}}
     run = Run(

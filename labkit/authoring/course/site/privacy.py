@@ -31,7 +31,8 @@ _STANDARD_ROOT = {
     *("media", "mnt", "opt", "proc", "root", "run", "sbin", "srv", "sys", "tmp", "usr", "var"),
 }
 _STANDARD_MOUNT = re.compile(
-    r"/(proc|sys|dev)(/.*)?|/boot/efi|/etc/(hosts|hostname|resolv\.conf)|/run/(lock|netns)"
+    r"/(proc|sys|dev)(/.*)?|/boot/efi|/etc/(hosts|hostname|resolv\.conf)"
+    r"|/run/(lock|netns|secrets|docker.*)"
     r"|/usr/local|/var/(lib(/docker|/kubelet)?|log|tmp)"
 )
 _SHARED_WITH_LAB = ("/etc/", "/run/", "/usr/", "/var/")
@@ -65,8 +66,12 @@ class MachineMask:
         names |= dict.fromkeys(map(str, self._ids), str(_FIRST_USER_ID))
         names.pop("~", None)
         self._names = {n: mask for n, mask in names.items() if not re.search(_word(n), chapter)}
-        longest_first = sorted(self._names, key=len, reverse=True)
-        self._pattern = re.compile("|".join([_BASE64, *map(_word, longest_first)]))
+        patterns = [_BASE64, *map(_word, sorted(self._names, key=len, reverse=True))]
+        for path, mask in _shared_directories():
+            if path not in self._names and path not in chapter:
+                self._names[path] = mask
+                patterns.append(rf"{_word(path)}(?![/.-])")  # a path below it is a container's
+        self._pattern = re.compile("|".join(patterns))
         self._root: set[str] = set()
         with suppress(OSError):
             self._root = {name for name in os.listdir("/") if not name.startswith(".")}
@@ -141,6 +146,15 @@ def _mounts() -> Iterator[tuple[str, str]]:
             for path in (spelling, *map(str, parents)):  # a view may cut a long path short
                 if not _is_standard(path):
                     yield path, f"/mnt/disk{number}"
+
+
+def _shared_directories() -> Iterator[tuple[str, str]]:
+    """Yield the directories that the lab's host mounts, whose names show what is installed."""
+    for parent in ("/run", "/var/lib"):
+        with suppress(OSError):
+            for number, name in enumerate(sorted(os.listdir(parent)), 1):
+                if not _is_standard(f"{parent}/{name}"):
+                    yield f"{parent}/{name}", f"{parent}/dir{number}"
 
 
 def _search_domains() -> list[str]:
