@@ -170,7 +170,7 @@ class Box:
         self._call("map_ids", uid=uid, gid=gid)
 
     def cgroup(
-        self, *, memory: str | None = None, pids: int | None = None, cpus: float | None = None
+        self, *, memory: str | int | None = None, pids: int | None = None, cpus: float | None = None
     ) -> None:
         """Put the box into a cgroup of its own with these limits (cgroups(7)).
 
@@ -178,7 +178,7 @@ class Box:
         """
         limits: dict[str, Any] = {}
         if memory is not None:
-            size = limits["memory_bytes"] = parse_bytes(memory)
+            size = limits["memory_bytes"] = parse_bytes(str(memory))
             if 0 < size < _MIN_MEMORY_BYTES:
                 raise InvalidParameter(
                     f"a memory limit of {size} bytes would kill box {self.name}: the minimum is 1m",

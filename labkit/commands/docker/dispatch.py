@@ -262,7 +262,9 @@ def _validators(command: Command) -> Validators:
         from labkit.commands.docker.options.service import VALIDATORS as SERVICE_VALIDATORS
 
         return SERVICE_VALIDATORS
-    if not command.path.startswith(("container run", "container create", "container exec")):
+    if not command.path.startswith(
+        ("container run", "container create", "container exec", "container update")
+    ):
         return {}
     from labkit.commands.docker.options.validators import VALIDATORS
 
