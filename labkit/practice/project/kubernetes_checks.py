@@ -124,7 +124,7 @@ def expect_drained(requests: list[tuple[int, str]]) -> Verdict:
     failed = [second for second, result in requests if result == "failed"]
     return expect(
         has_hook and "failed" not in early,
-        expected="answers for 5 s",
+        expected=f"answers for more than {_DRAIN_S} s",
         found=f"{len(failed)} of {len(requests)} requests failed, the first after "
         f"{max(0, min(failed, default=0))} s",
         hint="Nodes learn late that a Pod is going. A preStop hook that sleeps for 5 seconds, "
