@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, SystemFailure
@@ -35,15 +35,21 @@ class Disturber:
                     self._docker.read("POST", f"/containers/{container}/{action}", query=query)
 
     @contextmanager
-    def trial_container(self, image: str) -> Iterator[str]:
+    def trial_container(
+        self, image: str, *, env: Sequence[str] = (), user: str = "", **host_config: object
+    ) -> Iterator[str]:
         """Yield the ID of a new, idle container of an image, without a network, for `world.exec`.
 
-        It is removed after the block, or removes itself if the check is killed. Raises Missing.
+        `host_config` has fields of Docker's HostConfig, such as `CapDrop=["ALL"]`. The container
+        is removed after the block, or removes itself if the check is killed. Raises Missing.
         """
         body = {
             "Image": image,
             "Entrypoint": ["sleep", str(_TRIAL_S)],
-            "HostConfig": {"AutoRemove": True, "NetworkMode": "none"},
+            "Env": list(env),
+            "User": user,
+            "Healthcheck": {"Test": ["NONE"]},
+            "HostConfig": {"AutoRemove": True, "NetworkMode": "none", **host_config},
         }
         container = self._docker.post("/containers/create", body)["Id"]
         try:

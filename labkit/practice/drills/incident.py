@@ -55,6 +55,13 @@ _EVIDENCE_IS_GONE = (
     "If your repair or a break has removed the value, press “{button}”, or run `{line}`. Then read "
     "the value, and run your repair again."
 )
+_SURROUNDINGS = (
+    r"(.+),",  # a line of JSON
+    r"\[(.+)\]",  # a list in a Go template
+    r"(?:- )?[a-z_][\w./-]*(?:=|\"?: )(.+)",  # a variable, a label or a field
+    r"(?:[a-z]+(?:\.[a-z0-9.]+)?)?/([^/]+)",  # an object after its kind, or a container's name
+    r"(\d+)/(?:tcp|udp)",
+)
 _QUOTES = "\"'`“”‘’"
 
 
@@ -83,18 +90,25 @@ def evidence_of(drill: Drill) -> Evidence:
     return Evidence(*map(drill.fill, drill.variant.evidence))
 
 
-def judge_repair(world: World, name: str) -> Verdict:
-    """Return whether every requirement of the student's variant holds, also after a disturbance."""
+def judge_repair(
+    world: World, name: str, *, also: Callable[[App], Verdict] | None = None
+) -> Verdict:
+    """Return whether every requirement of the student's variant holds, also after a disturbance.
+
+    All editions share an incident's goals, so a stricter edition passes its own test as `also`.
+    """
     drill = _drill_in(world, name)
     if not _has_begun(world, name) and not drill.is_solved(world):
         return expect(
             False,
             expected="the incident is repaired",
             found="it has not begun",
-            hint=f"Run the cell with `%lab drill incident {name}`.",
+            hint="Run the incident's cell, which builds it.",
             final=True,
         )
     [verdict] = judge_drill(world, drill)
+    if verdict.passed and also:
+        verdict = also(App(world, drill.scenario, drill.values)) and verdict
     verdict = replace(verdict, doubt=_doubt(world, name))
     if not verdict.passed and (loss := describe_loss(world, drill)):
         hint = f"{loss} Starting the incident again brings it back, and costs no points."
@@ -125,7 +139,7 @@ def judge_evidence(world: World, name: str) -> Verdict:
     drill = _drill_in(world, name)
     evidence, given = evidence_of(drill), str(world.answer(evidence_key(drill)))
     verdict = expect(
-        _normal(given) in _accepted(evidence),
+        not _accepted(evidence).isdisjoint(_readings(given)),
         expected=f"the answer to: {evidence.question}",
         found=given,
         hint="Give one whole value and no other text, as your lab showed it while it was broken.",
@@ -183,6 +197,19 @@ def _accepted(evidence: Evidence) -> set[str]:
     if re.search(r"\d{3}", file_name):  # the name is as hard to guess as the whole path
         answers.add(file_name)
     return set(map(_normal, answers))
+
+
+def _readings(answer: str) -> set[str]:
+    """Return an answer as it is, and without what a command prints around a single value.
+
+    For example, `Deployment/web`, `HOST=web`, `"Name": "/web",` and `[web]` may all mean `web`.
+    """
+    readings = {_normal(answer)}
+    for pattern in _SURROUNDINGS:
+        for reading in readings.copy():
+            if match := re.fullmatch(pattern, reading):
+                readings.add(_normal(match[1]))
+    return readings
 
 
 def _normal(answer: str) -> str:

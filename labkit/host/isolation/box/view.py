@@ -68,6 +68,16 @@ def _interfaces(pid: int) -> list[str]:
     return [line.partition(":")[0].strip() for line in lines]
 
 
+def _mount_types(pid: int) -> dict[str, str]:
+    """Return the filesystem type at each mount point, or "bind" for a part of another mount."""
+    types = {}
+    for line in _read(f"/proc/{pid}/mountinfo").splitlines():
+        fields, _, filesystem = line.partition(" - ")
+        root, target = fields.split(" ")[3:5]
+        types[target] = filesystem.partition(" ")[0] if root == "/" else "bind"
+    return types
+
+
 def _processes(pids: list[int]) -> list[dict[str, object]]:
     processes: list[dict[str, object]] = []
     for pid in pids:
@@ -104,6 +114,7 @@ def describe(box: BoxLike, host: HostNamespaces | None) -> dict[str, object]:
         "root": root,
         "pivoted": box.pivoted,
         "mounts": parse_mount_targets(_read(f"/proc/{pid}/mountinfo")),
+        "mount_types": _mount_types(pid),
         "interfaces": _interfaces(pid),
         "uid_map": maps["uid_map"],
         "gid_map": maps["gid_map"],

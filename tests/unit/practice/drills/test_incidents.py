@@ -10,6 +10,7 @@ from labkit.base.errors import NotFound
 from labkit.judging.checks import NotGradableHere
 from labkit.practice.drills import incident, session
 from labkit.practice.drills.catalog import FAULTS, INCIDENT_OF, INCIDENTS
+from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import drill_of, evidence_of
 from labkit.practice.drills.incident_setup import _files_set_aside
 from tests.notebooks.incidents import offer_of
@@ -66,6 +67,36 @@ def test_no_variant_gives_the_student_a_generated_script(name):
     for drill in (drill_of(name, seed) for seed in SEEDS[:20]):
         scripts = [file for file in drill.given_files(broken=True) if file.endswith(".sh")]
         assert not (scripts and drill.scenario.redeploy), drill.names
+
+
+@pytest.mark.parametrize(
+    ("form", "is_accepted"),
+    [
+        ("Deployment/{}", True),
+        ("deployment.apps/{}", True),
+        ("name: {}", True),
+        ('"name": "{}",', True),
+        ("TARGET={}", True),
+        ("[{}]", True),
+        ("/{}", True),
+        ("{}/other", False),
+        ("{}: other", False),
+        ("other {}", False),
+        ("[{} other]", False),
+    ],
+)
+def test_evidence_is_accepted_as_a_command_prints_it(form, is_accepted):
+    given = form.format(evidence_of(drill_of("scheduling", 4)).answer)
+    assert incident.judge_evidence(world_with(4, given), "scheduling").passed == is_accepted
+
+
+def test_an_incident_that_has_not_begun_has_lost_nothing(lab_paths, monkeypatch):
+    monkeypatch.setenv("LABKIT_HOME", str(lab_paths.home))
+    monkeypatch.setattr(Drill, "is_solved", lambda *_: False)
+    world = world_with(4)
+    world.variants = None  # as in a student's lab
+    verdict = incident.judge_repair(world, "scheduling")
+    assert (verdict.found, verdict.final, verdict.remedy) == ("it has not begun", True, None)
 
 
 def test_evidence_is_accepted_as_people_type_it_and_a_list_of_guesses_is_not():
