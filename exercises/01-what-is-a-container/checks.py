@@ -93,7 +93,8 @@ def root(world: World) -> Iterator[Verdict]:
     yield has_root and expect(
         not others, expected="no mounts from the host", found=", ".join(others), look=MOUNTS
     )
-    yield has_root and expect_in("/tmp", box["mounts"], look=MOUNTS)
+    kind = box["mount_types"].get("/tmp", "no mount of its own")
+    yield has_root and expect(kind == "tmpfs", expected="/tmp in memory", found=kind, look=MOUNTS)
 
 
 @check(

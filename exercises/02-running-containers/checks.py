@@ -1,6 +1,7 @@
 """The checks of exercise 02."""
 
 import hashlib
+import re
 from collections.abc import Iterator
 
 from labkit.checks import (
@@ -31,13 +32,25 @@ def billing(world: World) -> Iterator[Verdict]:
     digest = hashlib.md5(f"live-{world.seed}\n".encode(), usedforsecurity=False).hexdigest()
     answer = str(world.answer("invoice")).strip()
     yield expect(
-        answer == str(1000 + int(digest[:6], 16) % 900),
+        re.findall(r"\d+", answer) == [str(1000 + int(digest[:6], 16) % 900)],
         expected="the invoice that the live service rejected",
         found=answer,
         weight=2,
     )
     stage = world.container("billing").labels.get("stage")
-    yield expect_running(world, "billing") and expect_equal(f"stage {stage}", "stage live")
+    # A stop of the whole lab is not the student's doing.
+    deaths = world.events(event="die", container=world.container("billing").id)
+    was_stopped = any(event["time"] > world.status()["started_at"] for event in deaths)
+    yield (
+        expect_running(world, "billing")
+        and expect_equal(f"stage {stage}", "stage live")
+        and expect(
+            not was_stopped,
+            expected="it has kept running",
+            found="it was stopped",
+            hint="A stop cannot be undone, so use Start again.",
+        )
+    )
 
 
 @check(

@@ -3,17 +3,30 @@
 import re
 from collections.abc import Iterator
 
-from labkit.checks import Missing, Verdict, World, check, eventually, expect, expect_in
+from labkit.checks import Missing, Verdict, World, check, eventually, expect, expect_in, recording
 from labkit.practice.drills import incident
 
 INSTALLER_CAPABILITIES = 0b1001
 
 
-def require_program(world: World, name: str, script: str) -> None:
-    container = world.container(name)
-    has_image = container.details["Image"] == world.image("converter:1")["Id"]
-    if not has_image or not container.command[-1].endswith(script):
-        raise Missing(f"{name} runs {script} of converter:1", found="another program")
+def require_unchanged(world: World, name: str, script: str) -> None:
+    """Fail the check unless a container has the vendor's image, and no mount hides `script`."""
+    details = world.inspect(name)
+    if details["Image"] != world.image("converter:1")["Id"]:
+        raise Missing(f"{name} runs converter:1", found="another image")
+    is_hidden = any(mount["Destination"] == script for mount in details["Mounts"])
+    if is_hidden or any(change["Path"] == script for change in world.changes(name)):
+        raise Missing(f"the vendor's {script}", found="another file in its place")
+
+
+def expect_default_filter(world: World, name: str) -> Verdict:
+    host = world.inspect(name)["HostConfig"]
+    options = [option for option in host.get("SecurityOpt") or () if option.startswith("seccomp")]
+    return expect(
+        not host["Privileged"] and all(option.endswith("builtin") for option in options),
+        expected="Docker's seccomp filter",
+        found="another filter, or none",
+    )
 
 
 @check(
@@ -56,7 +69,10 @@ def limits(world: World) -> Iterator[Verdict]:
 )
 def confined(world: World) -> Iterator[Verdict]:
     world.require_user_ids()
-    require_program(world, "confined", "convert.sh")
+    require_unchanged(world, "confined", "/convert.sh")
+    command = " ".join(world.container("confined").command)
+    if not re.fullmatch(r"(/bin/)?sh /?convert\.sh", command):
+        raise Missing("the image's default command", found=command)
     confinement = world.confinement("confined")
     works = eventually(lambda: expect_in("converted test.txt", world.logs("confined")), 10)
     if not works:
@@ -70,10 +86,7 @@ def confined(world: World) -> Iterator[Verdict]:
         found="setuid programs can gain privileges",
     )
     capabilities = sorted(set().union(*confinement["capabilities"].values()))
-    has_filter = expect(
-        confinement["seccomp"]["mode"] == "filter", expected="a seccomp filter", found="none"
-    )
-    yield has_filter and expect(
+    yield expect_default_filter(world, "confined") and expect(
         not capabilities, expected="no capability in any set", found=", ".join(capabilities)
     )
     is_read_only = world.inspect("confined")["HostConfig"]["ReadonlyRootfs"]
@@ -96,13 +109,27 @@ def confined(world: World) -> Iterator[Verdict]:
 )
 def installer(world: World) -> Verdict:
     world.require_user_ids()
-    require_program(world, "installer", "install.sh")
-    log = world.logs("installer")
-    bounding_set = re.search(r"CapBnd:\s+([0-9a-f]+)", log)
+    require_unchanged(world, "installer", "/install.sh")
+    container = world.container("installer")
+    paths = [change["Path"] for change in world.changes("installer")]
+    paths += [mount["Destination"] for mount in container.details["Mounts"]]
+    has_run = "install.sh" in " ".join(container.command) and {"/srv", "/srv/archive"} & {*paths}
+    # A container can print anything, so the installer runs once more with the same privileges.
+    host = container.details["HostConfig"]
+    privileges = {field: host.get(field) for field in ("CapAdd", "CapDrop")}
+    user = container.details["Config"].get("User", "")
+    with (
+        recording(),
+        world.disturber.trial_container("converter:1", user=user, **privileges) as trial,
+    ):
+        output = world.exec(trial, ["sh", "/install.sh"]).output
+    bounding_set = re.search(r"CapBnd:\s+([0-9a-f]+)", output)
     mask = int(bounding_set[1], 16) if bounding_set else 0
     return (
-        expect_in("installed", log, look="docker logs installer")
-        and expect(re.search(r"Seccomp:\s+2", log), expected="a seccomp filter", found="none")
+        expect_in("installed", world.logs("installer"), look="docker logs installer")
+        and expect(has_run, expected="the installer has run", found="it has installed nothing")
+        and expect_default_filter(world, "installer")
+        and expect_in("installed", output)
         and expect(
             mask == INSTALLER_CAPABILITIES,
             expected="only the capabilities that it needs",

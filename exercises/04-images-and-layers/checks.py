@@ -2,24 +2,36 @@
 
 from collections.abc import Iterator
 
-from labkit.checks import Verdict, World, check, expect, expect_all, expect_equal, fields_with
+from labkit.checks import (
+    Verdict,
+    World,
+    check,
+    expect,
+    expect_all,
+    expect_equal,
+    expect_in,
+    fields_with,
+    layer_of,
+    recording,
+)
 from labkit.practice.drills import incident
 
 ORIGINAL, CLEAN = "library:1", "library:clean"
 FILES = {"/srv/menu": "menu of today\n", **{f"/srv/page{n}": f"page {n}\n" for n in range(1, 7)}}
 
 
-def layer_of(world: World, image: str, path: str) -> int:
-    """Return the layer from which a container sees a file, or 0."""
-    directory, _, name = path.rpartition("/")
-    for entry in world.layers(image, directory)["folders"][directory]["entries"]:
-        if entry["name"] == name:
-            return int(entry["layer"])
-    return 0
-
-
 def read_file(world: World, image: str, path: str) -> bytes | None:
     return dict(world.in_layers(image, path)).get(layer_of(world, image, path))
+
+
+def expect_menu(world: World, argv: list[str]) -> Verdict:
+    """Run the image's command, which needs more of the image than /srv."""
+    look = f"docker run --rm {CLEAN}"
+    if not layer_of(world, CLEAN, "/bin/sleep"):  # a trial container needs that program
+        has_cat = layer_of(world, CLEAN, "/bin/cat")
+        return expect(has_cat, expected="it prints the menu", found="it has no cat", look=look)
+    with recording(), world.disturber.trial_container(CLEAN) as trial:
+        return expect_in("menu of today", world.exec(trial, argv).output, look=look)
 
 
 def tokens(world: World) -> list[str]:
@@ -52,11 +64,14 @@ def token(world: World) -> Verdict:
 )
 def clean(world: World) -> Iterator[Verdict]:
     config = world.image(CLEAN)["Config"]
+    entries = world.layers(CLEAN, "/srv")["folders"]["/srv"]["entries"]
+    present = {f"/srv/{entry['name']}" for entry in entries}
+    others = {path for path in present - FILES.keys() if read_file(world, CLEAN, path) is not None}
     has_files = expect_all(
-        FILES,
-        lambda path: read_file(world, CLEAN, path) == FILES[path].encode(),
+        [*FILES, *others],
+        lambda path: path in FILES and read_file(world, CLEAN, path) == FILES[path].encode(),
         expected=f"/srv as in {ORIGINAL}",
-        describe=lambda path: f"{path} is missing or differs",
+        describe=lambda path: f"{path} is missing, new or different",
     )
     places: set[str] = set()
     for secret in tokens(world):
@@ -68,9 +83,12 @@ def clean(world: World) -> Iterator[Verdict]:
     )
     yield is_clean
     if is_clean:
-        command = " ".join(config.get("Cmd") or ["no command"]).removeprefix("/bin/sh -c ")
+        argv = [*(config.get("Entrypoint") or ()), *(config.get("Cmd") or ())]
+        command = " ".join(argv or ["no command"]).removeprefix("/bin/sh -c ")
         directory = "/" + (config.get("WorkingDir") or "").strip("/")
-        yield expect_equal(f"{command} in {directory}", "cat menu in /srv")
+        yield expect_equal(f"{command} in {directory}", "cat menu in /srv") and expect_menu(
+            world, argv
+        )
 
 
 @check(

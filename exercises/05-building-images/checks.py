@@ -3,7 +3,7 @@
 import hashlib
 from collections.abc import Iterator
 
-from labkit.checks import Verdict, World, check, expect, expect_in, fields_with
+from labkit.checks import Verdict, World, check, expect, expect_base, expect_in, fields_with
 from labkit.practice.drills import incident
 
 
@@ -29,7 +29,11 @@ def in_no_layer(world: World, image: str, secret: str) -> Verdict:
 )
 def signs(world: World) -> Iterator[Verdict]:
     has_default = expect_in("*** bread 2.50 ***", world.logs("default-sign"))
-    yield has_default and expect_in("*** milk 1.30 ***", world.logs("milk-sign"))
+    yield (
+        expect_base(world, "signs:2", "busybox:1.38")
+        and has_default
+        and expect_in("*** milk 1.30 ***", world.logs("milk-sign"))
+    )
     user = (world.image("signs:2")["Config"].get("User") or "root").partition(":")[0]
     yield expect(user.isdecimal() and int(user), expected="a numeric user, not root", found=user)
 
@@ -61,10 +65,12 @@ def context(world: World) -> Iterator[Verdict]:
 
 
 def expect_download(world: World, image: str, token: str) -> Verdict:
-    customer = hashlib.sha256(f"{token}\n".encode()).hexdigest()[:12]
+    # A secret that is mounted as a variable keeps the line end of its file.
+    lines = (f"{token}\n", f"{token}\n\n")
+    customers = [hashlib.sha256(line.encode()).hexdigest()[:12] for line in lines]
     versions = world.in_layers(image, "/catalog.txt")
     return expect(
-        versions and customer.encode() in versions[-1][1],
+        versions and any(customer.encode() in versions[-1][1] for customer in customers),
         expected=f"/catalog.txt in {image}, downloaded with the token of that build",
         found="different content" if versions else "no such file",
     )
@@ -95,7 +101,7 @@ def catalog(world: World) -> Verdict:
         )
         and expect(
             downloads,
-            expected="a single stage, which runs download.sh",
+            expected="the last stage runs download.sh",
             found="the catalog comes from elsewhere",
             look=look,
         )

@@ -1,12 +1,18 @@
 """The checks of exercise 06."""
 
 import base64
+import re
 from collections.abc import Iterator
 
-from labkit.checks import Missing, Verdict, World, check, expect
+from labkit.checks import ExecResult, Missing, Verdict, World, check, expect, recording
 from labkit.practice.drills import incident
 
-REPOSITORIES = "/var/lib/registry/docker/registry/v2/repositories"
+KEEPER = "keeper:s3same"
+MANIFESTS = (
+    "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, "
+    "application/vnd.docker.distribution.manifest.list.v2+json, "
+    "application/vnd.docker.distribution.manifest.v2+json"
+)
 
 
 def noted(world: World, label: str) -> str:
@@ -16,20 +22,55 @@ def noted(world: World, label: str) -> str:
     raise Missing("the volume auditors-note", found="the setup cell has not run")
 
 
-def expect_stored(world: World, registry: str, repository: str, digest: str) -> Verdict:
-    link = f"{REPOSITORIES}/{repository}/_manifests/tags/1.0/current/link"
-    stored = world.exec(registry, ["cat", link]).stdout.strip()
-    return expect(
-        stored == digest,
-        expected=f"{repository}:1.0 in {registry} is {digest}",
-        found=stored or "no such tag",
+def request(world: World, registry: str, path: str, credentials: str = KEEPER) -> ExecResult:
+    """Send a GET to a registry's published ports from inside it. The headers are in `stderr`."""
+    ports = world.inspect(registry)["NetworkSettings"]["Ports"] or {}
+    token = base64.b64encode(credentials.encode()).decode()
+    headers = ["--header", f"Authorization: Basic {token}", "--header", f"Accept: {MANIFESTS}"]
+    for port in (name.partition("/")[0] for name, bindings in ports.items() if bindings):
+        url = f"http://127.0.0.1:{port}/v2/{path}"
+        result = world.exec(registry, ["wget", "-T", "5", "-SqO-", *headers, url])
+        if "HTTP/1" in result.stderr:
+            return result
+    raise Missing(
+        f"{registry} answers on a published port", found="it does not", look="docker ps -a"
     )
 
 
+def expect_stored(world: World, registry: str, repository: str, digest: str) -> Verdict:
+    with recording():
+        headers = request(world, registry, f"{repository}/manifests/1.0").stderr
+    stored = re.search(r"(?i)Docker-Content-Digest: (\S+)", headers)
+    problem = "keeper is refused" if " 401" in headers else "no such tag"
+    return expect(
+        stored and stored[1] == digest,
+        expected=f"{repository}:1.0 in {registry} is {digest}",
+        found=stored[1] if stored else problem,
+    )
+
+
+def expect_pinned_run(world: World, audited: str) -> Verdict:
+    till = world.container("till")
+    image = world.image(till.details["Image"])
+    by_id = re.fullmatch(r"(sha256:)?([0-9a-f]+)", till.image)
+    has_id = by_id and image["Id"].startswith(f"sha256:{by_id[2]}")
+    is_audited = any(name.endswith(audited) for name in [image["Id"], *image["RepoDigests"]])
+    return expect(
+        till.image.endswith(f"@{audited}") or (has_id and is_audited),
+        expected="till names the audited image in a way that no tag can change",
+        found=till.image,
+    ) and expect(till.state != "created", expected="till has run", found="it was only created")
+
+
 def is_admitted(world: World, credentials: str) -> bool:
-    header = f"Authorization: Basic {base64.b64encode(credentials.encode()).decode()}"
-    request = ["wget", "-qO-", "--header", header, "http://127.0.0.1:5000/v2/_catalog"]
-    return "repositories" in world.exec("vault", request).stdout
+    return request(world, "vault", "", credentials).exit_code == 0
+
+
+def other_users(world: World) -> list[str]:
+    """Return the users in the vault's password file, apart from keeper."""
+    with recording():
+        lines = world.exec("vault", ["sh", "-c", 'cat "$REGISTRY_AUTH_HTPASSWD_PATH"']).stdout
+    return [user for user in re.findall(r"(?m)^([^#:\s]+):\$2", lines) if user != "keeper"]
 
 
 @check(
@@ -46,8 +87,7 @@ def repaired(world: World) -> Iterator[Verdict]:
     audited = noted(world, "digest")
     yield expect_stored(world, "warehouse", "till", audited)
     yield expect_stored(world, "warehouse", "evidence/till", noted(world, "suspect"))
-    image = world.container("till").image
-    yield expect(image.endswith(f"@{audited}"), expected="till pinned by digest", found=image)
+    yield expect_pinned_run(world, audited)
 
 
 @check(
@@ -61,16 +101,19 @@ def repaired(world: World) -> Iterator[Verdict]:
 )
 def locked(world: World) -> Verdict:
     admits_keeper = expect(
-        is_admitted(world, "keeper:s3same"),
+        is_admitted(world, KEEPER),
         expected="keeper is admitted",
         found="keeper is refused",
         look="docker logs vault",
     )
-    return admits_keeper and expect(
+    refuses_leak = expect(
         not is_admitted(world, "contractor:hunter2"),
         expected="the leaked password is refused",
         found="it is accepted",
     )
+    others = other_users(world)
+    has_no_other = expect(not others, expected="no other user", found=", ".join(others))
+    return admits_keeper and refuses_leak and has_no_other
 
 
 @check(

@@ -2,7 +2,7 @@
 
 import hashlib
 
-from labkit.checks import Verdict, World, check, expect, expect_in
+from labkit.checks import Verdict, World, check, expect, expect_base, expect_in, recording
 from labkit.practice.drills import incident
 
 
@@ -45,7 +45,16 @@ def total(world: World) -> Verdict:
 )
 def image(world: World) -> Verdict:
     world.require_user_ids()
-    return expect_in("user 2000 added 5;", world.logs("trial"), look="docker logs trial")
+    config = world.image("ledger:1")["Config"]
+    new_volume = [{"Type": "volume", "Target": "/var/ledger"}]
+    with recording(), world.disturber.trial_container("ledger:1", Mounts=new_volume) as trial:
+        result = world.exec(trial, [*(config.get("Entrypoint") or ()), "add", "7"])
+        stored = world.exec(trial, ["cat", "/var/ledger/amounts"]).stdout.split()
+    return (
+        expect_base(world, "ledger:1", "busybox:1.38")
+        and expect_in("user 2000 added 7;", result.output, look="docker run --rm ledger:1 add 7")
+        and expect(stored == ["7"], expected="a new ledger with that amount", found=stored)
+    )
 
 
 @check(
@@ -60,10 +69,17 @@ def image(world: World) -> Verdict:
 def moved(world: World) -> Verdict:
     world.require_user_ids()
     log = world.logs("clerk")
-    return (
-        expect_in("ledger-data writable at /var/ledger", ledger_mounts(world, "clerk"))
-        and expect_in("user 2000 added 25;", log)
-        and expect(" ".join(map(str, amounts(world))) in log, expected="all old amounts", found=log)
+    has_volume = expect_in("ledger-data writable at /var/ledger", ledger_mounts(world, "clerk"))
+    if not has_volume:
+        return has_volume
+    volume = [{"Type": "volume", "Source": "ledger-data", "Target": "/ledger", "ReadOnly": True}]
+    with recording(), world.disturber.trial_container("busybox:1.38", Mounts=volume) as trial:
+        stored = world.exec(trial, ["cat", "/ledger/amounts"]).stdout.split()
+    old = list(map(str, amounts(world)))
+    return expect_in("user 2000 added 25;", log) and expect(
+        stored[: len(old)] == old and "25" in stored[len(old) :],
+        expected="ledger-data has all old amounts, and then 25",
+        found=" ".join(stored) or "no amounts",
     )
 
 

@@ -7,7 +7,11 @@ from labkit.practice.drills import incident
 
 
 def networks(world: World, name: str) -> set[str]:
-    return set(world.inspect(name)["NetworkSettings"]["Networks"])
+    details = world.inspect(name)
+    kind, _, owner = details["HostConfig"]["NetworkMode"].partition(":")
+    if kind == "container" and world.find(owner):
+        return networks(world, owner)
+    return set(details["NetworkSettings"]["Networks"])
 
 
 def reaches(world: World, client: str, host: str, text: str) -> Verdict:

@@ -1,5 +1,6 @@
 """The checks of exercise 09."""
 
+import re
 from collections.abc import Iterator
 from pathlib import PurePosixPath
 from typing import Any
@@ -60,9 +61,50 @@ def orders_volume(world: World, name: str) -> dict[str, Any]:
     container = world.container(name)
     directory = PurePosixPath(container.env.get("DATA_DIR", "/data"))
     for mount in container.details["Mounts"]:
-        if mount["Type"] == "volume" and directory.is_relative_to(mount["Destination"]):
+        is_named = not re.fullmatch(r"([0-9a-f]{64})?", mount.get("Name", ""))
+        if is_named and directory.is_relative_to(mount["Destination"]):
             return dict(mount)
-    raise Missing(f"a volume for the orders of {name}", look=f"%lab view mounts {name}")
+    raise Missing(f"a named volume for the orders of {name}", look=f"%lab view mounts {name}")
+
+
+def host_paths(container: Any, path: PurePosixPath) -> list[tuple[PurePosixPath, bool]]:
+    """Return the host's file behind a container's path, and whether it is mounted writable."""
+    return [
+        (PurePosixPath(mount["Source"], path.relative_to(mount["Destination"])), mount["RW"])
+        for mount in container.details["Mounts"]
+        if path.is_relative_to(mount["Destination"])
+    ]
+
+
+def expect_private_recipe(world: World, counter: str, kitchen: str) -> Verdict:
+    container = world.container(kitchen)
+    path = PurePosixPath("/app", container.env.get("MESSAGE_FILE", ""))
+    files = [file for file, is_writable in host_paths(container, path) if not is_writable]
+    recipes = [file for file in files if file.name == "recipe.txt"]
+    if not recipes:
+        expected = "the kitchen's answer is read from a read-only mount of recipe.txt"
+        return expect(False, expected=expected, found="it is not")
+    sources = [mount["Source"] for mount in world.inspect(counter)["Mounts"]]
+    return expect(
+        not any(recipes[0].is_relative_to(source) for source in sources),
+        expected="only the kitchen has the recipe",
+        found="the counter mounts it too",
+    )
+
+
+def ways_between(world: World, client: str, server: str) -> Iterator[str]:
+    """Yield each address of a server that answers a client."""
+    details = world.inspect(server)
+    if details["HostConfig"]["NetworkMode"] == "host":
+        yield "the host's network"
+    addresses = [entry["IPAddress"] for entry in details["NetworkSettings"]["Networks"].values()]
+    own_networks = world.inspect(client)["NetworkSettings"]["Networks"]
+    if not own_networks or details["HostConfig"]["NetworkMode"].startswith("container:"):
+        addresses.append("127.0.0.1")  # they may share one network namespace
+    for address in filter(None, addresses):
+        url = f"http://{address}:{port_of(world, server)}/hostname"
+        if world.exec(client, ["wget", "-T", "1", "-qO-", url]).exit_code == 0:
+            yield url
 
 
 @check(
@@ -100,19 +142,9 @@ def orders(world: World) -> Iterator[Verdict]:
 )
 def recipe(world: World) -> Iterator[Verdict]:
     counter, kitchen = (replicas(world, "bakery", name)[0] for name in ("counter", "kitchen"))
-    holders, networks = [], []
-    for name in (counter, kitchen):
-        details = world.inspect(name)
-        networks.append(set(details["NetworkSettings"]["Networks"]))
-        if any(mount["Source"].endswith("/recipe.txt") for mount in details["Mounts"]):
-            holders.append(name)
     is_served = expect_in(f"{400 + world.seed % 200} g of flour", home_page(world, kitchen))
-    yield is_served and expect(
-        holders == [kitchen],
-        expected="only the kitchen has the secret",
-        found=" and ".join(holders) or "neither has it",
-    )
-    paths = [f"the network {name}" for name in set.intersection(*networks)]
+    yield is_served and expect_private_recipe(world, counter, kitchen)
+    paths = list(ways_between(world, counter, kitchen))
     paths += [f"the published port {port}" for port in published(world, kitchen)]
     yield expect(not paths, expected="no way to the kitchen", found=", ".join(paths))
 

@@ -12,7 +12,11 @@ from labkit.checks import (
     eventually,
     expect,
     expect_equal,
+    expect_failing_health_check,
     expect_in,
+    passes_health_check,
+    recording,
+    trial_server,
 )
 from labkit.practice.drills import incident
 
@@ -59,8 +63,11 @@ def repeat_interrupted_incident(world: World) -> None:
     ],
 )
 def image(world: World) -> Iterator[Verdict]:
-    config = world.image(world.inspect("kiosk")["Image"])["Config"]
-    yield expect("PORT=9000" in config["Env"], expected="port 9000", found="another port")
+    image_id = world.inspect("kiosk")["Image"]
+    config = world.image(image_id)["Config"]
+    with trial_server(world, image_id) as trial, recording():
+        page = get(world, trial, 9000)
+    yield expect("shop" in page.stdout, expected="the shop on port 9000", found=page.output)
     options = config.get("Healthcheck") or {}
     interval_s = options.get("Interval", 0) / SECOND_NS or 30
     yield expect(interval_s <= 2, expected="at most 2 s between checks", found=f"{interval_s:g} s")
@@ -84,13 +91,17 @@ def health(world: World) -> Verdict:
         return expect_equal(dig(world.inspect("kiosk"), "State", "Health", "Status"), "unhealthy")
 
     repeat_interrupted_incident(world)
-    events = world.events(type="container", container=world.container("kiosk").id)
-    was_healthy = any(event["Action"] == "health_status: healthy" for event in events)
-    # The daemon keeps only recent events, and each run of the check adds some.
-    results = dig(world.inspect("kiosk"), "State", "Health", "Log", default=[])
-    saw_fault = any("503" in result["Output"] for result in results)
+    # The image is tried in new containers, so the result does not depend on the kiosk's past.
+    image_id = world.inspect("kiosk")["Image"]
+    test = dig(world.image(image_id), "Config", "Healthcheck", "Test", default=[])
+    env = world.inspect("kiosk")["Config"]["Env"]
+    with trial_server(world, image_id, env) as trial:
+        passes = passes_health_check(world, trial, test)
     return (
-        expect(was_healthy or saw_fault, expected="healthy before the fault", found="never healthy")
+        expect(passes, expected="healthy before the fault", found="a working shop fails the check")
+        and expect_failing_health_check(
+            world, image_id, test, {"unready": ["FAULT=unready"]}, env=env
+        )
         and expect_in("503", get(world, "kiosk", 9000).output)
         and eventually(is_unhealthy, 10)
     )

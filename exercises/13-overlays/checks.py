@@ -26,6 +26,23 @@ def expect_reply(world: World, sender: str, receiver: str) -> Verdict:
     )
 
 
+def expect_flooding(world: World, sender: str, receiver: str) -> Verdict:
+    """Send a broadcast. A ping would also pass on what earlier packets have left in the caches."""
+    node = NODES[sender]
+    arping = ["arping", "-f", "-b", "-c", "3", "-w", "3", "-I", "eth0", ADDRESSES[receiver]]
+    return expect(
+        world.on(node).exec(sender, arping).exit_code == 0,
+        expected=f"{receiver} replies to an ARP request from {sender}",
+        found="no reply",
+        look=f"%host --node {node} bridge fdb show",
+    )
+
+
+def expect_contact(world: World, sender: str, receiver: str) -> Verdict:
+    """Test that `sender` can begin an exchange with `receiver`."""
+    return expect_reply(world, sender, receiver) and expect_flooding(world, sender, receiver)
+
+
 @check(
     title="Level 1: the third node is part of the overlay",
     points=5,
@@ -49,9 +66,8 @@ def joined(world: World) -> Iterator[Verdict]:
         found=f"VNIs there: {vnis or 'none'}",
         look="%host --node south ip link show master shop0",
     )
-    yield expect_reply(world, "ann", "dan")
-    # Two different pairs, so that the first ping fills no ARP cache for the second.
-    yield expect_reply(world, "bob", "dan") and expect_reply(world, "dan", "cho")
+    yield expect_contact(world, "ann", "dan") and expect_contact(world, "dan", "ann")
+    yield expect_contact(world, "bob", "dan") and expect_contact(world, "dan", "cho")
 
 
 @check(

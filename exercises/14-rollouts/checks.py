@@ -1,5 +1,7 @@
 """The checks of exercise 14."""
 
+import posixpath
+import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Any
@@ -14,6 +16,7 @@ from labkit.checks import (
     eventually,
     expect,
     expect_available,
+    expect_failing_health_check,
     expect_no_failures,
     expect_output,
     expect_tasks,
@@ -45,10 +48,22 @@ def run_in_task(swarm: World, argv: Sequence[str]) -> ExecResult:
 
 def expect_delays(swarm: World) -> Verdict:
     variables = container_spec(swarm).get("Env") or []
+    values = dict(variable.partition("=")[::2] for variable in variables)
     return expect(
-        {"START_DELAY=1", "DELAY=1"} <= {variable.removesuffix(".0") for variable in variables},
+        all(re.fullmatch(r"1(\.0*)?", values.get(name, "")) for name in ("START_DELAY", "DELAY")),
         expected="START_DELAY=1 and DELAY=1",
         found=", ".join(variables) or "no variables",
+    )
+
+
+def expect_secret(swarm: World) -> Verdict:
+    """Test that the key's file is a secret. Which one is left to level 2, which replaces it."""
+    secrets = container_spec(swarm).get("Secrets") or ()
+    paths = [posixpath.join("/run/secrets", secret["File"]["Name"]) for secret in secrets]
+    return expect(
+        KEY_FILE in paths,
+        expected=f"a secret in {KEY_FILE}",
+        found=", ".join(paths) or "the service has no secret",
     )
 
 
@@ -88,15 +103,16 @@ def stack(world: World) -> Iterator[Verdict]:
     if dig(service, "Spec", "Labels", "com.docker.stack.namespace") != "ferry":
         raise Missing("a service of the stack ferry", found="a service of no stack")
     yield eventually(partial(expect_tasks, swarm, SERVICE, 2), 30) and expect_delays(swarm)
-    test = dig(container_spec(swarm), "Healthcheck", "Test", default=[])
-    yield expect(
-        "8080" in " ".join(test) or "PORT" in " ".join(test),
-        expected="Swarm sends a task a request of its own before those of customers",
-        found=" ".join(test) or "a task gets requests as soon as its process starts",
-        weight=2,
+    spec = container_spec(swarm)
+    test = dig(spec, "Healthcheck", "Test", default=[])
+    faults = {"unready": ["FAULT=unready", "START_DELAY=0"]}
+    yield expect_failing_health_check(
+        swarm, "shop:1", test, faults, env=spec.get("Env") or (), weight=2
     )
     shell = partial(run_in_task, swarm)
-    yield eventually(lambda: expect_output(shell(["wc", "-c", KEY_FILE])), 10)
+    yield expect_secret(swarm) and eventually(
+        lambda: expect_output(shell(["wc", "-c", KEY_FILE])), 10
+    )
     port = dig(service, "Endpoint", "Ports", 0, "PublishedPort")
     if not port:
         raise Missing("a published port", found="none", look="docker service ls")

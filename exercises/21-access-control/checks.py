@@ -1,6 +1,7 @@
 """The checks of exercise 21."""
 
 from collections.abc import Iterable, Iterator
+from pathlib import PurePosixPath
 from typing import Any
 
 from labkit.checks import (
@@ -9,13 +10,14 @@ from labkit.checks import (
     Verdict,
     World,
     check,
-    dig,
+    dry_run,
     expect,
     expect_output,
     permissions_of,
 )
 from labkit.practice.drills import incident
 
+ENFORCE = "pod-security.kubernetes.io/enforce"
 WGET = ("timeout", "10", "wget", "-qO-")
 
 
@@ -65,20 +67,16 @@ def rbac(world: World) -> Iterator[Verdict]:
     )
 
 
-def is_restricted(pod: Any) -> bool:
-    """Return whether a Pod has the settings that the restricted standard found missing."""
-    spec = pod["spec"]
-    contexts = [
-        (spec.get("securityContext") or {}) | (container.get("securityContext") or {})
-        for container in (*spec.get("initContainers", ()), *spec["containers"])
-    ]
-    return not spec.get("hostPID") and all(
-        context.get("runAsNonRoot")
-        and context.get("allowPrivilegeEscalation") is False
-        and "ALL" in context.get("capabilities", {}).get("drop", ())
-        and context.get("seccompProfile", {}).get("type") in ("RuntimeDefault", "Localhost")
-        for context in contexts
-    )
+def serves_fetched_file(pod: Any) -> bool:
+    """Return whether the server's answer is a file in a volume that an init container mounts."""
+    spec, fetched = pod["spec"], set()
+    for container in spec.get("initContainers", ()):
+        fetched |= {mount["name"] for mount in container.get("volumeMounts", ())}
+    server = spec["containers"][0]
+    variables = {variable["name"]: variable.get("value", "") for variable in server.get("env", ())}
+    file = PurePosixPath("/app", variables.get("MESSAGE_FILE", ""))
+    mounts = [mount for mount in server.get("volumeMounts", ()) if mount["name"] in fetched]
+    return any(file.is_relative_to(mount["mountPath"]) for mount in mounts)
 
 
 @check(
@@ -93,16 +91,19 @@ def is_restricted(pod: Any) -> bool:
 def admission(world: World) -> Verdict:
     world.require_user_ids()
     labels = world.object("namespaces", "bank", "")["metadata"].get("labels", {})
-    level = labels.get("pod-security.kubernetes.io/enforce", "nothing")
-    pods = [pod for pod in world.ready_pods("teller", "bank") if is_restricted(pod)]
-    if level != "restricted" or not pods:
-        raise Missing(
-            "bank enforces restricted, and a ready Pod of teller meets that standard",
-            found=f"bank enforces {level}, and has {len(pods)} such Pods",
-            look="%kubectl -n bank describe replicasets",
-        )
-    if not dig(pods[0], "spec", "initContainers"):
-        raise Missing("the init container fetch", found="it was removed")
+    enforced = {key: value for key, value in labels.items() if key.startswith(ENFORCE)}
+    if enforced != {ENFORCE: "restricted"}:
+        raise Missing("bank enforces restricted, as before", found=str(enforced or "nothing"))
+    pods = world.ready_pods("teller", "bank")
+    if not pods:
+        look = "%kubectl -n bank describe replicasets"
+        raise Missing("a ready Pod of teller", found="none", look=look)
+    # Admission judges only new Pods, so this one may be from a time without the label.
+    copy = {"apiVersion": "v1", "kind": "Pod", "spec": pods[0]["spec"]}
+    if refusal := dry_run(world, "/api/v1/namespaces/bank/pods", copy)[1]:
+        raise Missing("a Pod that meets the standard", found=refusal)
+    if not serves_fetched_file(pods[0]):
+        raise Missing("the server answers with the file that fetch writes", found="it does not")
     page = world.pod_exec(pods[0]["metadata"]["name"], [*WGET, "localhost:8080"], "bank")
     return expect_output(page, "2 percent")
 

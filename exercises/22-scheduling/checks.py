@@ -1,6 +1,7 @@
 """The checks of exercise 22."""
 
 from collections.abc import Iterator, Sequence
+from fractions import Fraction
 from typing import Any
 
 from labkit.checks import (
@@ -12,13 +13,16 @@ from labkit.checks import (
     expect,
     expect_all,
     expect_equal,
+    expect_pods_of,
     parse_quantity,
 )
 from labkit.practice.drills import incident
 
 
-def request_of(pod: Any, resource: str) -> Any:
-    return dig(pod, "spec", "containers", 0, "resources", "requests", resource, default="0")
+def total(spec: Any, kind: str, resource: str) -> Fraction:
+    """Return the sum of the `requests` or the `limits` of a Pod's containers."""
+    amounts = [dig(entry, "resources", kind, resource, default="0") for entry in spec["containers"]]
+    return sum(map(parse_quantity, amounts), Fraction())
 
 
 @check(
@@ -40,11 +44,12 @@ def quota(world: World) -> Iterator[Verdict]:
         look = "%kubectl -n team describe replicasets"
         raise Missing("three ready Pods of api", found=str(len(pods)), look=look)
     classes = {pod["status"].get("qosClass") for pod in pods}
-    yield expect_equal(classes, {"Guaranteed"}, look="%kubectl -n team describe pods")
+    has_three = expect_pods_of(world.object("deployments.apps", "api", "team"), 3, "shop:1")
+    yield has_three and expect_equal(classes, {"Guaranteed"}, look="%kubectl -n team describe pods")
     for resource in ("cpu", "memory"):
-        total = parse_quantity(budget[f"requests.{resource}"])
+        allowed = parse_quantity(budget[f"requests.{resource}"])
         yield expect_all(
-            [float(4 * parse_quantity(request_of(pod, resource)) / total) for pod in pods],
+            [float(4 * total(pod["spec"], "requests", resource) / allowed) for pod in pods],
             lambda share: 0.9 <= share <= 1,
             expected=f"four Pods request 90% to 100% of the quota for {resource}",
             describe=lambda share: f"{share:.0%}",
@@ -76,6 +81,13 @@ def selects(spec: Any, node: Any) -> bool:
         and all(satisfies(fields, expression) for expression in term.get("matchFields", ()))
         for term in required.get("nodeSelectorTerms", [{}])
     )
+
+
+def new_node(world: World) -> Any:
+    """Return a node as it would join the cluster: with only the labels that its kubelet sets."""
+    labels = world.object("nodes", "kube-2", "")["metadata"]["labels"]
+    own = {key: labels[key] for key in ("kubernetes.io/os", "kubernetes.io/arch") if key in labels}
+    return {"metadata": {"name": "any new node", "labels": own | {"kubernetes.io/hostname": "new"}}}
 
 
 def tolerates(toleration: Any, taint: Any) -> bool:
@@ -116,7 +128,8 @@ def placement(world: World) -> Iterator[Verdict]:
         for taint in world.object("nodes", "kube-2", "")["spec"].get("taints", ())
         if taint["key"] == "dedicated" and taint["effect"] != "PreferNoSchedule"
     ]
-    spec = world.object("deployments.apps", "payroll")["spec"]["template"]["spec"]
+    payroll = world.object("deployments.apps", "payroll")
+    spec = payroll["spec"]["template"]["spec"]
     problem = intolerance(spec.get("tolerations", ()), taints)
     yield expect(
         not problem,
@@ -124,15 +137,49 @@ def placement(world: World) -> Iterator[Verdict]:
         found=problem,
         look="%kubectl describe node kube-2",
     )
-    allowed = [
-        node["metadata"]["name"] for node in world.objects("nodes", "") if selects(spec, node)
-    ]
+    nodes = [*world.objects("nodes", ""), new_node(world)]
+    allowed = [node["metadata"]["name"] for node in nodes if selects(spec, node)]
     used = [pod["spec"]["nodeName"] for pod in world.ready_pods("payroll")]
-    yield expect(
-        allowed == ["kube-2"] and len(used) >= 2 and set(used) == {"kube-2"},
-        expected="payroll selects only kube-2, and both Pods run there",
-        found=f"it selects {allowed}, and runs on {used}",
-        look="%kubectl get pods -l app=payroll -o wide",
+    is_scheduled = expect(
+        not spec.get("nodeName"), expected="the scheduler places the Pods", found="nodeName does"
+    )
+    yield (
+        is_scheduled
+        and expect_pods_of(payroll, 2, "shop:1")
+        and expect(
+            allowed == ["kube-2"] and len(used) >= 2 and set(used) == {"kube-2"},
+            expected="payroll selects only kube-2, and both Pods run there",
+            found=f"it selects {allowed}, and runs on {used}",
+            look="%kubectl get pods -l app=payroll -o wide",
+        )
+    )
+
+
+def cpu_targets(autoscaler: Any, spec: Any) -> Iterator[Fraction]:
+    """Yield the cores that a Pod must use before an autoscaler adds another."""
+    for metric in autoscaler["spec"].get("metrics", ()):
+        source = metric.get("resource") or metric.get("containerResource") or {}
+        if source.get("name") == "cpu":
+            percent = source["target"].get("averageUtilization", 0)
+            share = total(spec, "requests", "cpu") * percent / 100
+            yield share or parse_quantity(source["target"].get("averageValue", "0"))
+
+
+def follows_load(app: Any) -> Verdict:
+    """Test that a busy Pod exceeds its autoscaler's target. Its server uses at most one core."""
+    namespace, name = app["app"], app["web"]
+    spec = app.world.object("deployments.apps", name, namespace)["spec"]["template"]["spec"]
+    available = min(total(spec, "limits", "cpu") or 1, 1)
+    targets: list[Fraction] = []
+    for autoscaler in app.world.objects("horizontalpodautoscalers.autoscaling", namespace):
+        policy = dig(autoscaler, "spec", "behavior", "scaleUp", "selectPolicy")
+        if autoscaler["spec"]["scaleTargetRef"]["name"] == name and policy != "Disabled":
+            targets += cpu_targets(autoscaler, spec)
+    return expect(
+        any(target < available for target in targets),
+        expected=f"{name} gets more Pods when they are busy",
+        found="no use of the CPU that a Pod can reach would add one",
+        look=f"%kubectl -n {namespace} get hpa",
     )
 
 
@@ -144,7 +191,7 @@ def placement(world: World) -> Iterator[Verdict]:
     wait_s=45,
 )
 def incident_repair(world: World) -> Verdict:
-    return incident.judge_repair(world, "scheduling")
+    return incident.judge_repair(world, "scheduling", also=follows_load)
 
 
 @check(

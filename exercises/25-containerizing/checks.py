@@ -2,7 +2,10 @@
 
 import re
 from collections.abc import Iterator
+from functools import partial
+from itertools import takewhile
 from pathlib import PurePosixPath
+from typing import Any
 
 from labkit.checks import (
     ExecResult,
@@ -13,9 +16,14 @@ from labkit.checks import (
     dig,
     eventually,
     expect,
+    expect_all,
+    expect_base,
     expect_equal,
     expect_in,
     expect_output,
+    layer_of,
+    recording,
+    trial_server,
 )
 from labkit.practice.drills import incident
 
@@ -27,6 +35,17 @@ GET = (
     "client.request('GET', sys.argv[1]); reply = client.getresponse(); "
     "print('status', reply.status, reply.read().decode())"
 )
+# It prints the program's file and one of Flask's, wherever the Dockerfile has put them.
+FIND = """
+import os
+for directory, subdirectories, files in os.walk("/"):
+    if directory == "/":
+        subdirectories[:] = set(subdirectories) - {"proc", "sys", "dev"}
+    if "library.py" in files and "migrations" in subdirectories:
+        print(os.path.join(directory, "library.py"))
+    if directory.endswith("/flask") and "app.py" in files:
+        print(os.path.join(directory, "app.py"))
+"""
 
 
 def container_of(world: World, service: str) -> str:
@@ -37,8 +56,42 @@ def container_of(world: World, service: str) -> str:
     raise Missing(f"the service {service} of the project library", look="%compose ps -a")
 
 
+def has_own_image(world: World, container: Any) -> bool:
+    """Return whether a service runs the student's image. Compose names one that it builds."""
+    is_named = container.image.rpartition("/")[2].startswith("library")
+    return bool(is_named or container.details["Image"] == world.image(IMAGE)["Id"])
+
+
 def get(world: World, path: str) -> ExecResult:
     return world.exec(container_of(world, "catalog"), ["python", "-c", GET, path])
+
+
+def expect_order(world: World, paths: list[str]) -> Verdict:
+    """Test that the image has Flask, and the program in a later layer."""
+    layers = {path: layer_of(world, IMAGE, path) for path in paths}
+    program = [layer for path, layer in layers.items() if path.endswith("library.py")]
+    packages = [layer for path, layer in layers.items() if path.endswith("app.py")]
+    # A file that is copied again hides its first copy, but the build's cache depends on that too.
+    steps = reversed(world.build_steps(IMAGE))
+    early_steps = takewhile(lambda step: not re.search(r"RUN .*install.* -r", step), steps)
+    copies_all = any(re.match(r"(COPY|ADD)( --\S+)* (\./?|\*) ", step) for step in early_steps)
+    return expect(
+        program and packages and max(packages) < min(program) and not copies_all,
+        expected="the packages of requirements.txt, then the program",
+        found="the program comes first" if program and packages else "one of them is missing",
+        look=f"%docker history {IMAGE}",
+    )
+
+
+def database_of(container: Any) -> tuple[str, PurePosixPath]:
+    """Return the named volume that holds a container's database, or "", and the file's path."""
+    directory = dig(container.details, "Config", "WorkingDir") or "/"
+    path = PurePosixPath(directory, container.env.get("LIBRARY_DB", "library.db"))
+    for mount in container.details["Mounts"]:
+        is_named = not re.fullmatch(r"([0-9a-f]{64})?", mount.get("Name", ""))
+        if is_named and path.is_relative_to(mount["Destination"]):
+            return mount["Name"], path.relative_to(mount["Destination"])
+    return "", path
 
 
 @check(
@@ -54,24 +107,26 @@ def get(world: World, path: str) -> ExecResult:
 def image(world: World) -> Iterator[Verdict]:
     config = world.image(IMAGE)["Config"]
     user = (config.get("User") or "root").partition(":")[0]
-    yield expect(user.isdecimal() and int(user), expected="a numeric user, not root", found=user)
-    command = [*(config.get("Entrypoint") or ()), *(config.get("Cmd") or ())]
-    yield expect(
-        "serve" in command and re.search(r"0\.0\.0\.0|::", " ".join(command)),
-        expected="a command in exec form that serves on all interfaces",
-        found=str(command),
+    has_user = expect(
+        user.isdecimal() and int(user), expected="a numeric user, not root", found=user
     )
-    order = []
-    for step in reversed(world.build_steps(IMAGE)):
-        if re.search(r"\bpip3? .*install.*requirements", step):
-            order.append("packages")
-        elif re.match(r"(COPY|ADD)\b.* (\./?|\*|\S*\.py) +[^#\s]", step):
-            order.append("program")
-    yield expect(
-        order[:1] == ["packages"] and "program" in order,
-        expected="the packages of requirements.txt, then the program",
-        found=", then ".join(order) or "neither",
-        look=f"%docker history {IMAGE}",
+    first_words = (config.get("Entrypoint") or config.get("Cmd") or [])[:2]
+    is_exec_form = expect(
+        first_words != ["/bin/sh", "-c"], expected="a command in exec form", found="the shell form"
+    )
+    with recording(), world.disturber.trial_container(IMAGE) as idle:
+        can_write = world.exec(idle, ["touch", "/data/books.db"])
+        paths = world.exec(idle, ["python", "-c", FIND]).stdout.splitlines()
+    yield has_user and expect(
+        can_write.exit_code == 0, expected="its user can write to /data", found=can_write.output
+    )
+    yield expect_base(world, IMAGE, "python:3.15-slim") and expect_order(world, paths)
+    with trial_server(world, IMAGE) as trial, recording():
+        page = world.exec(trial, ["python", "-c", GET, "/"])
+    yield is_exec_form and expect(
+        "status 200" in page.stdout,
+        expected="the default command serves on port 8000 of all interfaces",
+        found=page.output.strip().rpartition("\n")[2],
     )
 
 
@@ -89,18 +144,24 @@ def project(world: World) -> Iterator[Verdict]:
     catalog = world.container(container_of(world, "catalog"))
     dependencies = catalog.labels.get("com.docker.compose.depends_on", "")
     yield expect_in("schema:service_completed_successfully", dependencies, look="%compose config")
-    directory = dig(catalog.details, "Config", "WorkingDir") or "/"
-    database = PurePosixPath(directory, catalog.env.get("LIBRARY_DB", "library.db"))
-    named = {volume["Name"] for volume in world.volumes(label="com.docker.compose.volume")}
-    mounts = [mount for mount in catalog.details["Mounts"] if mount.get("Name") in named]
-    yield expect(
-        any(database.is_relative_to(mount["Destination"]) for mount in mounts),
-        expected="the database is in a named volume of the project",
-        found=f"{database} is not",
-    )
+    volume, path = database_of(catalog)
+    yield expect(volume, expected="the database is in a named volume", found=f"{path} is not")
     schema = world.container(container_of(world, "schema"))
-    has_succeeded = expect_equal(f"{schema.state} ({schema.exit_code})", "exited (0)")
-    yield has_succeeded and expect_in("migrate", " ".join(schema.command))
+    yield (
+        expect_all(
+            (schema, catalog),
+            partial(has_own_image, world),
+            expected=f"both services use {IMAGE}",
+            describe=lambda container: container.image,
+        )
+        and expect_equal(f"{schema.state} ({schema.exit_code})", "exited (0)")
+        and expect_in("migrate", " ".join(schema.command))
+        and expect(
+            not volume or database_of(schema) == (volume, path),
+            expected="schema migrates the database of catalog",
+            found="it has another one",
+        )
+    )
     answers = eventually(lambda: expect_output(get(world, "/"), "Town library"), 15)
     yield answers and expect_output(get(world, "/books"), "status 200")
 

@@ -3,7 +3,8 @@
 An answer is the reference solution with some cells replaced (`cells`, by grade id; a list gives
 several cells) or some text replaced (`replace`, pairs of old and new). `score` is the mark that the
 grader gave it, and `unmet` names the checks that it failed. A file's `variants` are those of the
-exercise's incidents at that time. The exercises build-* have their planted mistakes elsewhere.
+exercise's incidents at that time. An answer with `only_levels` is graded without the incidents,
+which take most of the time. The exercises build-* have their planted mistakes elsewhere.
 """
 
 import json
@@ -31,6 +32,15 @@ def exercise_directory(number: str) -> Path:
     return next((ROOT / "exercises").glob(f"{number}-*"))
 
 
+def checks_for(checks, answer: dict) -> tuple:
+    """Return those of an exercise's checks that judge an answer."""
+    return tuple(check for check in checks if not _is_left_out(check.cell, answer))
+
+
+def _is_left_out(grade_id: str, answer: dict) -> bool:
+    return answer.get("only_levels", False) and grade_id.startswith("incident")
+
+
 def notebook_of(number: str, answer: dict) -> dict:
     document = json.loads((exercise_directory(number) / "solution.ipynb").read_text())
     cells, pairs = dict(answer.get("cells", {})), answer.get("replace", [])
@@ -38,6 +48,8 @@ def notebook_of(number: str, answer: dict) -> dict:
     originals, document["cells"] = document["cells"], []
     for cell in originals:
         marks = cell["metadata"].get("nbgrader", {})
+        if _is_left_out(marks.get("grade_id", ""), answer):
+            continue
         source = cells.pop(marks.get("grade_id"), "".join(cell["source"]))
         source, *more = source if isinstance(source, list) else [source]
         for old, new in pairs if marks.get("solution") else ():

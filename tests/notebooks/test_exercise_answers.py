@@ -1,6 +1,7 @@
 """The grader gives each recorded answer its recorded mark."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
@@ -9,7 +10,7 @@ from labkit.grading.runner import Grader
 from labkit.grading.self_check import prepare_images, unmet_needs
 from labkit.judging.exercise import Exercise
 
-from .recorded_answers import ANSWERS, exercise_directory, notebook_of
+from .recorded_answers import ANSWERS, checks_for, exercise_directory, notebook_of
 from .test_chapters_and_exercises import factory  # noqa: F401  # a fixture
 
 
@@ -19,6 +20,7 @@ from .test_chapters_and_exercises import factory  # noqa: F401  # a fixture
 @pytest.mark.parametrize(("number", "answer"), ANSWERS)
 def test_an_answer_gets_its_mark(number, answer, factory, tmp_path):  # noqa: F811
     exercise = Exercise.load(exercise_directory(number))
+    exercise = replace(exercise, checks=checks_for(exercise.checks, answer))
     if unmet := unmet_needs(exercise, factory) or prepare_images(exercise, factory, print):
         pytest.skip(", ".join(unmet))
     path = tmp_path / f"{exercise.name}.ipynb"

@@ -16,6 +16,7 @@ from tests.notebooks.recorded_answers import (
     ANSWERS,
     RECORDS,
     SEED,
+    checks_for,
     exercise_directory,
     notebook_of,
 )
@@ -52,12 +53,13 @@ def test_every_check_has_a_wrong_answer_that_fails_it(number):
 
 @each_answer
 def test_an_answer_still_changes_its_reference_solution(number, answer):
-    assert notebook_of(number, answer) != notebook_of(number, {})
+    unchanged = {"only_levels": answer.get("only_levels", False)}
+    assert notebook_of(number, answer) != notebook_of(number, unchanged)
 
 
 @each_answer
 def test_a_mark_lacks_only_points_of_the_unmet_checks(number, answer):
-    checks = checks_of(number)
+    checks = checks_for(checks_of(number), answer)
     unmet = [check for check in checks if check.name in answer.get("unmet", ())]
     lost = sum(check.points for check in checks) - answer["score"]
     assert (lost > 0) == bool(unmet)
