@@ -1,7 +1,6 @@
 """The checks of exercise 15."""
 
-import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from labkit.checks import (
@@ -16,10 +15,14 @@ from labkit.checks import (
     expect_all,
     expect_output,
     expect_pod_running,
+    passes_health_check,
+    probe_command,
+    recording,
+    trial_server,
 )
 from labkit.practice.drills import incident
 
-READINESS_PAGES = ("/ready", "/", "/hostname", "/orders")
+KINDS = ("startupProbe", "readinessProbe", "livenessProbe")
 START_S = 15
 
 
@@ -27,30 +30,33 @@ def wget(world: World, pod: str, *arguments: str) -> ExecResult:
     return world.pod_exec(pod, ["timeout", "10", "wget", "-qO-", *arguments])
 
 
-def probed_page(container: Any, kind: str, port: int) -> str | None:
-    """Return the path that a probe requests at `port`, "" if it only connects, or else None."""
-    command = " ".join(dig(container, kind, "exec", "command", default=()))
-    if url := re.search(rf":{port}\b(/\w*)?", command):
-        return url[1] or "/"
-    target = dig(container, kind, "httpGet") or dig(container, kind, "tcpSocket")
-    numbers = {entry.get("name"): entry["containerPort"] for entry in container.get("ports", ())}
-    if not target or numbers.get(target["port"], target["port"]) != port:
-        return None
-    return "/" + target["path"].lstrip("/") if "path" in target else ""
+def try_probes(world: World, container: Any) -> dict[str, set[str]]:
+    """Return the situations in which each kind of probe fails, on a shop of the check's own."""
+    failures: dict[str, set[str]] = {kind: set() for kind in KINDS}
+
+    def try_all(trial: str, situation: str, kinds: Sequence[str], timeout_s: int = 10) -> None:
+        for kind in filter(container.get, kinds):
+            test = ["CMD", *probe_command(container, container[kind])]
+            if not passes_health_check(world, trial, test, timeout_s):
+                failures[kind].add(situation)
+
+    def set_fault(trial: str, fault: str) -> None:
+        world.exec(trial, ["wget", "-qO-", "--post-data", fault, "localhost:8080/fault"])
+
+    with world.disturber.trial_container("shop:1") as trial:
+        try_all(trial, "starting", KINDS)
+    with recording(), trial_server(world, "shop:1") as trial:
+        try_all(trial, "working", KINDS)
+        set_fault(trial, "unready")
+        try_all(trial, "backup", KINDS)
+        set_fault(trial, "hang")
+        try_all(trial, "hang", ["livenessProbe"], timeout_s=2)
+    return failures
 
 
 def seconds_to_fail(probe: Any) -> int:
     return int(
         probe.get("initialDelaySeconds", 0) + probe["periodSeconds"] * probe["failureThreshold"]
-    )
-
-
-def expect_readiness(container: Any, port: int) -> Verdict:
-    return expect(
-        probed_page(container, "readinessProbe", port) in READINESS_PAGES,
-        expected=f"{container['name']} is not ready while port {port} cannot serve customers",
-        found=container.get("readinessProbe", "no probe for that"),
-        look="shop/README.md",
     )
 
 
@@ -110,15 +116,23 @@ def archive(world: World) -> Iterator[Verdict]:
     pod = world.pod("archive")
     container = pod["spec"]["containers"][0]
     is_running = eventually(lambda: expect_pod_running(world, "archive"), START_S)
-    can_start = probed_page(container, "startupProbe", 8080) in ("", "/health", *READINESS_PAGES)
+    failures = try_probes(world, container)
+    # Until the startup probe passes, only it can cause a restart.
+    guard = "startupProbe" if "starting" in failures["startupProbe"] else "livenessProbe"
+    has_time = "starting" not in failures[guard] or seconds_to_fail(container[guard]) >= 300
     yield is_running and expect(
-        can_start and seconds_to_fail(container["startupProbe"]) >= 300,
+        has_time and failures[guard] and "working" not in failures["startupProbe"],
         expected="the server has five minutes to open port 8080",
         found=container.get("startupProbe", "no probe for that"),
     )
-    yield is_running and expect_readiness(container, 8080)
+    yield is_running and expect(
+        failures["readinessProbe"] & {"working", "backup"} == {"backup"},
+        expected="the Pod is ready while it works, but not during a backup",
+        found=container.get("readinessProbe", "no probe for that"),
+        look="shop/README.md",
+    )
     probe = container.get("livenessProbe", "no probe for that")
-    if probed_page(container, "livenessProbe", 8080) != "/health":
+    if failures["livenessProbe"] - {"starting"} != {"hang"}:
         raise Missing("a probe that fails in a hang, but not in a backup", found=str(probe))
     # In a hang, each probe lasts until its timeout, even if that is longer than the period.
     timeouts_s = probe["timeoutSeconds"] * probe["failureThreshold"]

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from functools import partial
+from typing import Any
 
 from labkit.checks import (
     Missing,
@@ -14,10 +15,15 @@ from labkit.checks import (
     expect_available,
     expect_in,
     other_sources,
+    selector_matches,
 )
 from labkit.practice.drills import incident
 
 PAYMENTS_PORT = 9000
+LABELS = {
+    "site": {"app": "films", "track": "stable"},
+    "preview": {"app": "films", "track": "preview"},
+}
 GATEWAY = "http://entrance-nginx"
 
 
@@ -26,6 +32,24 @@ def expect_page(world: World, arguments: str, text: str, wait_s: float = 5) -> V
     shell = partial(world.pod_exec, "site")
     hint = f"`%kubectl exec site -- wget -qO- {arguments}` must always print `{text}`."
     return eventually(lambda: expect_available(shell, arguments, text, hint=hint), wait_s)
+
+
+def other_open_ports(world: World, server: Any) -> list[str]:
+    """Return open ports other than the server's. A range that has any has one of those tried."""
+    numbers, others = {PAYMENTS_PORT - 1, PAYMENTS_PORT + 1}, []
+    for policy in world.objects("networkpolicies.networking.k8s.io", "billing"):
+        if not selector_matches(
+            policy["spec"].get("podSelector", {}), server["metadata"]["labels"]
+        ):
+            continue
+        for rule in policy["spec"].get("ingress", ()):
+            for entry in rule.get("ports", ()):
+                if entry.get("protocol", "TCP") != "TCP":
+                    others.append(f"{entry.get('port', 'any')}/{entry['protocol']}")
+                elif isinstance(entry.get("port"), int):
+                    numbers.add(entry["port"])
+    tried = sorted(numbers - {PAYMENTS_PORT})
+    return [str(port) for port in tried if other_sources(world, server, port, [])] + others
 
 
 @check(
@@ -41,7 +65,9 @@ def expect_page(world: World, arguments: str, text: str, wait_s: float = 5) -> V
 )
 def service(world: World) -> Iterator[Verdict]:
     ports = dig(world.object("services", "films"), "spec", "ports", default=())
-    yield expect_page(world, "http://films", "Now showing")
+    labels = {name: world.pod(name)["metadata"].get("labels") for name in LABELS}
+    is_unchanged = expect(labels == LABELS, expected="the Pods keep their labels", found=labels)
+    yield is_unchanged and expect_page(world, "http://films", "Now showing")
     node, node_port = world.pod("site")["status"]["hostIP"], 30010 + world.seed % 70
     has_port = expect_in(
         node_port, [port.get("nodePort") for port in ports], look="%kubectl get service films"
@@ -69,11 +95,11 @@ def policy(world: World) -> Iterator[Verdict]:
     is_closed = expect(not others, expected="no other client", found="; ".join(others), look=look)
     address = dig(server, "status", "podIP")
     yield is_closed and expect_page(world, f"http://{address}:{PAYMENTS_PORT}", "Paid")
-    open_ports = [port for port in (80, 8080, 8999, 9001) if other_sources(world, server, port, [])]
+    open_ports = other_open_ports(world, server)
     yield expect(
         not open_ports,
         expected="only the server's port is open",
-        found=f"other ports are open too, such as {open_ports}",
+        found=f"other ports are open too, such as {', '.join(open_ports)}",
         look=look,
     )
 
@@ -98,7 +124,8 @@ def route(world: World) -> Iterator[Verdict]:
     is_one_host = expect(hosts == ["cinema.test"], expected="cinema.test", found=", ".join(hosts))
     request = f"--header 'Host: cinema.test' {GATEWAY}"
     serves_site = expect_page(world, f"{request}/hostname", "site", wait_s=20)
-    yield is_one_host and serves_site
+    other_track = f"--header 'X-Track: stable' {request}/"
+    yield is_one_host and serves_site and expect_page(world, other_track, "Now showing")
     yield serves_site and expect_page(
         world, f"--header 'X-Track: preview' {request}/hostname", "preview"
     )

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 from functools import partial
+from typing import Any
 
 from labkit.checks import (
     Missing,
@@ -10,12 +11,31 @@ from labkit.checks import (
     World,
     check,
     dig,
+    dry_run,
     eventually,
     expect,
     expect_available,
     parse_quantity,
 )
 from labkit.practice.drills import incident
+
+
+def generated_message(world: World, container: Any) -> str:
+    """Return the MESSAGE that a container gets from the base's generated ConfigMap."""
+    if any("value" in item for item in container.get("env", ()) if item["name"] == "MESSAGE"):
+        return "a variable in the Deployment overrides it"
+    message = "no generated ConfigMap"
+    for source in container.get("envFrom", ()):
+        name = dig(source, "configMapRef", "name", default="")
+        if re.fullmatch(r"live-settings|.+-\w{10}", name):  # the suffix can be turned off
+            message = dig(world.object("configmaps", name), "data", "MESSAGE", default="no MESSAGE")
+    return str(message)
+
+
+def try_banner(world: World, **fields: Any) -> Any:
+    """Return a Banner as the API server would store it, or None if it is refused."""
+    banner = {"apiVersion": "example.com/v1", "kind": "Banner", **fields}
+    return dry_run(world, "/apis/example.com/v1/namespaces/default/banners", banner)[0]
 
 
 @check(
@@ -50,11 +70,7 @@ def overlay(world: World) -> Iterator[Verdict]:
         found=limit or "no limit",
         look=look,
     )
-    message = "no generated ConfigMap"
-    for source in container.get("envFrom", ()):
-        name = dig(source, "configMapRef", "name", default="")
-        if re.fullmatch(r".+-\w{10}", name):
-            message = dig(world.object("configmaps", name), "data", "MESSAGE", default="no MESSAGE")
+    message = generated_message(world, container)
     expected = "a generated ConfigMap with the message Welcome"
     yield expect(message == "Welcome", expected=expected, found=message, look=look)
     pods = world.ready_pods(template["metadata"]["labels"].get("app", "shop"))
@@ -76,21 +92,31 @@ def overlay(world: World) -> Iterator[Verdict]:
 )
 def definition(world: World) -> Iterator[Verdict]:
     crd = world.object("customresourcedefinitions.apiextensions.k8s.io", "banners.example.com", "")
-    versions = {version["name"]: version for version in crd["spec"]["versions"]}
-    spec = dig(versions, "v1", "schema", "openAPIV3Schema", "properties", "spec", default={})
-    text = dig(spec, "properties", "text", default={})
-    style = dig(spec, "properties", "style", default={})
-    required = spec.get("required", [])
     look = "%kubectl explain banner.spec"
+    longest = try_banner(world, spec={"text": "x" * 40})
+    if crd["spec"]["scope"] != "Namespaced" or not longest:
+        found = "the API server refuses it"
+        raise Missing("a Banner with 40 characters in a namespace", found=found, look=look)
+    wrong_texts: dict[str, dict[str, Any]] = {
+        "no spec": {},
+        "no text": {"spec": {"style": "loud"}},
+        "a number": {"spec": {"text": 5}},
+        "41 characters": {"spec": {"text": "x" * 41}},
+    }
+    accepted = [name for name, fields in wrong_texts.items() if try_banner(world, **fields)]
     yield expect(
-        text.get("type") == "string" and text.get("maxLength") == 40 and "text" in required,
+        not accepted,
         expected="spec.text is a required string of at most 40 characters",
-        found=f"{text}; required: {required}",
+        found=f"it accepts a Banner with {', '.join(accepted)}",
         look=look,
     )
+    # No number of requests shows that every other value is refused, so the task asks for a list.
+    versions = {version["name"]: version for version in crd["spec"]["versions"]}
+    spec = dig(versions, "v1", "schema", "openAPIV3Schema", "properties", "spec", default={})
+    style = dig(spec, "properties", "style", default={})
     yield expect(
         set(map(str, style.get("enum", ()))) == {"loud", "plain"}
-        and style.get("default") == "loud",
+        and dig(longest, "spec", "style") == "loud",
         expected="spec.style has the list of values loud and plain, and is loud by default",
         found=style or "no such field",
         look=look,

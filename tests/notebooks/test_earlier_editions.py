@@ -27,7 +27,7 @@ NAMES = [
 
 def released_solution(name, edition):
     """Return the cells of the edition's last handout, with its solution's answers."""
-    if edition == "0.7":  # its archive has the last handout, which the list lacks
+    if edition not in ("0.4", "0.6"):  # its archive has the last handout, which the list lacks
         folder = Editions(EXERCISES / name).folder(edition)
         return json.loads((folder / "solution.ipynb").read_text())["cells"]
     handout = [entry for entry in read_handouts(EXERCISES, name) if entry.edition == edition][-1]
