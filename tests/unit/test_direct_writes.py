@@ -29,7 +29,7 @@ ALLOWED = {
         assignment.judge_task exam_release.release_exam supervised._copy_exercise
         exercise_history.make_exports_portable repeat._in_a_copy
         scaffold.repeat_course seeds.write_deliveries template.create_exercise
-        new_edition._keep pages.add_file pages.add_text
+        new_edition._keep pages.add_file pages.add_text pages.convert
     """,
     "the path is the lab's (base/lab_files.py), or in another directory of labkit's own": """
         course_sources._download_once course_sources._load course_sources.remove_downloaded_bundles
