@@ -74,6 +74,28 @@ def survives(world: World) -> Iterator[Verdict]:
     yield eventually(partial(expect_available, shell, f"{address}:{port}", town), START_S)
 
 
+def admitted_nodes(swarm: World, constraints: Sequence[str]) -> list[str]:
+    """Return the nodes that a rule on labels admits, also if they are down, or [] for another rule.
+
+    A new node without any label counts too.
+    """
+    nodes = {node.name: node.details["Spec"].get("Labels") or {} for node in swarm.nodes()}
+    nodes["a new node"] = {}
+    for constraint in constraints:
+        key, operator, value = (
+            part.strip() for part in re.split("(==|!=)", constraint.lower(), maxsplit=1)
+        )
+        if key.startswith("node.platform."):
+            continue  # all machines are alike in that
+        if not key.startswith("node.labels."):
+            return []
+        for name, labels in nodes.copy().items():
+            own = {f"node.labels.{label}".lower(): text.lower() for label, text in labels.items()}
+            if (own.get(key) == value) != (operator == "=="):
+                del nodes[name]
+    return sorted(nodes)
+
+
 def expect_search_on_fast_nodes(swarm: World) -> Verdict:
     nodes = sorted(task.node for task in swarm.tasks("search") if task.running)
     is_placed = expect(
@@ -82,7 +104,7 @@ def expect_search_on_fast_nodes(swarm: World) -> Verdict:
         found=f"tasks on: {', '.join(nodes) or 'no node'}",
         look="docker service ps --no-trunc search",
     )
-    request = ["wget", "-qO-", "127.0.0.1:8080"]
+    request = ["sh", "-c", "wget -qO- 127.0.0.1:${PORT:-8080}"]
     return is_placed and expect_output(run_in_task(swarm, "search", request))
 
 
@@ -102,11 +124,9 @@ def placed(world: World) -> Iterator[Verdict]:
     service = swarm.service("search")
     constraints = ", ".join(service.constraints)
     look = "docker service inspect --pretty search"
-    requires_label = re.search(r"node\.labels\.[\w.-]+ *==", constraints, re.IGNORECASE)
-    names_node = re.search(r"node\.(hostname|id)\b", constraints, re.IGNORECASE)
     yield expect(
-        requires_label and not names_node,
-        expected="a rule that admits a new node only for its disk, and names no node",
+        admitted_nodes(swarm, service.constraints) == FAST_NODES,
+        expected="a rule that admits exactly the nodes with a fast disk, and names no node",
         found=constraints or "no constraint",
         look=look,
     )

@@ -31,7 +31,7 @@ def slow_checkout(world: World) -> Any:
     if spec["replicas"] != REPLICAS or len(pods) < REPLICAS:
         raise Missing("three ready Pods for the Service", found=str(len(pods)), look=LOOK)
     result = world.pod_exec(pods[0]["metadata"]["name"], ["printenv", "DELAY", "START_DELAY"])
-    delays = [value.removesuffix(".0") for value in result.stdout.split()]
+    delays = [re.sub(r"\.0*$", "", value) for value in result.stdout.split()]
     if delays != ["1", "1"]:
         raise Missing("DELAY=1 and START_DELAY=1", found=" and ".join(delays) or "neither")
     return spec
@@ -45,7 +45,7 @@ def in_pods(limit: int | str) -> float:
 def hook_seconds(container: Any) -> float:
     hook = dig(container, "lifecycle", "preStop")
     command = " ".join(dig(hook, "exec", "command", default=()))
-    if sleep := re.search(r"sleep\W+(\d+(\.\d+)?)", command):
+    if sleep := re.search(r"(?:^|-c|[;&/.])\s*sleep[ (]+(\d+(\.\d+)?)", command):
         return float(sleep[1])
     return float(dig(hook, "sleep", "seconds", default=0))
 

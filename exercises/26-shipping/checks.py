@@ -102,8 +102,10 @@ def is_namespace(source: Any) -> bool:
     ],
 )
 def deployment(world: World) -> Iterator[Verdict]:
-    container = container_of(world)
     yield eventually(partial(expect_two_pulled_pods, world), 30)
+    # A Pod gets a missing request from its limit, which its template does not show.
+    pods = world.ready_pods("tickets", NAMESPACE)
+    container = pods[0]["spec"]["containers"][0] if pods else container_of(world)
     yield expect_all(
         ["requests.cpu", "requests.memory", "limits.memory"],
         lambda path: dig(container, "resources", *path.split(".")),
@@ -138,7 +140,7 @@ def release(world: World) -> Iterator[Verdict]:
     is_new = expect_output(run_in_pod(world, ["printenv", "VERSION"]), "2")
     yield is_new and expect("@sha256:" in image, expected="an image with a digest", found=image)
     delays = run_in_pod(world, ["printenv", "DELAY", "START_DELAY"]).stdout.split()
-    if delays != ["1", "2"]:
+    if [re.sub(r"\.0*$", "", delay) for delay in delays] != ["1", "2"]:
         raise Missing("DELAY=1 and START_DELAY=2", found=" and ".join(delays) or "neither")
     rollouts = []
     for load in world.loads("deployment/tickets"):
