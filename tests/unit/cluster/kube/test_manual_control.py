@@ -117,7 +117,7 @@ async def test_a_deletion_is_judged_by_the_state_before_it(plane):
         await lose_pod(plane)
         verdicts.append(list(moments(timeline(plane)))[-1].verdict)
     assert verdicts[0].startswith("✓ Right: ReplicaSet shop wanted 2 and counted 3")
-    assert verdicts[1].startswith("✗")
+    assert verdicts[1].startswith("An accident, not a controller’s move")
     assert "counted 2, so none was surplus" in verdicts[1]
 
 
