@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from labkit.grading.reports.result import MARKED, MarkChange, Result
-from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
+from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason, kind_of
 from labkit.judging.report import format_points
 
 __all__ = ["describe_changes", "with_change_recorded", "with_fall_listed"]
@@ -79,7 +79,7 @@ def with_fall_listed(result: Result) -> Result:
         return result
     if result.was_reproduced and has_reason(result.review, ReasonKind.MISMATCH):
         # Work from before there were records of its checks: only the history shows the cause.
-        reasons = [reason for reason in result.review if reason.kind != ReasonKind.MISMATCH]
+        reasons = [reason for reason in result.review if kind_of(reason) != ReasonKind.MISMATCH]
         result = replace(result, review=reasons, evidence={}, saved_score=None)
     best = max(result.changes, key=lambda change: change.old)
     if best.old <= (result.score or 0) or has_reason(result.review, ReasonKind.EARLIER_MARK):

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from enum import StrEnum, auto
 from typing import Self
 
-__all__ = ["ReasonKind", "ReviewReason", "has_reason"]
+__all__ = ["ReasonKind", "ReviewReason", "has_reason", "kind_of"]
 
 
 class ReasonKind(StrEnum):
@@ -47,6 +47,16 @@ class ReasonKind(StrEnum):
     """A reason that an earlier release stored, without a kind."""
 
 
+_RELEASED_KINDS = {
+    "earns less than with labkit": ReasonKind.EARLIER_MARK,
+    "the same code, character for character": ReasonKind.SAME_CODE,
+    "has the code of the exercise's own solution": ReasonKind.SOLUTION,
+    "the receipt shows": ReasonKind.MISMATCH,
+    "the saved %check shows": ReasonKind.MISMATCH,
+}
+"""Results of 0.9.0 and earlier store no kinds. These are the phrases of those that we act on."""
+
+
 class ReviewReason(str):
     """A sentence for the instructor, with a `kind` for the code that acts on it.
 
@@ -65,5 +75,13 @@ class ReviewReason(str):
         return self.kind, str(self)
 
 
-def has_reason(reasons: Iterable[ReviewReason], kind: ReasonKind) -> bool:
-    return any(reason.kind == kind for reason in reasons)
+def kind_of(reason: str) -> ReasonKind:
+    """Return a reason's kind. Earlier releases, and programs written for them, give plain text."""
+    if isinstance(reason, ReviewReason):
+        return reason.kind
+    kinds = (kind for phrase, kind in _RELEASED_KINDS.items() if phrase in reason)
+    return next(kinds, ReasonKind.OTHER)
+
+
+def has_reason(reasons: Iterable[str], kind: ReasonKind) -> bool:
+    return kind in map(kind_of, reasons)

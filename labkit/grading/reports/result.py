@@ -25,7 +25,7 @@ from labkit.grading.reports.result_json import (
     ReviewEvidence,
 )
 from labkit.grading.reports.status import NEVER_ZERO
-from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
+from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason, kind_of
 from labkit.grading.submissions.discovery import Submission
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.written import WrittenAnswer
@@ -48,14 +48,6 @@ __all__ = [
 
 MARKED = "marked"
 """The status of a grade whose points were set by hand."""
-_RELEASED_KINDS = {
-    "earns less than with labkit": ReasonKind.EARLIER_MARK,
-    "the same code, character for character": ReasonKind.SAME_CODE,
-    "has the code of the exercise's own solution": ReasonKind.SOLUTION,
-    "the receipt shows": ReasonKind.MISMATCH,
-    "the saved %check shows": ReasonKind.MISMATCH,
-}
-"""Results of 0.9.0 and earlier store no kinds. These are the phrases of those that we act on."""
 
 
 @dataclass(frozen=True)
@@ -138,7 +130,6 @@ class Result:
     levels: list[AnsweredLevel] = field(default_factory=list)
 
     def __post_init__(self) -> None:
-        self.review = list(map(_as_reason, self.review))
         if self.status in NEVER_ZERO:
             self.score = None
 
@@ -267,7 +258,7 @@ class ResultStore:
         return [result for path in self._folder.glob("*.json") if (result := _read_result(path))]
 
     def save(self, result: Result) -> None:
-        fields = {**asdict(result), "review_kinds": [reason.kind for reason in result.review]}
+        fields = {**asdict(result), "review_kinds": list(map(kind_of, result.review))}
         write_atomically(
             self._folder / f"{slug(result.student)}.json", json.dumps(fields, indent=1)
         )
@@ -292,14 +283,6 @@ def _read_result(path: Path) -> Result | None:
     except (OSError, ValueError, TypeError):
         return None
     return result if isinstance(result.status, str) and isinstance(result.student, str) else None
-
-
-def _as_reason(text: str) -> ReviewReason:
-    """Return a reason that may be plain text, as earlier releases stored and passed them."""
-    if isinstance(text, ReviewReason):
-        return text
-    kinds = (kind for phrase, kind in _RELEASED_KINDS.items() if phrase in text)
-    return ReviewReason(next(kinds, ReasonKind.OTHER), text)
 
 
 def private_folder(path: Path) -> Path:
