@@ -110,7 +110,8 @@ class Detours:
         skipped = self._state.journal.skipped_before(self._state.lesson, step)
         return [other for other in skipped if not only_looks(other)]
 
-    def _outdated(self, step: Step) -> list[Step]:
+    def outdated_above(self, step: Step) -> list[Step]:
+        """Return the steps above one whose work may have been undone, or has failed."""
         steps = self._steps_of(step.part)
         above = steps[: steps.index(step)]
         return [s for s in above if s.id in self._state.journal.outdated and not only_looks(s)]
@@ -123,7 +124,9 @@ class Detours:
         # A cell that has only failed to run twice has seldom harmed what its first run did.
         may_stall = waits_for_lab(step)
         return [
-            other for other in self._outdated(step) if may_stall or other.id != journal.repeated
+            other
+            for other in self.outdated_above(step)
+            if may_stall or other.id != journal.repeated
         ]
 
     def _steps_of(self, part: int) -> list[Step]:
@@ -193,7 +196,9 @@ class Detours:
         index, experiments, skipped = steps.index(step), self.experiments, self.skipped(step)
         first_open = steps.index(skipped[0]) if skipped else index
         has_gone_on = any(other.id in journal.attempted for other in steps[first_open:])
-        is_uncertain = self._outdated(step) or not journal.wrong.isdisjoint(s.id for s in steps)
+        is_uncertain = self.outdated_above(step) or not journal.wrong.isdisjoint(
+            s.id for s in steps
+        )
         if step.part != journal.part or has_gone_on or is_uncertain:
             return Repair.START_AGAIN
         if skipped:
@@ -225,7 +230,7 @@ class Detours:
         if skipped := self.skipped(step):
             others = f", and {len(skipped) - 1} more" if skipped[1:] else ""
             deeds.append(Remark(f"You skipped {skipped[0].title}{others}.", cell=skipped[0].id))
-        if outdated := self._outdated(step):
+        if outdated := self.outdated_above(step):
             repeated = [s for s in self._state.lesson.steps if s.id == journal.repeated]
             if repeated:
                 deeds.append(Remark(f"You ran {repeated[0].title} again."))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
@@ -50,11 +50,14 @@ def answer_from_file(step: Step) -> str:
 
 
 @contextmanager
-def keeping_file(step: Step) -> Iterator[None]:
-    """Keep the file in which a learner is answering a step, while the block replaces all files."""
+def keeping_file(step: Step, outdated: Sequence[Step]) -> Iterator[None]:
+    """Keep the file in which a learner is answering a step, while the block replaces all files.
+
+    It is left to the trash if it may lack the change that one of the `outdated` steps had made.
+    """
     answer = parse_writefile(answer_from_file(step)) if step.gap is not None else None
     content = None
-    if answer is not None:
+    if answer is not None and not any(answer.name in other.source for other in outdated):
         with suppress(OSError):
             content = Path(answer.name).read_bytes()
     yield

@@ -79,7 +79,7 @@ def _start_again(checker: Checker, step: Step) -> None:
     state, steps = checker.state, checker.lesson.steps
     solved = state.journal.done - state.journal.prepared
     above = [other for other in steps[: steps.index(step)] if other.part == step.part]
-    with keeping_file(step):
+    with keeping_file(step, checker.verdicts.detours.outdated_above(step)):
         enter_part(checker, step.part, again=True, shows_banner=False)
         state.run_for_learner(above, solved=solved)
         state.entry.enter(state.owner, needs_workdir=state.lesson.needs_workdir(step))
