@@ -1,20 +1,16 @@
 """The file in which a learner answers a task, when the part is started again up to that task."""
 
-from pathlib import Path
-
 import pytest
 
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.edited_files import keeping_file
-
-CHAPTER = next((Path(__file__).parents[3] / "notebooks").glob("20-*.ipynb"))
 
 
 @pytest.mark.parametrize(("is_outdated", "kept"), [(False, "my edit\n"), (True, "replayed\n")])
 def test_the_file_is_kept_unless_it_may_lack_an_earlier_edit(
     is_outdated, kept, tmp_path, monkeypatch
 ):
-    steps = load_lesson(CHAPTER).steps
+    steps = load_lesson("20").steps
     first, second = [step for step in steps if "edit kiosk.yaml" in step.source][:2]
     monkeypatch.chdir(tmp_path)
     file = tmp_path / "kiosk.yaml"
