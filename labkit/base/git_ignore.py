@@ -19,5 +19,5 @@ def hide_from_git(directory: Path) -> bool:
         return b"*" in path.read_bytes().split()
     if path.is_symlink() or (directory / ".git").exists():
         return False
-    replace_file(path, "# labkit wrote this file, because this is students' data.\n*\n", mode=0o644)
+    replace_file(path, "# labkit wrote this file, because this is students' data.\n*\n")
     return True

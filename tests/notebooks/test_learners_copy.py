@@ -65,7 +65,8 @@ def test_a_part_starts_although_the_chapter_selected_a_node_that_is_gone(kernel,
     [start] = [source for source in sources if '"13.1"' in source]
     [select] = [source for source in sources if "DOCKER_CONTEXT=worker-1" in source]
     kernel.run(start)
-    assert "DOCKER_CONTEXT=worker-1" in kernel.run(select).text  # `%swarm up` was skipped
+    assert "You skipped `%swarm up" in kernel.run(select).text
+    assert "DOCKER_CONTEXT=worker-1" in kernel.run(select).text  # the second run goes ahead
     shown = kernel.run(start)
     assert not shown.errors, shown.text
 
