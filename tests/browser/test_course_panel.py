@@ -104,7 +104,10 @@ def see_the_first_view(student):
     student.run("view namespaces sleeper")
     view = student.page.locator(".lkn")
     view.locator(".lkn-sees text").first.wait_for()
-    expect(view.get_by_text("Choose a process to see")).to_be_in_viewport(timeout=30_000)
+    # The open log leaves no room for the whole view, so the verdict and its evidence come first.
+    verdict = student.page.locator(".lk-outcome", has_text="only its own").last
+    expect(verdict).to_be_in_viewport(timeout=30_000)
+    expect(view.get_by_text("What sleep in sleeper sees").first).to_be_in_viewport()
 
 
 def hand_in_an_exercise(student):
