@@ -21,7 +21,7 @@ class ReasonKind(StrEnum):
     SAME_CODE = auto()
     """A classmate handed in identical code."""
     COPYING = auto()
-    """Any other sign of somebody else's work."""
+    """Any other sign that the work was copied."""
     CONDUCT = auto()
     """The notebook tried something that the sandbox prevents."""
     SEED = auto()

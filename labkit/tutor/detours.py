@@ -3,7 +3,7 @@
 Each step assumes that the cells above it have run once, in order, and that nothing else has changed
 the lab. But a view offers every action at all times, and Jupyter runs any cell. For example, part
 11.4 asks the learner to switch off the leader. If they cut the link between the followers first,
-no election can succeed, and the step would wait for one in vain.
+no election can succeed, and the step would time out.
 
 So the journal records each *detour*: an action that no step asked for (an *experiment*), a skipped
 cell, or a repeated one. Before a step runs, `Detours.blocking` compares that record, and the

@@ -68,7 +68,7 @@ LINES = {
     "--submissions . --timeout 1 absent": None,
     "grade --due 2026-11-03 --roster absent --scheduler absent --out o --submissions . absent": 2,
     "grade --sample absent": 2,
-    "exercise new --incident till --platform docker own": 0,
+    "exercise new --incident till --platform compose own": 0,
     "exercise new --borrow volumes borrowed": 0,
     "exercise variants --start absent own": 1,
     "exercise edition --add absent --retire absent own 2027": None,

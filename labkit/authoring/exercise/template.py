@@ -84,7 +84,7 @@ def create_exercise(
     if incident and borrowed:
         raise InvalidParameter("--incident and --borrow cannot be combined", hint="give one")
     if platform and not incident:
-        raise InvalidParameter("--platform is that of a new incident", hint="add --incident NAME")
+        raise InvalidParameter("--platform applies only to an incident", hint="add --incident NAME")
     if not re.fullmatch(r"\w[\w.-]*", name) or name == "solution":
         raise InvalidParameter(
             f"cannot create the exercise {name!r}: its notebook could not have that name",
