@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import itertools
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -11,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, NotFound
 from labkit.base.paths import LabPaths
+from labkit.base.polling import wait_until
 from labkit.client.kube import KubeClient
 from labkit.client.kube_api import KubeApi
 from labkit.client.kubeconfig import KubeContext, read_context
@@ -18,9 +18,12 @@ from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.controller.manual import Hold, Moves, is_manual, switch_on
 from labkit.targets.selection import other_cluster
+from labkit.views.objects.busy_day import DAY_S, days_of
+from labkit.views.objects.state import moments
 
 if TYPE_CHECKING:
     from labkit.client import Client, LabClient
+    from labkit.cluster.control import Object
     from labkit.commands.surface import Surface
 
 __all__ = ["OFF", "TABLE", "run", "run_in_terminal", "switch_off"]
@@ -56,7 +59,7 @@ TABLE = Tree(
         Command(
             "churn",
             "[OPTIONS] [REPLICASET]",
-            "Keep scaling a ReplicaSet and deleting its Pods, until both are on again",
+            "Scale a ReplicaSet and delete its Pods for a while, and again once both are on",
             "manual_control:churn",
             operands=(0, 1),
             flags=_NAMESPACE,
@@ -66,11 +69,11 @@ TABLE = Tree(
     groups=(),
 )
 OFF = "The ReplicaSet controller and the scheduler are off. Their work is now yours."
-_CHURN_INTERVAL_S = 2.0
-_CHURN_CHANGES_MAX = 60
-_CHANGES_FOR_CONTROLLERS = 3
-_CHURN = (2, None, 3, None, -1, None)
+_DAY = (1, None, 2, None, 0)
 """The replicas to ask for, relative to the number at the start. None deletes a Pod."""
+_CHECK_S = 0.2
+_CATCH_UP_S = 2.0
+_PATIENCE_S = 300.0
 
 
 def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str) -> int:
@@ -121,28 +124,40 @@ def bind(call: Call) -> None:
 
 
 def churn(call: Call) -> None:
-    """Run `control churn`: disturb a ReplicaSet, also a few times once the controllers are on."""
+    """Run `control churn`: a busy day for the learner, and the same for the controllers."""
     with contextlib.closing(_manual_client(call)) as api:
         moves = _moves(call, api)
         replica_set = moves.replica_set("".join(call.args))
-        original = replica_set.value["spec"]["replicas"]
-        remaining = _CHANGES_FOR_CONTROLLERS
         try:
-            for change in itertools.islice(itertools.cycle(_CHURN), _CHURN_CHANGES_MAX):
-                if change is not None:
-                    replicas = max(0, original + change)
-                    moves.scale(replica_set, replicas)
-                    call.surface.out(f"replicas: {replicas}\n")
-                elif name := _moves(call, api).lose_pod(replica_set):
-                    call.surface.out(f"deleted {name}\n")
-                time.sleep(_CHURN_INTERVAL_S)
-                if not is_manual(api):
-                    remaining -= 1
-                if remaining < 0:
-                    break
+            _busy_day(call, api, replica_set)
+            if _wait_for_switch(api, _PATIENCE_S, was_manual=True):
+                time.sleep(_CATCH_UP_S)  # they begin without the learner's unfinished work
+                _busy_day(call, api, replica_set)
         finally:
-            moves.scale(replica_set, original)
-        call.surface.out(f"replicas: {original}, as at the start\n")
+            moves.scale(replica_set, replica_set.value["spec"]["replicas"])
+
+
+def _busy_day(call: Call, api: KubeApi, replica_set: Object) -> None:
+    """Disturb a ReplicaSet, and print the result. The day ends early if its player changes."""
+    was_manual = is_manual(api)
+    for change in _DAY:
+        due_at, moves = time.monotonic() + DAY_S / len(_DAY), _moves(call, api)
+        if change is not None:
+            replicas = replica_set.value["spec"]["replicas"] + change
+            moves.scale(replica_set, replicas)
+            call.surface.out(f"replicas: {replicas}\n")
+        elif name := moves.lose_pod(replica_set):
+            call.surface.out(f"deleted {name}\n")
+        if _wait_for_switch(api, due_at - time.monotonic(), was_manual=was_manual):
+            break
+    past = call.client.json("GET", "/v1/kube/past", query={"key": replica_set.key})
+    for day in days_of(list(moments(past)), time.time())[-1:]:
+        call.surface.out(f"{day.result()}\n")
+
+
+def _wait_for_switch(api: KubeApi, seconds: float, *, was_manual: bool) -> bool:
+    """Return whether the controllers are switched on or off within `seconds`."""
+    return wait_until(lambda: is_manual(api) != was_manual, seconds, every_s=_CHECK_S)
 
 
 def _moves(call: Call, api: KubeApi) -> Moves:

@@ -292,7 +292,12 @@ class _Chooser:
             return True
         bridges = self._networks(container, "bridge")
         ends: list[Json] = self._lab.json("GET", "/v1/tunnels/ends") if bridges else []
-        return any(row["context"] == container.node and row["network"] in bridges for row in ends)
+        own = [
+            row for row in ends if row["context"] == container.node and row["network"] in bridges
+        ]
+        built = [row["subnets"][0] for row in ends if row["device"]]
+        # Only the overlay view has something to show of a tunnel that is still to be built.
+        return any(self._view == "overlay" or row["subnets"][0] in built for row in own)
 
     def _show_path(self, view: str, words: Sequence[str], reason: str) -> ViewChoice:
         return self._show(view, words, reason if view != self._view else "")

@@ -70,7 +70,7 @@ test("a server that has left counts only before that", () => {
   const events = [event(1, "tick"), event(2, "remove", { node: 3, state: { left: true } })];
   const trace = new Trace({ meta: {}, base, events });
   assert.deepEqual([trace.nodesAt(0), trace.nodesAt(1), trace.state(3, 1)], [[1, 2, 3], [1, 2], null]);
-  assert.equal(trace.summary(1), "S1 is the leader of term 1. 2 servers; a quorum is 2.");
+  assert.equal(trace.summary(1), "S1 is the leader. 2 servers; a quorum is 2.");
 });
 
 test("a message's label keeps clear of the scissors on its link", () => {

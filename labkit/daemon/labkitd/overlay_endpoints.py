@@ -94,15 +94,20 @@ async def custom_tables(lab: Lab) -> list[JsonDict]:
     return tables
 
 
-def tunnel_ends(lab: Lab, devices: Sequence[JsonDict]) -> list[JsonDict]:
+def tunnel_ends(
+    lab: Lab, devices: Sequence[JsonDict], *, with_unbuilt: bool = False
+) -> list[JsonDict]:
     """Return a table for each bridge network that a user's tunnel joins, or is meant to join.
 
     `devices` come from `custom_tables`. Networks belong together if they have the same subnet, so
     an end is also listed while its VXLAN device is detached, or missing (`device` is empty).
+    `with_unbuilt` adds networks of the same name on several nodes, none of which has a device yet.
     """
     hosts = underlay_addresses(lab)
     by_subnet: dict[str, list[JsonDict]] = {}
-    for node, engine in {lab.node: lab.engine, **lab.engines}.items() if devices else ():
+    for node, engine in (
+        {lab.node: lab.engine, **lab.engines}.items() if devices or with_unbuilt else ()
+    ):
         for network in engine.captures.bridge_networks():
             end = _tunnel_end({"node": node, "host": hosts[node], **network}, devices)
             if end["is_attached"] or network["network"] not in _PREDEFINED_BRIDGES:
@@ -110,7 +115,8 @@ def tunnel_ends(lab: Lab, devices: Sequence[JsonDict]) -> list[JsonDict]:
     ends = []
     for group in by_subnet.values():
         has_attached = any(end["is_attached"] for end in group)
-        if has_attached or (len(group) > 1 and any(end["device"] for end in group)):
+        is_unbuilt = with_unbuilt and len({end["network"] for end in group}) == 1
+        if has_attached or (group[1:] and (is_unbuilt or any(end["device"] for end in group))):
             ends += group
     return ends
 

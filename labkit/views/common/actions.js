@@ -1,65 +1,49 @@
-// The controls for the actions that a view's state offers (actions.py), and the command that ran last with its output.
+// Puts the actions that a view's state offers (actions.py) on the things in its picture. A thing opens a menu of its
+// actions, a drawn button runs one, and so does dragging. An action on no thing is a button beside the title.
 
-import { h, newId } from "./base.js";
-import { button, focusedIn } from "./controls.js";
+import { h, newId, populateElement } from "./base.js";
+import { button, consume, focusedIn, keyOf } from "./controls.js";
+import { followDrag } from "./drag.js";
 import { PressFilter } from "./presses.js";
-import CSS from "./actions.css" with { type: "text" };
 
-export const ACTIONS_CSS = CSS;
+const PRESSABLE = ".lka-control, .lka-object";
+const AS_BUTTON = ["role", "tabindex", "aria-haspopup", "aria-label"];
 
-function groupBy(actions, field) {
-  const groups = new Map();
-  for (const action of actions) groups.set(action[field], [...(groups.get(action[field]) ?? []), action]);
-  return groups;
-}
-
-export class ActionPanel {
-  selected = ""; // the drawn object whose actions are shown
+export class Actions {
   isPast = false; // the picture shows an earlier moment, but an action would change the present
+  buttons = h("span", { class: "lka-buttons" });
+  command = h("div", { class: "lka-command", role: "status" });
+  output = h("pre", { class: "lka-output", tabindex: 0, hidden: true });
+  // A thing's menu, or the reason why an action was refused. JupyterLab would take its keys for shortcuts.
+  bubble = h("div", { class: "lka-bubble", hidden: true, "data-lm-suppress-shortcuts": true });
   #id = newId();
-  #shown = "";
-  #choices = new Map(); // the chosen action of each menu
-  #isRunning = false;
+  #menuOf = ""; // the key of the thing whose menu is open
+  /** @type {any} */
+  #focused = null; // the thing or the drawn button that has the keyboard's focus
+  /** @type {any} */
+  #running = null; // the action, where it was begun, and what to call at its end
   #presses = new PressFilter();
   #disposal = new AbortController();
-  #rows = h("div", { class: "lka-rows" });
-  #result = h("div", { class: "lka-result", role: "status" });
 
-  /**
-   * @param {any} model
-   * @param {object} [view]
-   * @param {HTMLElement} [view.drawing] holds the objects that actions are attached to, by `data-id` or `data-key`
-   * @param {() => void} [view.onRun] is called when an action is sent
-   */
-  constructor(model, { drawing, onRun } = {}) {
+  constructor(model, { root, picture, onRun }) {
     this.model = model;
-    this.drawing = drawing;
+    this.root = root;
+    this.picture = picture;
     this.onRun = onRun;
-    this.element = h(
-      "div",
-      // JupyterLab would take the keys of a list for its own shortcuts.
-      { class: "lka", role: "group", "aria-label": "Actions", "data-lm-suppress-shortcuts": true, tabindex: -1 },
-      this.#rows,
-      this.#result,
-    );
-    drawing?.addEventListener("click", ({ target, clientX, clientY }) => {
-      // Something else may be drawn on top of it, as a task is on its node.
-      const hits = [/** @type {Element} */ (target), ...document.elementsFromPoint(clientX, clientY)];
-      const object = hits.map((node) => node.closest(".lka-object")).find((node) => drawing.contains(node));
-      if (object) this.select(object.getAttribute("data-id") ?? object.getAttribute("data-key"));
-    });
+    picture.addEventListener("click", (event) => this.#onClick(event));
+    picture.addEventListener("pointerdown", (event) => this.#onPointerDown(event));
+    root.addEventListener("keydown", (event) => this.#onKey(event), { capture: true });
     model.on("msg:custom", this.#receive);
+    const options = { capture: true, passive: true, signal: this.#disposal.signal };
     for (const type of ["pointerdown", "pointermove", "keydown"])
-      window.addEventListener(type, (event) => this.#presses.note(/** @type {any} */ (event)), {
-        capture: true,
-        passive: true,
-        signal: this.#disposal.signal,
-      });
-    // In every editor, Shift+Enter is for cells. A browser would press the button that has the focus.
-    this.element.addEventListener(
-      "keydown",
-      (event) => event.key === "Enter" && event.shiftKey && event.preventDefault(),
-    );
+      window.addEventListener(type, (event) => this.#presses.note(/** @type {any} */ (event)), options);
+    const noteFocus = ({ target }) => {
+      this.#focused =
+        this.#presses.isByKeyboard && target.matches?.(PRESSABLE) && root.contains(target) ? target : null;
+    };
+    for (const type of ["focusin", "keydown", "pointerdown"]) window.addEventListener(type, noteFocus, options);
+    const closeIfOutside = (event) => event.composedPath().includes(this.bubble) || this.#closeBubble();
+    window.addEventListener("pointerdown", closeIfOutside, options);
   }
 
   dispose() {
@@ -72,105 +56,183 @@ export class ActionPanel {
     return error || this.isPast ? [] : (actions ?? []);
   }
 
-  select(key) {
-    this.selected = key;
-    this.draw();
-  }
-
-  // Runs an offered action. A view may call this from a control in its drawing.
-  run(action) {
-    if (this.#isRunning || !this.#presses.admits(action.id, performance.now())) return;
-    this.#show({ command: action.command, output: "Running…" }, true);
+  // Runs an offered action, and settles at its end. A refusal is shown at the element `place`.
+  run(action, place) {
+    if (this.#running || !this.#presses.admits(action.id, performance.now())) return Promise.resolve();
+    const box = this.#boxOf(place);
+    this.#closeBubble();
+    this.#showCommand({ command: action.command }, true);
     this.model.send({ type: "action", id: action.id, view: this.#id });
     this.onRun?.();
-  }
-
-  #receive = (message) => {
-    if (message.type !== "action" || message.view !== this.#id) return;
-    this.#show(message, false);
-    this.#presses.noteEnd(performance.now());
-    // labkit's JupyterLab extension then lets the lesson follow (view_steps.js).
-    const detail = { cell: message.cell, isByKeyboard: this.#presses.isByKeyboard };
-    this.element.dispatchEvent(new CustomEvent("labkit:action-ended", { bubbles: true, detail }));
-  };
-
-  #show({ command = "", output = "", status = 0, objection = "" }, isRunning) {
-    this.#isRunning = isRunning;
-    this.element.classList.toggle("lka-running", isRunning);
-    this.#result.classList.toggle("lka-failed", Boolean(status || objection));
-    const text = [output, status ? `(exit code ${status})` : ""].filter(Boolean).join("\n");
-    this.#result.replaceChildren(objection || h("code", {}, `$ ${command}`));
-    if (text) this.#result.append(h("pre", { tabindex: 0 }, text));
-  }
-
-  // Call this after each drawing of the state.
-  draw() {
-    const listed = this.offered.filter(({ is_unlisted }) => !is_unlisted);
-    const objects = groupBy(listed, "on");
-    const general = objects.get("") ?? [];
-    objects.delete("");
-    if (!objects.has(this.selected) && !this.isPast) this.selected = objects.size === 1 ? [...objects.keys()][0] : "";
-    for (const node of this.drawing?.querySelectorAll("[data-id], [data-key]") ?? []) {
-      const key = node.getAttribute("data-id") ?? node.getAttribute("data-key");
-      node.classList.toggle("lka-object", objects.has(key));
-      node.classList.toggle("lka-selected", objects.size > 1 && key === this.selected);
-    }
-    this.element.hidden = !this.offered.length && !this.#result.hasChildNodes();
-    const shown = JSON.stringify([this.offered, this.selected]);
-    if (shown === this.#shown) return;
-    this.#shown = shown;
-    const rows = [...groupBy(general, "group")].map(([caption, actions]) => [
-      caption ? h("b", {}, caption) : null,
-      this.#controls(actions),
-    ]);
-    if (objects.size) rows.unshift([this.#objectList(objects), this.#controls(objects.get(this.selected) ?? [])]);
-    this.#replaceRows(rows.map((row) => h("div", { class: "lka-row" }, row)));
-  }
-
-  // A control that is gone passes the focus to the one in its place, as Switch off does to Switch on.
-  #replaceRows(rows) {
-    const controls = () => [...this.#rows.querySelectorAll("button, select")];
-    const focused = focusedIn(this.#rows);
-    const position = controls().indexOf(focused);
-    this.#rows.replaceChildren(...rows);
-    if (!focused) return;
-    const same = controls().find((control) => control.dataset.control === focused.dataset.control);
-    (same ?? controls()[position] ?? controls().at(-1) ?? this.element).focus({ preventScroll: true });
-  }
-
-  #objectList(objects) {
-    const nameOf = (key) => objects.get(key)[0].group || key;
-    if (objects.size === 1) return h("b", {}, nameOf(this.selected));
-    return h(
-      "select",
-      {
-        "aria-label": "Object to act on",
-        "data-control": "object",
-        onchange: ({ target }) => this.select(target.value),
-      },
-      this.selected ? null : h("option", { value: "" }, "Choose here or in the picture…"),
-      [...objects.keys()].map((key) => h("option", { value: key, selected: key === this.selected }, nameOf(key))),
-    );
-  }
-
-  #controls(actions) {
-    return [...groupBy(actions, "menu")].map(([menu, members]) => {
-      if (menu) return this.#menu(menu, members);
-      return members.map((action) =>
-        button(action.label, () => this.run(action), { title: action.command, "data-control": action.id }),
-      );
+    return new Promise((resolve) => {
+      this.#running = { action, box, resolve };
     });
   }
 
-  // Choosing runs nothing, because the arrow keys choose each entry that they pass.
-  #menu(text, actions) {
-    const key = JSON.stringify([actions[0].on, actions[0].group, text]);
-    const list = h(
-      "select",
-      { "aria-label": text, "data-control": `list ${key}`, onchange: () => this.#choices.set(key, list.value) },
-      actions.map(({ id, label }) => h("option", { value: id, selected: id === this.#choices.get(key) }, label)),
+  // Call this after each drawing of the picture.
+  draw() {
+    const { offered } = this;
+    const controls = new Map(offered.map((action) => [action.control, action]));
+    const names = new Set(offered.map(({ on }) => on));
+    for (const node of this.picture.querySelectorAll("[data-control]")) {
+      const action = controls.get(node.getAttribute("data-control"));
+      node.classList.toggle("lka-control", Boolean(action));
+      makeButton(node, action && { "aria-label": [action.group, action.label].filter(Boolean).join(": ") });
+    }
+    for (const node of this.#things()) {
+      const key = keyOf(node);
+      if (!names.has(key) && !node.classList.contains("lka-object")) continue;
+      node.classList.toggle("lka-object", names.has(key));
+      node.classList.toggle("lka-movable", this.#drops(key).length > 0);
+      if (!node.hasAttribute("data-is-button")) makeButton(node, names.has(key) && { "aria-haspopup": "menu" });
+    }
+    this.#fill(
+      this.buttons,
+      offered.filter(({ on }) => !on),
     );
-    const run = button(text, () => this.run(actions[list.selectedIndex]), { "data-control": key });
-    return h("span", { class: "lka-menu" }, list, run);
+    if (this.#menuOf) this.#openMenu(this.#menuOf);
+    if (offered.length) this.command.classList.add("lka-expected");
+    this.#restoreFocus();
   }
+
+  // A drawn button that is replaced or hidden passes the focus to the one in its place, or else to the picture.
+  #restoreFocus() {
+    const lost = this.#focused;
+    if (!lost || (lost.isConnected && lost.hasAttribute("tabindex"))) return;
+    this.#focused = null;
+    const controls = [...this.picture.querySelectorAll(".lka-control")];
+    const same = controls.find((node) => node.getAttribute("data-control") === lost.getAttribute("data-control"));
+    const { activeElement } = document;
+    if (activeElement === lost || activeElement === document.body)
+      (same ?? this.picture).focus({ preventScroll: true });
+  }
+
+  #things = () => [...this.picture.querySelectorAll("[data-id], [data-key]")];
+  #thing = (key) => this.#things().find((node) => keyOf(node) === key);
+  #drops = (key) => this.offered.filter(({ on, onto }) => on === key && onto);
+
+  #press(node) {
+    const action = this.offered.find(({ control }) => control && control === node.getAttribute("data-control"));
+    if (action) return this.run(action, node);
+    if (this.#running || this.#presses.isUnintended(performance.now())) return;
+    this.#openMenu(keyOf(node));
+    /** @type {HTMLElement} */ (this.bubble.querySelector("button"))?.focus({ preventScroll: true });
+  }
+
+  #onClick({ target, clientX, clientY }) {
+    // Something else may be drawn on top of it, as a task is on its node.
+    const hits = [target, ...document.elementsFromPoint(clientX, clientY)].map((node) => node.closest(PRESSABLE));
+    const node = hits.find((hit) => this.picture.contains(hit));
+    if (node) this.#press(node);
+  }
+
+  #onPointerDown(event) {
+    const thing = event.target.closest(".lka-movable");
+    if (!thing || event.button !== 0 || this.#running) return;
+    const drops = () => this.#drops(keyOf(thing));
+    followDrag(event, thing, {
+      targets: () => drops().flatMap(({ onto }) => this.#thing(onto) ?? []),
+      onDrop: (key) => {
+        const action = drops().find(({ onto }) => onto === key);
+        return action && this.run(action, this.#thing(key));
+      },
+    });
+  }
+
+  #onKey(event) {
+    const { key, target } = event;
+    const items = [...this.bubble.querySelectorAll("button")];
+    const by = { ArrowDown: 1, ArrowUp: -1 }[key];
+    // In every editor, Shift+Enter is for cells. A browser would press the button that has the focus.
+    if (key === "Enter" && event.shiftKey) return event.preventDefault();
+    if (["Enter", " "].includes(key) && target.matches(PRESSABLE)) this.#press(target);
+    else if (by && items.includes(target)) items.at((items.indexOf(target) + by) % items.length).focus();
+    else if (["Escape", "Tab"].includes(key) && items.includes(target)) this.#closeBubble();
+    else return;
+    consume(event);
+  }
+
+  #receive = (message) => {
+    if (message.type !== "action" || message.view !== this.#id || !this.#running) return;
+    const { action, box, resolve } = this.#running;
+    this.#running = null;
+    this.#showCommand(message, false);
+    // An action without an effect only observes, and the picture shows what a failed ping has found.
+    const refusal = message.objection || (message.status && action.effect ? message.output : "");
+    if (refusal) this.#showRefusal(refusal, box);
+    resolve();
+    this.#presses.noteEnd(performance.now());
+    // labkit's JupyterLab extension then lets the lesson follow (view_steps.js).
+    const detail = { cell: message.cell, isByKeyboard: this.#presses.isByKeyboard };
+    this.root.dispatchEvent(new CustomEvent("labkit:action-ended", { bubbles: true, detail }));
+  };
+
+  #showCommand({ command = "", output = "", status = 0 }, isRunning) {
+    this.root.classList.toggle("lka-running", isRunning);
+    const note = isRunning ? "running…" : status ? `exit code ${status}` : "";
+    this.command.replaceChildren(...(command ? [h("code", { title: command }, `$ ${command}`), note] : []));
+    this.output.textContent = `$ ${command}\n${output}`;
+    this.output.hidden = !output;
+  }
+
+  #showRefusal(text, box) {
+    this.bubble.replaceChildren(h("p", { role: "alert" }, text));
+    this.bubble.shown = "";
+    this.#placeBubble(box, "lka-refusal");
+  }
+
+  #openMenu(key) {
+    const actions = this.offered.filter(({ on }) => on === key);
+    const thing = this.#thing(key);
+    if (!actions.length || !thing) return this.#closeBubble();
+    this.#menuOf = key;
+    this.#fill(this.bubble, actions, actions[0].group);
+    this.#placeBubble(this.#boxOf(thing), "lka-menu");
+  }
+
+  #closeBubble() {
+    const successor = focusedIn(this.bubble) && (this.#thing(this.#menuOf) ?? this.picture);
+    this.#menuOf = "";
+    this.bubble.hidden = true;
+    successor?.focus({ preventScroll: true });
+  }
+
+  // Returns an element's box relative to the view.
+  #boxOf(node) {
+    const [box, view] = [node.getBoundingClientRect(), this.root.getBoundingClientRect()];
+    return new DOMRect(box.x - view.x, box.y - view.y + this.root.scrollTop, box.width, box.height);
+  }
+
+  // The bubble lies on a large thing, and below or above a small one.
+  #placeBubble(box, kind) {
+    const { bubble, root } = this;
+    bubble.className = `lka-bubble ${kind}`;
+    bubble.hidden = false;
+    const floor = this.#boxOf(this.picture).bottom;
+    const { offsetWidth: width, offsetHeight: height } = bubble;
+    let top = box.bottom + 6 + height <= floor ? box.bottom + 6 : box.top - 6 - height;
+    if (box.height > height + 60) top = box.top + (box.height - height) / 2;
+    const left = Math.min(box.left + (box.width - width) / 2, root.clientWidth - width - 4);
+    Object.assign(bubble.style, { left: `${Math.max(4, left)}px`, top: `${Math.max(4, top)}px` });
+  }
+
+  // Gives `container` a button for each action. One that has gone passes the focus to the one in its place.
+  #fill(container, actions, heading = "") {
+    const shown = JSON.stringify([actions, heading]);
+    if (container.shown === shown) return;
+    container.shown = shown;
+    const position = [...container.querySelectorAll("button")].indexOf(focusedIn(container));
+    const buttons = actions.map((action) => {
+      const place = () => this.#thing(action.onto || action.on) ?? container;
+      return button(action.label, () => this.run(action, place()), { title: action.command });
+    });
+    container.replaceChildren(...(heading ? [h("b", {}, heading)] : []), ...buttons);
+    if (position >= 0) (buttons[position] ?? buttons.at(-1) ?? this.picture).focus({ preventScroll: true });
+  }
+}
+
+// Makes a drawn element a button with `attributes`, or a plain drawing again if there are none.
+function makeButton(node, attributes) {
+  if (attributes) populateElement(node, { role: "button", tabindex: 0, ...attributes }, []);
+  else for (const name of AS_BUTTON) node.removeAttribute(name);
 }

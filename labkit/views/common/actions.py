@@ -101,14 +101,15 @@ def action(
     *,
     on: str = "",
     group: str = "",
-    menu: str = "",
+    control: str = "",
+    onto: str = "",
 ) -> dict[str, Any]:
     """Return an entry for the list `actions` of a view's state.
 
     `argv` starts with docker, kubectl or labkit. An action without an `effect` only observes.
-    `on` is the `data-id` or the frame key of a drawn object, which must be selected for the action
-    to show; `group` is then that object's name. Without `on`, `group` is the caption of a row.
-    Actions with the same `menu` become one list to choose from, beside a button with that text.
+    `on` is the `data-id` or the frame key of the drawn thing whose menu has the action, and `group`
+    is that thing's name. Without `on`, the action is a button beside the view's title. It can also
+    be run by a drawn button named `control` (buttons.py), or by dragging the thing `onto` another.
     """
     if argv[0] not in _PROGRAMS:
         raise ValueError(f"an action cannot run {argv[0]}: only {', '.join(_PROGRAMS)}")
@@ -120,7 +121,8 @@ def action(
         "effect": asdict(effect) if effect else None,
         "on": on,
         "group": group,
-        "menu": menu,
+        "control": control,
+        "onto": onto,
     }
 
 

@@ -5,6 +5,7 @@ export const SVG = "http://www.w3.org/2000/svg";
 const BEAT_MS = 10_000;
 const RESIZE_MS = 120;
 const MARGIN_PX = 26; // a view's padding, and room for a scroll bar
+const LAPTOP_PANE = [600, 380]; // in a larger dock, a drawing is magnified
 
 // Declarations for a view's own first rule: the colours of VS Code, of JupyterLab, or light ones. VS Code's come first,
 // because its widget support defines JupyterLab's too, with light colours in every theme.
@@ -19,11 +20,6 @@ export const THEME = `
   color: var(--fg);
   font: 13px/1.45 var(--jp-ui-font-family, system-ui, sans-serif)`;
 export const STRONG_LINE = "--line: var(--vscode-charts-lines, var(--jp-border-color1, #c4cad1))"; // after THEME
-export const WARNING = `
-  border: 1px solid var(--soft);
-  border-radius: 7px;
-  padding: 5px 10px;
-  margin-bottom: 8px`;
 // Hidden, but read by screen readers.
 export const UNSEEN = `
   position: absolute;
@@ -33,7 +29,7 @@ export const UNSEEN = `
   overflow: hidden;
   clip-path: inset(50%);
   white-space: nowrap`;
-const MIXINS = { THEME, STRONG_LINE, WARNING, UNSEEN };
+const MIXINS = { THEME, STRONG_LINE, UNSEEN };
 const DRAWN_WITH = ["fg", "soft", "line", "back", "panel"];
 
 export function populateElement(node, attributes, children) {
@@ -81,7 +77,7 @@ export function themed(text, root) {
 // that CSS transitions move it; a new group fades in.
 export function placeParts(svg, parts, placements) {
   const keys = new Set(placements.map(([key]) => key));
-  for (const group of [...svg.children]) if (!keys.has(group.dataset.key)) group.remove();
+  for (const group of svg.querySelectorAll(":scope > [data-key]")) if (!keys.has(group.dataset.key)) group.remove();
   const groups = new Map([...svg.children].map((group) => [group.dataset.key, group]));
   placements.forEach(([key, part, x, y], index) => {
     const group = groups.get(key) ?? s("g", { "data-key": key, style: groups.size ? "opacity:0" : null });
@@ -95,6 +91,20 @@ export function placeParts(svg, parts, placements) {
         }),
       );
   });
+}
+
+// Gives a drawing its size, which picture.css fits to the pane.
+export function fitDrawing(svg, width, height, top = 0) {
+  svg.classList.add("lk-drawing");
+  svg.setAttribute("viewBox", `0 ${top} ${width} ${height}`);
+  svg.style.setProperty("--width", width);
+  svg.style.setProperty("--drawn-height", height);
+}
+
+// Outlines the elements within `drawing` whose `data-id` or `data-key` is one of `keys`, and no others.
+export function markChanged(drawing, keys = []) {
+  for (const node of drawing.querySelectorAll("[data-id], [data-key]"))
+    node.classList.toggle("lk-changed", keys.includes(node.dataset.id ?? node.dataset.key));
 }
 
 // Calls `act` after each change of the page's theme. Returns a function that unsubscribes.
@@ -132,22 +142,30 @@ export function restoreMessageHandler(model) {
   model.off("change:hears", repair);
 }
 
-// Python lays a drawing out for this width (`Pane` in base.py). In steps, so that not every pixel is a new drawing.
-const paneWidth = (el) => Math.floor((el.clientWidth - MARGIN_PX) / 20) * 20;
+// Returns the size that a drawing is laid out for (`Pane` in base.py). In a cell, its height is free, which is 0 here.
+// The size changes in steps, so that not every pixel is a new drawing.
+export function paneOf(el) {
+  const picture = el.querySelector(".lkv-picture");
+  if (!picture || !getComputedStyle(picture).getPropertyValue("--fills"))
+    return { width: Math.floor((el.clientWidth - MARGIN_PX) / 20) * 20, height: 0 };
+  const [width, height] = [picture.offsetWidth - 8, picture.offsetHeight - 8];
+  const zoom = Math.max(1, Math.min(width / LAPTOP_PANE[0], height / LAPTOP_PANE[1]));
+  return { width: Math.floor(width / zoom / 10 + 0.01) * 10, height: Math.floor(height / zoom / 10 + 0.01) * 10 };
+}
 
-// Calls `onResize` when `paneWidth` has settled on a new value, and passes the kernel's request to leave the dock on to
+// Calls `onResize` when `paneOf` has settled on a new value, and passes the kernel's request to leave the dock on to
 // labkit's JupyterLab extension. Returns a function that ends both.
 function followPane(model, el, onResize) {
   el.style.display = "block"; // an inline element has no width
-  let width = paneWidth(el);
+  let size = JSON.stringify(paneOf(el));
   let timer = 0;
   const sizes = new ResizeObserver(() => {
-    if (paneWidth(el) === width) return;
-    width = paneWidth(el);
+    if (JSON.stringify(paneOf(el)) === size) return;
+    size = JSON.stringify(paneOf(el));
     clearTimeout(timer);
     timer = setTimeout(onResize, RESIZE_MS);
   });
-  sizes.observe(el);
+  for (const node of [el, ...el.querySelectorAll(".lkv-picture")]) sizes.observe(node);
   const undock = ({ type }) =>
     type === "undock" && el.dispatchEvent(new CustomEvent("labkit:undock", { bubbles: true }));
   model.on("msg:custom", undock);
@@ -169,7 +187,7 @@ export function whileVisible(model, el, redraws, onVisibility = (_isVisible) => 
 
   function sendPresence(type) {
     try {
-      model.send({ type, view, width: paneWidth(el) });
+      model.send({ type, view, ...paneOf(el) });
     } catch {
       // the kernel that drew this view has exited, and the new one does not know it
       clearInterval(timer);
@@ -190,7 +208,8 @@ export function whileVisible(model, el, redraws, onVisibility = (_isVisible) => 
 
   function update() {
     const wasVisible = isVisible;
-    isVisible = isInViewport && !document.hidden;
+    // A view in full screen leaves its container, which may then scroll away.
+    isVisible = (isInViewport || el.contains(document.fullscreenElement)) && !document.hidden;
     el.style.setProperty("--play", isVisible ? "running" : "paused");
     if (isVisible === wasVisible) return;
     clearInterval(timer);
@@ -208,14 +227,13 @@ export function whileVisible(model, el, redraws, onVisibility = (_isVisible) => 
     });
   for (const [event, listener] of listeners) model.on(event, listener);
   const intersections = new IntersectionObserver((entries) => {
-    const { isIntersecting, target, boundingClientRect } = entries[entries.length - 1];
+    const { isIntersecting, boundingClientRect } = entries[entries.length - 1];
     isInViewport = isIntersecting;
     // For the picture in a saved notebook: a cell out of sight may have no size.
-    if (boundingClientRect.width) target.setAttribute("data-width", boundingClientRect.width.toFixed(0));
+    if (boundingClientRect.width) el.lastElementChild?.setAttribute("data-width", boundingClientRect.width.toFixed(0));
     update();
   });
-  // A view in full screen leaves its container, which may then scroll away.
-  intersections.observe(el.querySelector(":scope > :not(style)"));
+  intersections.observe(el);
   const leavePane = followPane(model, el, () => isVisible && sendPresence("beat"));
   document.addEventListener("visibilitychange", update);
   return () => {

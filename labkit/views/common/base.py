@@ -35,7 +35,7 @@ _CHANGE_TIMEOUT_S = 40.0
 _QUIET_POLL_S = 3.0
 _QUIET_AFTER_S = 10.0
 _HEARTBEAT_TIMEOUT_S = 25.0
-_MIN_WIDTH, _MAX_WIDTH = 360, 940
+_MIN_WIDTH, _MAX_WIDTH, _MAX_HEIGHT = 360, 940, 940
 
 
 def module_file(name: str) -> Path:
@@ -53,9 +53,13 @@ def view_module(*names: str) -> str:
 
 @dataclass
 class Pane:
-    """The room that a view has in the browser. A drawing of this `width` is shown unscaled."""
+    """The room that a view's picture has in the browser. A drawing of this size fills it.
+
+    In a cell, a picture may be as high as it needs to be, and `height` is 0.
+    """
 
     width: int = _MAX_WIDTH
+    height: int = 0
 
 
 class View(anywidget.AnyWidget):
@@ -264,19 +268,20 @@ class LiveView(View):
             with self._lock:
                 self._last_heartbeats[view_id] = time.monotonic()
                 self._start_polling()
-            self._resize(content.get("width"))
+            self._resize(content.get("width"), content.get("height"))
         elif content.get("type") == "action":
             self._begin_action(content.get("id"), view_id)
         elif content.get("type") == "gone":
             with self._lock:
                 self._last_heartbeats.pop(view_id, None)
 
-    def _resize(self, width: object) -> None:
+    def _resize(self, width: object, height: object) -> None:
         if self._pane is None or not isinstance(width, int) or width <= 0:
             return
         width = max(_MIN_WIDTH, min(_MAX_WIDTH, width))
-        if width != self._pane.width:
-            self._pane.width = width
+        height = max(0, min(_MAX_HEIGHT, height)) if isinstance(height, int) else 0
+        if (width, height) != (self._pane.width, self._pane.height):
+            self._pane.width, self._pane.height = width, height
             self._in_background(self.refresh)
 
     def _begin_action(self, action_id: object, view_id: str) -> None:

@@ -16,8 +16,5 @@ export function focusedIn(container) {
   return active && container.contains(active) ? active : null;
 }
 
-// Shows in `element` why a view is not live, and hides it while the view is.
-export function showWarning(element, error) {
-  element.textContent = error ? `Still picture: ${error}` : "";
-  element.hidden = !error;
-}
+// Returns the name by which a state refers to a drawn thing.
+export const keyOf = (node) => node.getAttribute("data-id") ?? node.getAttribute("data-key");

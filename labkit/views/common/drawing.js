@@ -4,14 +4,12 @@
 //
 // A view may also provide: state.narrow, a second drawing for narrow layouts; state.details, the content that a click
 // opens below, keyed by data-id; and a trait `live`, with texts for data-live elements (and animated data-flow lines)
-// that change too often to redraw; and state.code, the engine's functions to offer below; state.actions (actions.py); and
-// state.change (change.js). All are optional.
+// that change too often to redraw; and state.code, the engine's functions to offer. All are optional.
 
 import { SOURCE_CSS, SourcePanel } from "../source/panel.js";
-import { ActionPanel, ACTIONS_CSS } from "./actions.js";
-import { h, onTheme, styleElement, themed, whileVisible } from "./base.js";
-import { CHANGE_CSS, ChangeNote } from "./change.js";
+import { fitDrawing, h, onTheme, themed, whileVisible } from "./base.js";
 import { focusedIn } from "./controls.js";
+import { Frame, frameStyle } from "./frame.js";
 import CSS from "./drawing.css" with { type: "text" };
 
 const NARROW_PX = 640;
@@ -22,6 +20,17 @@ function detailPart({ name, head, rows }) {
   return [name ? h("h5", {}, name) : null, h("div", {}, h("table", {}, head ? row(head, "th") : null, body))];
 }
 
+// Removes the heading that a drawing has for paper (svg.py), because the frame shows it. Returns its title and facts.
+function takeHeading(drawn) {
+  const heading = drawn.querySelector("[data-heading]");
+  const { width, height } = drawn.viewBox.baseVal;
+  const top = Number(heading?.dataset.bottom ?? 0);
+  fitDrawing(drawn, width, height - top, top);
+  drawn.querySelector(":scope > rect[width='100%']")?.remove();
+  heading?.remove();
+  return heading ? JSON.parse(heading.dataset.heading) : [];
+}
+
 class DrawingView {
   constructor(model, el) {
     this.model = model;
@@ -30,11 +39,11 @@ class DrawingView {
     this.picked = null; // the hovered or focused group
     this.selected = null; // the group whose details are open
     this.more = h("div");
-    this.scroll = h("div", { class: "lkd-scroll", tabindex: 0 });
+    this.text = h("div", { class: "lkv-unseen" });
     this.source = new SourcePanel(model);
-    this.change = new ChangeNote();
-    this.actions = new ActionPanel(model, { drawing: this.scroll });
-    this.root = h("section", { class: "lkd" }, this.change.element, this.actions.element, this.source.element);
+    this.frame = new Frame(model, { name: model.get("state").name, kind: "lkd", details: this.source.element });
+    this.root = this.frame.element;
+    this.frame.picture.after(this.more, this.text);
     this.root.addEventListener("keydown", (event) => {
       if (event.key === "Escape" && this.selected) this.leave();
     });
@@ -86,13 +95,7 @@ class DrawingView {
 
   draw() {
     const state = this.model.get("state");
-    this.drawPicture(state);
-    this.change.draw(this.scroll, state.change);
-    this.actions.draw();
-  }
-
-  drawPicture(state) {
-    const { root, el, scroll } = this;
+    const { root, el, frame } = this;
     const svg = state.narrow && el.clientWidth && el.clientWidth < NARROW_PX ? state.narrow : state.svg;
     this.unfold();
     this.source.offer(state.code);
@@ -100,18 +103,14 @@ class DrawingView {
     if (key === this.last) return;
     this.last = key;
     const focused = focusedIn(root)?.dataset.id;
-    root.setAttribute("aria-label", `${state.name} view`);
-    const { scrollTop } = scroll;
-    const rest = this.change.element; // it and what follows stay in place, to keep the focus and scroll positions
-    while (root.firstChild !== rest) root.firstChild.remove();
-    if (state.error) rest.before(h("div", { class: "lkd-warn", role: "status" }, `Still picture: ${state.error}`));
     const drawn = themed(svg || "", root);
-    if (drawn) {
-      scroll.replaceChildren(drawn);
-      rest.before(scroll);
-      scroll.scrollTop = scrollTop;
-    }
-    rest.before(this.more, h("div", { class: "lkd-sr" }, state.text || ""));
+    const [title = state.name, facts = ""] = drawn ? takeHeading(drawn) : [];
+    frame.showHead({ title, error: state.error });
+    frame.say(facts);
+    const { scrollTop } = frame.picture;
+    frame.picture.replaceChildren(drawn ?? "");
+    frame.picture.scrollTop = scrollTop;
+    this.text.textContent = state.text || "";
     for (const group of root.querySelectorAll("[data-id]")) this.makeInteractive(group, state);
     if (this.picked) this.pick(this.picked);
     this.flow();
@@ -144,7 +143,7 @@ class DrawingView {
 
 function render({ model, el }) {
   const view = new DrawingView(model, el);
-  el.replaceChildren(styleElement(CSS + SOURCE_CSS + CHANGE_CSS + ACTIONS_CSS), view.root);
+  el.replaceChildren(frameStyle(CSS + SOURCE_CSS), view.root);
   const unthemed = onTheme(() => {
     view.last = "";
     view.draw();
@@ -156,7 +155,7 @@ function render({ model, el }) {
   return () => {
     unthemed();
     sizes.disconnect();
-    view.actions.dispose();
+    view.frame.dispose();
     gone();
   };
 }

@@ -1,5 +1,5 @@
 // Tells an intended press from the second half of a double click, or from a key that is held down. Either would reach
-// whichever button has just taken the place of the first, as Delete takes that of Assign.
+// whichever button has just taken the place of the first, as Switch on takes that of Switch off.
 
 const SETTLE_MS = 700; // longer than a double click
 const MOVED_PX = 4;
@@ -17,8 +17,13 @@ export class PressFilter {
     if (type !== "pointermove") this.isByKeyboard = type === "keydown";
   }
 
+  // Whether a press of anything but the last action's button would be unintended.
+  isUnintended(now) {
+    return !this.#hasAimed && now - this.#last.endedAt < SETTLE_MS;
+  }
+
   admits(id, now) {
-    if (!this.#hasAimed && id !== this.#last.id && now - this.#last.endedAt < SETTLE_MS) return false;
+    if (id !== this.#last.id && this.isUnintended(now)) return false;
     this.#hasAimed = false;
     this.#last.id = id;
     return true;

@@ -1,128 +1,111 @@
-// The controls of every step-by-step picture: back, play, next, their keyboard shortcuts, and a caption for screen
-// readers. The view owns its position and picture.
+// The timeline of a view: back, play, next, a slider, and their keyboard shortcuts. The view owns its position and its
+// picture, and calls `update` when it has drawn one.
 
 import { h } from "./base.js";
 import { button, consume } from "./controls.js";
-import CSS from "./steps.css" with { type: "text" };
 
-export const STEPS_CSS = CSS;
+export class StepControls {
+  isPlaying = false;
+  #timer = 0;
+  #back = button("◀", () => this.step(-1), { "data-key": "back", "aria-label": "one step back" });
+  #play = button("▶ Play", () => this.play(!this.isPlaying), { "data-key": "play" });
+  #forward = button("▶", () => this.step(1), { "data-key": "next", "aria-label": "one step on" });
+  #slider = h("input", { type: "range", min: 0, "aria-label": "moment" });
+  #place = h("span", { class: "lks-place" });
+  // Without it, an earlier moment of a live view would pass for the present.
+  #now = button("Back to now", () => this.#returnToNow(), { class: "lks-now", hidden: true });
 
-/**
- * @param {object} view
- * @param {string} view.label
- * @param {() => number} view.at the current position
- * @param {() => number} view.last the last position
- * @param {(to: number) => void} view.go draws a position
- * @param {(from: number, by: number) => number} [view.next] where a step leads, if some positions are not worth a stop
- * @param {(on: boolean) => void} [view.run] its clock, if it moves between steps; people who prefer no motion get steps
- * @param {number} [view.stepMs] the time between steps when it plays without `run`
- * @param {() => boolean} [view.isOver] whether playing has come to its end
- * @param {() => void} [view.end] what the End key does
- * @param {() => string} [view.place] the text before the caption
- * @param {object} [view.looks] attributes of the buttons "back", "play" and "next", `text` among them
- * @param {string} [view.name] the bar's class
- * @param {Element} [view.say] the caption
- * @param {(buttons: Record<"back" | "play" | "next", Element>, say: Element) => unknown[]} [view.arrange] fills the bar
- */
-export function stepFrame({
-  label,
-  at,
-  last,
-  go,
-  next = (from, by) => from + by,
-  run,
-  isOver = () => at() >= last(),
-  end,
-  stepMs = 900,
-  place = () => `${at() + 1} of ${last() + 1} · `,
-  looks = {},
-  name = "lks-bar",
-  say = h("div", { class: "lks-say" }),
-  arrange = ({ back, play, next: on }) => [back, play, on, say],
-}) {
-  const calm = matchMedia("(prefers-reduced-motion: reduce)");
-  let playing = false;
-  let timer = 0;
+  /**
+   * @param {object} view
+   * @param {() => number} view.at the current position
+   * @param {() => number} view.last the last position
+   * @param {(to: number) => void} view.go draws a position
+   * @param {(from: number, by: number) => number} [view.next] where a step leads, if some positions are not worth a stop
+   * @param {(on: boolean) => void} [view.run] its clock, if it moves between steps; people who prefer no motion get steps
+   * @param {number} [view.stepMs] the time between steps when it plays without `run`
+   * @param {() => boolean} [view.isOver] whether playing has come to its end
+   * @param {() => void} [view.end] what the End key and "Back to now" do
+   * @param {() => boolean} [view.isPast] whether a live view shows an earlier moment
+   * @param {() => string} [view.place] the name of the position
+   */
+  constructor(view) {
+    const { at, last } = view;
+    this.view = {
+      next: (from, by) => from + by,
+      stepMs: 900,
+      isOver: () => at() >= last(),
+      end: () => this.jump(last()),
+      isPast: () => false,
+      place: () => `${at() + 1} of ${last() + 1}`,
+      ...view,
+    };
+    this.#slider.addEventListener("input", () => this.jump(Number(this.#slider.value)));
+    const parts = [this.#back, this.#play, this.#forward, this.#slider, this.#place, this.#now];
+    this.bar = h("div", { class: "lks-bar", role: "group", "aria-label": "Timeline", onkeydown: this.keys }, parts);
+  }
 
-  const move = (to) => go(Math.max(0, Math.min(last(), to)));
-
-  function play(on) {
-    if (on && isOver()) move(0);
-    clearInterval(timer);
-    playing = on;
-    if (on && (!run || calm.matches)) timer = setInterval(tick, stepMs);
+  play(on) {
+    const { run, isOver, stepMs } = this.view;
+    if (on && isOver()) this.#move(0);
+    clearInterval(this.#timer);
+    this.isPlaying = on;
+    const isStepwise = !run || matchMedia("(prefers-reduced-motion: reduce)").matches;
+    if (on && isStepwise) this.#timer = setInterval(() => this.#tick(), stepMs);
     else run?.(on);
-    update();
+    this.update();
   }
 
-  function tick() {
-    move(next(at(), 1));
-    if (isOver()) play(false);
+  jump(to) {
+    this.play(false);
+    this.#move(to);
   }
 
-  function jump(to) {
-    play(false);
-    move(to);
+  step(by) {
+    this.play(false); // pause first: the step's target may depend on it
+    this.#move(this.view.next(this.view.at(), by));
   }
-
-  function step(by) {
-    play(false); // pause first: the step's target may depend on it
-    move(next(at(), by));
-  }
-
-  const toggle = () => play(!playing);
-  const keys = keyHandler({ toggle, step, start: () => jump(0), end: end ?? (() => jump(last())) });
-  const buttons = stepButtons(looks, { toggle, step });
-  say.setAttribute("aria-live", "polite");
-  const bar = h("div", { class: name, role: "group", "aria-label": label, onkeydown: keys }, arrange(buttons, say));
 
   // A button at the end of its range stays focusable; `disabled` would remove the focus from it.
-  function update() {
-    const content = playing ? "❚❚ Pause" : "▶ Play";
-    if (buttons.play.textContent !== content) buttons.play.textContent = content;
-    buttons.back.setAttribute("aria-disabled", String(at() <= 0));
-    buttons.next.setAttribute("aria-disabled", String(at() >= last()));
+  update() {
+    const { at, last, place, isPast } = this.view;
+    const content = this.isPlaying ? "❚❚ Pause" : "▶ Play";
+    if (this.#play.textContent !== content) this.#play.textContent = content;
+    this.#play.setAttribute("aria-disabled", String(last() <= 0));
+    this.#back.setAttribute("aria-disabled", String(at() <= 0));
+    this.#forward.setAttribute("aria-disabled", String(at() >= last()));
+    Object.assign(this.#slider, { max: last() || 1, value: last() ? at() : 1, disabled: last() <= 0 });
+    this.#place.textContent = place();
+    this.#slider.setAttribute("aria-valuetext", place());
+    this.#now.hidden = !isPast();
+    this.bar.classList.toggle("lks-empty", last() <= 0);
   }
 
-  function tell(sentence) {
-    const content = place() + sentence;
-    if (say.textContent !== content) say.textContent = content; // avoid repeated screen reader announcements
-    update();
-  }
-
-  return {
-    bar,
-    keys,
-    play,
-    step,
-    jump,
-    tell,
-    update,
-    get isPlaying() {
-      return playing;
-    },
-  };
-}
-
-function keyHandler({ toggle, step, start, end }) {
-  const actions = { " ": toggle, ArrowRight: () => step(1), ArrowLeft: () => step(-1), Home: start, End: end };
-  return (event) => {
+  keys = (event) => {
     if (event.altKey || event.ctrlKey || event.metaKey || event.target.matches("input,select,textarea")) return;
-    if (event.target.matches("button") && [" ", "Enter"].includes(event.key)) return; // the key activates the button
-    if (!actions[event.key]) return;
-    actions[event.key]();
+    if (event.target.matches("button, [role=button]") && event.key === " ") return; // the key presses the button
+    const act = {
+      " ": () => this.play(!this.isPlaying),
+      ArrowRight: () => this.step(1),
+      ArrowLeft: () => this.step(-1),
+      Home: () => this.jump(0),
+      End: this.view.end,
+    }[event.key];
+    if (!act) return;
+    act();
     consume(event);
   };
-}
 
-function stepButtons(looks, { toggle, step }) {
-  const make = (key, symbol, label, act) => {
-    const { text, ...attributes } = looks[key] ?? {};
-    return button(text ?? symbol, act, { "data-key": key, "aria-label": text ? null : label, ...attributes });
-  };
-  return {
-    back: make("back", "◀", "one step back", () => step(-1)),
-    play: make("play", "▶ Play", null, toggle),
-    next: make("next", "▶", "one step on", () => step(1)),
-  };
+  #move(to) {
+    this.view.go(Math.max(0, Math.min(this.view.last(), to)));
+  }
+
+  #tick() {
+    this.#move(this.view.next(this.view.at(), 1));
+    if (this.view.isOver()) this.play(false);
+  }
+
+  #returnToNow() {
+    this.#slider.focus({ preventScroll: true }); // this button is about to go
+    this.view.end();
+  }
 }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from html import escape
 from pathlib import Path
@@ -126,10 +127,14 @@ class Drawing(Shapes):
         room = self.width - 2 * x
         title_room = room - min(6.4 * len(facts), room / 3)
         size = max(13, min(size, int(title_room / (0.61 * len(title)))))
+        # A live view has these in its frame instead.
+        texts = escape(json.dumps([title, facts]))
+        self.raw(f'<g data-heading="{texts}" data-bottom="{y + 8:g}">')
         title = fit_name(title, 1.1 * title_room, size)
         self.text(x, y, title, size=size, classes="b")
         facts = fit(facts, room - 0.6 * size * len(title))
         self.text(self.width - x, y, facts, classes="s", anchor="end")
+        self.raw("</g>")
 
     def begin_details(self, y: float) -> None:
         """Mark what follows, from `y` down, as what the live view folds away."""

@@ -181,7 +181,7 @@ def draw(state: Mapping[str, Any], width: int = WIDE, totals: bool = True) -> st
     width = max([width, *(round(graph.width) + 2 * _PAD for graph in graphs)])
     drawing = Drawing(width, "Compose view", describe(state))
     if not state["projects"]:
-        drawing.text(_PAD, 32, "Compose", size=17, classes="b")
+        drawing.heading(_PAD, 32, "Compose", "")
         message = "No application here yet: %compose up -d starts the one in a compose.yaml."
         drawing.text(_PAD, 58, fit(message, width - 2 * _PAD), classes="s")
         return drawing.document(76)
@@ -190,8 +190,11 @@ def draw(state: Mapping[str, Any], width: int = WIDE, totals: bool = True) -> st
         if y:
             drawing.rect(_PAD, y + 4, width - 2 * _PAD, 1, fill="var(--line)", radius=0)
             y += 8
-        title = fit(f"{project['kind']} {project['name']}", width - 2 * _PAD, 17)
-        drawing.text(_PAD, y + 30, title, size=17, classes="b")
+        title = f"{project['kind']} {project['name']}"
+        if state["projects"][1:]:
+            drawing.text(_PAD, y + 30, fit(title, width - 2 * _PAD, 17), size=17, classes="b")
+        else:
+            drawing.heading(_PAD, 30, title, "")
         graph.left, graph.top = (width - graph.width) / 2, y + 50
         for link in sorted(project["links"], key=lambda link: ("fault" in link, link["seen"])):
             _link(drawing, project, graph, link)

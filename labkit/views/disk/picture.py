@@ -128,10 +128,8 @@ def describe(parts: list[UsageCategory], free: int | None) -> str:
 def draw(parts: list[UsageCategory], free: int | None) -> str:
     """Return the view as an SVG document; a hollow bar is an unused entry."""
     drawing = Drawing(_WIDTH, "Disk view", describe(parts, free))
-    drawing.text(_PAD, 32, "Disk", size=17, classes="b")
     total = sum(category.total for category in parts)
-    subtitle = "   ·   ".join(_totals(total, free))
-    drawing.text(_WIDTH - _PAD, 32, subtitle, classes="s", anchor="end")
+    drawing.heading(_PAD, 32, "Disk", " · ".join(_totals(total, free)))
     bar_width = _WIDTH - 2 * _PAD
     x = float(_PAD)
     for category in parts:

@@ -1,7 +1,8 @@
 // Draws the events view: a lane per object with a dot per event, and the same events as a list. Selecting a dot or a
 // row shows the full event. New events appear as they happen.
 
-import { h, s, styleElement, whileVisible } from "../common/base.js";
+import { fitDrawing, h, s, whileVisible } from "../common/base.js";
+import { Frame, frameStyle } from "../common/frame.js";
 import CSS from "./events.css" with { type: "text" };
 
 const [WIDTH, LEFT, RIGHT, LANE, TOP] = [960, 190, 30, 34, 22];
@@ -74,15 +75,12 @@ function lanes(state, selection) {
       clock(state.since + share * span),
     ),
   );
-  return s(
-    "svg",
-    { viewBox: `0 0 ${WIDTH} ${height}`, role: "group", "aria-label": "Events by object and time" },
-    ...parts,
-    ...marks,
-  );
+  const svg = s("svg", { role: "group", "aria-label": "Events by object and time" }, parts, marks);
+  fitDrawing(svg, WIDTH, height);
+  return svg;
 }
 
-function list(state, isOpen, ontoggle) {
+function list(state) {
   const rows = [...state.rows]
     .reverse()
     .map((row) =>
@@ -93,54 +91,39 @@ function list(state, isOpen, ontoggle) {
     {},
     ...["TIME", "TYPE", "OBJECT", "ACTION", "DETAILS"].map((title) => h("th", { scope: "col" }, title)),
   );
-  return h(
-    "details",
-    { open: isOpen, ontoggle },
-    h("summary", {}, `All ${state.rows.length} events as a list`),
-    h("div", { class: "lke-rows" }, h("table", {}, h("thead", {}, head), h("tbody", {}, ...rows))),
-  );
+  return h("table", {}, h("thead", {}, head), h("tbody", {}, ...rows));
 }
 
 function render({ model, el }) {
-  const root = h("section", { class: "lke", "aria-label": "Events view" });
-  el.replaceChildren(styleElement(CSS), root);
+  const rows = h("div", { class: "lke-rows", tabindex: 0, role: "group", "aria-label": "All events" });
+  const frame = new Frame(model, { name: "Events", kind: "lke", details: rows });
+  el.replaceChildren(frameStyle(CSS), frame.element);
   let selected = null;
-  let isOpen = false;
 
   function select(key) {
     selected = key;
     draw();
-    root.querySelector("g.chosen")?.focus();
-  }
-
-  function onToggle(event) {
-    isOpen = event.target.open;
+    frame.picture.querySelector("g.chosen")?.focus();
   }
 
   function draw() {
     const state = model.get("state");
     const picked = state.rows.find((row) => keyOf(row) === selected) ?? state.rows.at(-1);
-    root.replaceChildren(
-      h(
-        "div",
-        { class: "lke-head" },
-        h("span", { class: `lke-live ${state.error ? "off" : ""}`, "aria-hidden": "true" }),
-        h("b", {}, "Events"),
-        ...state.legend.map((entry) =>
-          h("span", { class: "lke-key" }, h("i", { style: `background:${entry.colour}` }), entry.name),
-        ),
-      ),
-      state.error ? h("div", { class: "lke-warn", role: "alert" }, `Still picture: ${state.error}`) : "",
-      state.rows.length
-        ? lanes(state, { selected, select })
-        : h("p", {}, "Nothing has happened yet: run a container and watch."),
-      h("div", { class: "lke-say", role: "status" }, picked ? h("code", {}, describeEvent(picked)) : ""),
-      state.rows.length ? list(state, isOpen, onToggle) : "",
+    const legend = state.legend.map(({ colour, name }) =>
+      h("span", { class: "lke-key" }, h("i", { style: `background:${colour}` }), name),
     );
+    frame.showHead({ title: "Events", error: state.error });
+    frame.picture.replaceChildren(...(picked ? [lanes(state, { selected, select }), ...legend] : []));
+    frame.say(picked ? describeEvent(picked) : "Nothing has happened yet: run a container and watch.");
+    rows.replaceChildren(list(state));
   }
 
   draw();
-  return whileVisible(model, el, { state: draw });
+  const gone = whileVisible(model, el, { state: draw });
+  return () => {
+    frame.dispose();
+    gone();
+  };
 }
 
 export default { render };

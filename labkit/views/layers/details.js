@@ -6,9 +6,8 @@ import { changeList, layerEntry } from "./stack.js";
 import { FileTree } from "./tree.js";
 
 export class LayerDetails {
-  constructor(model, root, onFollow) {
+  constructor(model, onFollow) {
     this.model = model;
-    this.root = root;
     this.onFollow = onFollow;
     this.id = `lky-${newId()}`;
     this.selected = 0; // the layer that is unfolded
@@ -17,7 +16,7 @@ export class LayerDetails {
     this.element = h(
       "details",
       { ontoggle: () => this.draw() },
-      h("summary", {}, "Details: all files, digests and changes"),
+      h("summary", {}, "All files, digests and changes"),
       this.content,
     );
   }
@@ -32,7 +31,7 @@ export class LayerDetails {
     if (!this.element.open || !state.layers) return this.content.replaceChildren();
     const focused = focusedIn(this.content)?.dataset.key;
     const scroll = this.tree.element?.scrollTop ?? 0;
-    this.root.classList.toggle("pick", Boolean(this.selected));
+    this.element.classList.toggle("pick", Boolean(this.selected));
     this.content.replaceChildren(h("div", { class: "lky-cols" }, this.layersColumn(state), this.filesColumn(state)));
     if (state.other) this.content.append(comparison(state.other));
     this.tree.element.scrollTop = scroll;

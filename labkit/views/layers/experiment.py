@@ -8,8 +8,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
-from html import escape
-from typing import Any
+from typing import Any, NamedTuple
 
 from labkit.base.types import JsonDict
 from labkit.targets.selection import selected_engine
@@ -20,9 +19,9 @@ from labkit.views.common.svg import Shapes, fit
 from labkit.views.layers.stack import MERGED_Y, draw_stack, extra_height, label_width, size_of
 from labkit.views.layers.steps import is_full_copy, read_rank, visible_files
 
-__all__ = ["Experiment", "draw_experiment"]
+__all__ = ["Experiment", "Snapshot", "draw_experiment"]
 
-_COLUMNS, _CARD_H = 3, 36
+_COLUMNS, _CARD_H, _SNAPSHOTS_MAX = 3, 36, 12
 _HEADROOM = 20
 """The part of the stack's heading that a one-line heading leaves unused."""
 
@@ -30,22 +29,34 @@ Data = Mapping[str, Any]
 Entry = Mapping[str, Any]
 
 
+class Snapshot(NamedTuple):
+    """The files that have a column at one moment, and the change that led to it."""
+
+    layers: Sequence[Entry]
+    files: Mapping[str, Entry]
+    say: str
+    changed: Sequence[str] = ()
+
+
 class Experiment:
-    """The files that have a column, and the container's latest change."""
+    """The files that have a column, and the container's changes since the view was opened."""
 
     def __init__(self) -> None:
         self.paths: list[str] = []
         self._followed = ""
         self._written: dict[str, Entry] | None = None
-        self._change: JsonDict | None = None
+        self._history: list[Snapshot] = []
+        self._change: tuple[str, list[str]] | None = None
+        self._is_new_change = False
         self._selected_node = selected_engine().node
         """Where a `docker` command without `--context` goes: actions keep the view's engine."""
 
-    def update(self, data: Data, followed: str) -> JsonDict:
-        """Take in a response of GET /v1/views/layers, and return the `actions` and the `change`."""
+    def update(self, data: Data, followed: str) -> list[JsonDict]:
+        """Take in a response of GET /v1/views/layers, and return the actions that apply."""
         if data.get("state") != "running" or "context" not in data or data.get("is_read_only"):
             self.paths, self._written, self._change = [], None, None
-            return {"actions": [], "change": None}
+            self._history = []
+            return []
         files, top = visible_files(data), data["layers"][-1]["number"]
         written = {path: entry for path, entry in files.items() if _holder(entry) == top}
         self.paths = [path for path in self.paths if path in files] or _first_files(files, top)
@@ -55,7 +66,23 @@ class Experiment:
         if self._written is not None:
             self._note_changes(data, self._written, written)
         self._written = written
-        return {"actions": list(self._actions(data, files)), "change": self._change}
+        return list(self._actions(data, files))
+
+    def snapshots(self, data: Data, layers: Sequence[Entry]) -> list[Snapshot]:
+        """Return the moments so far. The last is that of `data`, which `update` has taken in."""
+        if not self.paths:
+            return []
+        invitation = "Click a file, and append a byte to it or delete it."
+        if is_full_copy(data):
+            invitation = (
+                "The lab cannot use overlayfs here, so the container has a copy of every file."
+            )
+        files = visible_files(data)
+        say, changed = self._change or (invitation, [])
+        earlier = self._history if self._is_new_change else self._history[:-1]
+        now = Snapshot(layers, {path: files[path] for path in self.paths}, say, changed)
+        self._history, self._is_new_change = [*earlier, now][-_SNAPSHOTS_MAX:], False
+        return self._history
 
     def _pick(self, path: str) -> None:
         if path not in self.paths:
@@ -69,9 +96,9 @@ class Experiment:
             say = _sentence(data, path, after[path], is_first=path not in before)
             if changed[1:]:
                 say += f" ({len(changed)} files have changed.)"
-            self._change = {"keys": [f"upper:{path}" for path in changed], "say": say}
+            self._change, self._is_new_change = (say, changed), True
         elif before.keys() - after.keys():  # such as a new container of the same name
-            self._change = None
+            self._change, self._history = None, []
 
     def _actions(self, data: Data, files: Data) -> Iterator[JsonDict]:
         context = [] if data["context"] == self._selected_node else ["--context", data["context"]]
@@ -133,70 +160,90 @@ def _sentence(data: Data, path: str, entry: Entry, *, is_first: bool) -> str:
 
 
 def draw_experiment(
-    data: Data, state: Data, paths: Sequence[str], pool: ShapePool, width: int
-) -> Frame:
-    """Return the frame with a column for each of `paths`."""
-    files, layers = visible_files(data), state["layers"]
-    needed = {_holder(files[path]) for path in paths}
-    needed |= {hidden["layer"] for path in paths for hidden in files[path]["hidden"][:1]}
-    bands, middles, height = draw_stack(layers, needed, width=width)
-    placements = [Placed("stack", pool.add(bands), 0, -_HEADROOM)]
-    left = label_width(width)
-    pitch = (width - left - 4) / len(paths)
-    for number, path in enumerate(paths):
-        column = _Column(path, files[path], min(200, pitch - 10), layers)
-        x = left + number * pitch + (pitch - column.width) / 2
-        placements.append(Placed(f"file:{path}", pool.add(column.draw(middles)), x, -_HEADROOM))
-    caption = "Pick a file in the picture or under Details, and change it with the buttons below."
-    if is_full_copy(data):
-        caption = "The lab cannot use overlayfs here, so the container has a copy of every file."
-    return Frame("experiment", "Try it", caption, height - _HEADROOM, placements)
+    snapshots: Sequence[Snapshot], pool: ShapePool, width: int, height: int = 0
+) -> Iterator[Frame]:
+    """Yield a frame for each moment, with a column for each of its files."""
+    for number, (layers, files, say, changed) in enumerate(snapshots, 1 - len(snapshots)):
+        needed = {layers[0]["number"], *map(_holder, files.values())}
+        needed |= {hidden["layer"] for entry in files.values() for hidden in entry["hidden"][:1]}
+        bands, middles, bottom = draw_stack(layers, needed, width=width, height=height + _HEADROOM)
+        placements = [Placed("stack", pool.add(bands), 0, -_HEADROOM)]
+        left = label_width(width)
+        pitch = (width - left - 4) / len(files)
+        for position, (path, entry) in enumerate(files.items()):
+            column = _Column(path, entry, min(200, pitch - 10), layers, middles)
+            x = left + position * pitch + (pitch - column.width) / 2
+            for key, shapes in column.parts():
+                placements.append(Placed(f"{key}:{path}", pool.add(shapes), x, -_HEADROOM))
+        keys = [f"upper:{path}" for path in changed]
+        # Counted from the end, so that a view on the last frame follows a new change.
+        yield Frame(f"experiment {number}", "Try it", say, bottom - _HEADROOM, placements, keys)
 
 
 class _Column:
     """The drawing of one file: what the container sees, and the versions in the layers."""
 
-    def __init__(self, path: str, entry: Entry, width: float, layers: Sequence[Entry]) -> None:
+    def __init__(
+        self,
+        path: str,
+        entry: Entry,
+        width: float,
+        layers: Sequence[Entry],
+        middles: Mapping[int, float],
+    ) -> None:
         self.width = width
-        self._path, self._entry, self._layers = path, entry, layers
-        self._shapes = Shapes()
+        self._path, self._entry, self._layers, self._middles = path, entry, layers, middles
+        self._name = path.rpartition("/")[2]
 
-    def draw(self, middles: Mapping[int, float]) -> Shapes:
-        shapes, entry, name = self._shapes, self._entry, self._path.rpartition("/")[2]
+    def parts(self) -> Iterator[tuple[str, Shapes]]:
+        """Yield the column, which has the file's actions, and the container's own version."""
+        entry, holder = self._entry, _holder(self._entry)
+        is_own, original = holder == self._layers[0]["number"], next(iter(entry["hidden"]), None)
+        shapes, x = Shapes(), self.width / 2
         path = fit(self._path[::-1], self.width + 6, mono=True)[::-1]  # keep the file name
-        shapes.text(self.width / 2, 36, path, classes="m b", anchor="middle")
-        holder, original = _holder(entry), next(iter(entry["hidden"]), None)
-        is_own = holder == self._layers[0]["number"]
-        if entry["layer"]:
-            self._card(MERGED_Y, 0, (name, f"from layer {holder}"), diagram.PLAIN)
-        else:
-            self._card(MERGED_Y, 0, ("no such file", ""), diagram.BAD)
-        shapes.raw(f'<g data-id="upper:{escape(self._path)}">')
+        shapes.text(x, 36, path, classes="m b", anchor="middle")
+        # The line of a lookup ends at the topmost version.
+        shapes.raw(
+            f'<path d="M{x:g} {MERGED_Y}V{self._middles[holder]:g}" stroke="var(--soft)" '
+            'stroke-width="1.5" stroke-dasharray="2 4"/>'
+        )
+        seen = (self._name, f"from layer {holder}") if entry["layer"] else ("no such file", "")
+        self._card(shapes, MERGED_Y, 0, seen, diagram.CONTROL if entry["layer"] else diagram.BAD)
+        if original:
+            note = f"{size_of(original['bytes'])} · covered"
+            middle = self._middles[original["layer"]]
+            self._card(shapes, middle, original["bytes"], (self._name, note), diagram.PLAIN)
+        version = Shapes() if is_own else shapes
+        self._version(version, is_own=is_own)
+        yield "file", shapes
+        if is_own:
+            yield "upper", version
+
+    def _version(self, shapes: Shapes, *, is_own: bool) -> None:
+        """Draw the topmost version. A copy rises from its original, and a whiteout comes down."""
+        entry, original = self._entry, next(iter(self._entry["hidden"]), None)
+        middle = self._middles[_holder(entry)]
+        start = self._middles[original["layer"]] if original and entry["layer"] else MERGED_Y
+        shapes.raw(
+            f'<g class="lk-arrives" style="--from:0 {start - middle:g}px">' if is_own else "<g>"
+        )
         if entry["layer"]:
             note = size_of(entry["bytes"]) + (" · copy" if is_own and original else "")
             colour = diagram.WORK if is_own else diagram.DATA
-            _, bottom = self._card(middles[holder], entry["bytes"], (name, note), colour)
+            self._card(shapes, middle, entry["bytes"], (self._name, note), colour)
         else:
-            _, bottom = self._card(middles[holder], 0, ("✕ whiteout", "0B"), diagram.BAD)
+            self._card(shapes, middle, 0, ("✕ whiteout", "0B"), diagram.BAD)
         shapes.raw("</g>")
-        if original:
-            fate = "unchanged" if entry["layer"] else "still here"
-            note = f"{size_of(original['bytes'])} · {fate}"
-            top, _ = self._card(middles[original["layer"]], original["bytes"], (name, note))
-            if is_own and entry["layer"]:
-                x = self.width / 2
-                diagram.arrow(shapes, (x, top), (x, bottom), colour=diagram.WORK, weight=2.4)
-        return shapes
 
     def _card(
-        self, middle: float, size: int, lines: tuple[str, str], colour: str = diagram.DATA
-    ) -> tuple[float, float]:
-        """Draw a card whose height grows with `size`, and return its top and its bottom."""
-        shapes, height = self._shapes, _CARD_H + extra_height(size, self._layers)
+        self, shapes: Shapes, middle: float, size: int, lines: tuple[str, str], colour: str
+    ) -> None:
+        """Draw a card whose height grows with `size`. A grey one is covered by another version."""
+        height = _CARD_H + extra_height(size, self._layers)
         top, x = middle - height / 2, self.width / 2
         shapes.rect(0, top, self.width, height, fill="var(--back)")
-        diagram.box(shapes, 0, top, self.width, height, colour, tint=0.1)
+        is_covered = colour == diagram.PLAIN
+        diagram.box(shapes, 0, top, self.width, height, colour, dashed=is_covered, tint=0.1)
         title = fit(lines[0], self.width - 8, mono=True)
         shapes.text(x, middle + (-2 if lines[1] else 4), title, classes="m b", anchor="middle")
         shapes.text(x, middle + 12, fit(lines[1], self.width + 10), anchor="middle")
-        return top, top + height

@@ -16,7 +16,7 @@ __all__ = ["MERGED_Y", "draw_sharing", "draw_stack", "extra_height", "label_widt
 
 MERGED_Y = 68
 """The middle of the band that shows the merged view."""
-_BAND_H, _THIN_H, _GAP = 48, 24, 5
+_BAND_H, _THIN_H, _GAP, _GROWTH_MAX = 48, 24, 5, 70
 _IMAGE_H = 36
 """The height that stands for the size of the whole image, beyond what the labels need."""
 _BANDS_MAX, _TOWER_MAX = 6, 3
@@ -49,11 +49,13 @@ def draw_stack(
     *,
     is_read_only: bool = False,
     width: float = WIDTH,
+    height: float = 0,
 ) -> tuple[Shapes, dict[int, float], float]:
     """Draw the merged view above `layers`, which are ordered from the top down.
 
     A band's height grows with its layer's size. A tall stack keeps the `needed` and the largest
-    layers, and folds the others. Returns the shapes, the middle of each band and the height.
+    layers, and folds the others. The bands grow to fill `height`. Returns the shapes, the middle of
+    each band and the height.
     """
     shapes, middles = Shapes(), {}
     is_container = layers[0]["kind"] == "writable"
@@ -73,11 +75,17 @@ def draw_stack(
     )
     unfolded = {layer["number"] for layer in ranked[: max(_BANDS_MAX, len(needed) + 1)]}
     y = MERGED_Y + _BAND_H / 2 + 10
+    bands = []
     for (number, _), run in groupby(
         layers, lambda layer: (layer["number"] * (layer["number"] in unfolded), layer["kind"])
     ):
         members = list(run)
-        height = _BAND_H + extra_height(members[0]["bytes"], layers) if number else _THIN_H
+        natural = _BAND_H + extra_height(members[0]["bytes"], layers) if number else _THIN_H
+        bands.append((number, members, natural))
+    spare = max(0, height - y - sum(natural + _GAP for *_, natural in bands))
+    growth = min(_GROWTH_MAX, spare // max(1, len(unfolded)))
+    for number, members, natural in bands:
+        height = natural + growth if number else natural
         if number:
             _band(shapes, members[0], (y, width, height), is_read_only=is_read_only)
         else:

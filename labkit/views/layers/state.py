@@ -11,7 +11,6 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from labkit.base.quantities import format_size
-from labkit.views.common.frames import WIDTH
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import text_on
 from labkit.views.layers.mounts import mount_at, own_mounts
@@ -19,7 +18,7 @@ from labkit.views.layers.space import space_state
 from labkit.views.layers.steps import read_steps
 from labkit.views.layers.story import layers_story
 
-__all__ = ["directories_to_expand", "layers_state"]
+__all__ = ["directories_to_expand", "layers_facts", "layers_state"]
 
 State = dict[str, Any]
 _COLOURS = [OKABE_ITO[name] for name in ("blue", "orange", "green", "purple", "sky", "yellow")]
@@ -30,18 +29,17 @@ _OPENED_MAX = 8
 _CHANGE_SYMBOLS = {"added": "+", "replaced": "~", "deleted": "−"}
 
 
-def layers_state(
-    data: Mapping[str, Any],
-    seen: Collection[str] = (),
-    followed: str = "",
-    *,
-    picked: Sequence[str] = (),
-    width: int = WIDTH,
-) -> State:
-    """Build the view state from the response of GET /v1/views/layers.
+def layers_state(data: Mapping[str, Any], seen: Collection[str] = (), followed: str = "") -> State:
+    """Return `layers_facts` with the frames of a wide picture."""
+    state = layers_facts(data, seen, followed)
+    return state | layers_story(data, state)
+
+
+def layers_facts(data: Mapping[str, Any], seen: Collection[str] = (), followed: str = "") -> State:
+    """Build the view state from the response of GET /v1/views/layers, without its drawings.
 
     `seen` are the writable layer's previous paths; new ones are highlighted. `followed` is the file
-    whose lookup is traced through the layers, and `picked` are those that the reader can change.
+    whose lookup is traced through the layers.
     """
     colours = {layer["number"]: _colour(layer) for layer in data["layers"]}
     largest = max((layer["bytes"] for layer in data["layers"]), default=0)
@@ -53,7 +51,7 @@ def layers_state(
     matches = data.get("matches")
     rows = _rows({"/": matches} if matches else data["folders"], colours)
     _mark_mounted(rows, data)
-    state = {
+    return {
         "name": data["name"],
         "kind": data["kind"],
         "title": f"Layers of {data['kind']} {data['name']}",
@@ -73,7 +71,6 @@ def layers_state(
         "other": _comparison_state(data) if data.get("other") else None,
         "error": "",
     }
-    return state | layers_story(data, state, picked, width)
 
 
 def directories_to_expand(data: Mapping[str, Any]) -> list[str]:

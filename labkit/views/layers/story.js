@@ -1,90 +1,81 @@
-// Steps through the frames that Python has drawn (story.py), with a button for each topic.
+// Steps through the frames that Python has drawn (story.py). Each belongs to a topic, which the reader can choose.
 
-import { h, placeParts, s } from "../common/base.js";
-import { button } from "../common/controls.js";
-import { stepFrame } from "../common/steps.js";
+import { fitDrawing, h, placeParts, s } from "../common/base.js";
+import { StepControls } from "../common/steps.js";
 
-const TYPING_MS = 250;
+export const EXPERIMENT = "Try it"; // the topic of experiment.py
 
 export class Story {
   constructor(model, onDraw) {
     this.model = model;
     this.onDraw = onDraw;
-    this.current = ""; // the name of the frame that is shown
-    this.topics = h("div", { class: "lky-topics", role: "group", "aria-label": "topics" });
-    this.steps = stepFrame({
-      label: "steps",
-      at: () => this.position(),
-      last: () => this.frames().length - 1,
+    this.current = ""; // the name of the frame that is shown; until the reader chooses, the view's opening
+    this.topics = h("select", { "aria-label": "Topic", onchange: () => this.showTopic(this.topics.value) });
+    this.steps = new StepControls({
+      at: () => this.sequence.indexOf(this.frame),
+      last: () => this.sequence.length - 1,
+      isPast: () => this.isPast,
       place: () => this.place(),
       stepMs: 2600,
-      go: (to) => {
-        this.current = this.frames()[to][0];
-        this.draw();
-      },
-      arrange: ({ back, play, next }, say) => [back, play, next, this.topics, this.filterField(), say],
+      go: (to) => this.show(this.sequence[to]),
     });
-    this.svg = s("svg", { "aria-hidden": "true" });
-    this.scene = h("div", { class: "lky-scene", role: "img", tabindex: "0", onkeydown: this.steps.keys }, this.svg);
+    this.svg = s("svg");
   }
 
-  filterField() {
-    let timer = 0;
-    const field = h("input", {
-      type: "search",
-      class: "lky-filter lk-needs-kernel",
-      placeholder: "Filter files: *.log",
-      "aria-label": "Filter files by path",
-      value: this.model.get("state").filter,
-      oninput: () => {
-        this.showTopic("Space");
-        clearTimeout(timer);
-        timer = setTimeout(() => this.model.send({ type: "filter", text: field.value }), TYPING_MS);
-      },
-    });
-    return field;
-  }
-
-  // Each frame is [name, topic, caption, height, placements].
-  frames() {
+  // Each frame is [name, topic, caption, height, placements, changed].
+  get frames() {
     return this.model.get("state").frames;
   }
 
-  position() {
-    const index = this.frames().findIndex(([name]) => name === this.current);
-    return Math.max(0, index);
+  get frame() {
+    const opening = this.frames[0][1] === EXPERIMENT ? this.lastOf(EXPERIMENT) : this.frames[0];
+    return this.frames.find(([name]) => name === this.current) ?? opening;
   }
 
-  topic() {
-    return this.frames()[this.position()][1];
+  get topic() {
+    return this.frame[1];
   }
 
-  // Says that a topic has more steps than the one shown.
+  // The timeline has either the reader's own changes, or the examples.
+  get sequence() {
+    const isExperiment = this.topic === EXPERIMENT;
+    return this.frames.filter(([, topic]) => (topic === EXPERIMENT) === isExperiment);
+  }
+
+  get isPast() {
+    return this.topic === EXPERIMENT && this.frame !== this.lastOf(EXPERIMENT);
+  }
+
   place() {
-    const names = this.frames().flatMap(([name, topic]) => (topic === this.topic() ? [name] : []));
-    const step = names.indexOf(this.frames()[this.position()][0]) + 1;
-    return names.length > 1 ? `Step ${step} of ${names.length} · ` : "";
+    const isNow = this.topic === EXPERIMENT && !this.isPast;
+    return isNow ? "now" : `${this.sequence.indexOf(this.frame) + 1} of ${this.sequence.length}`;
+  }
+
+  lastOf(name) {
+    return this.frames.findLast(([, topic]) => topic === name);
   }
 
   // A topic opens on its result. The steps before that show how it comes about.
   showTopic(name) {
-    this.steps.jump(this.frames().findLastIndex(([, topic]) => topic === name));
+    this.steps.play(false);
+    this.show(this.lastOf(name) ?? this.frame);
+  }
+
+  show(frame) {
+    this.current = frame[0];
+    this.draw();
   }
 
   draw() {
-    const [, topic, caption, height, placements] = this.frames()[this.position()];
-    const { width } = this.model.get("state");
-    this.svg.setAttribute("viewBox", `0 0 ${width} ${height}`);
-    this.svg.style.maxWidth = `${width}px`;
-    this.scene.setAttribute("aria-label", caption);
-    placeParts(this.svg, this.model.get("state").parts, placements);
-    const names = [...new Set(this.frames().map((frame) => frame[1]))];
-    if (this.topics.textContent !== names.join("")) {
-      this.topics.replaceChildren(...names.map((name) => button(name, () => this.showTopic(name))));
-    }
-    for (const control of this.topics.children)
-      control.setAttribute("aria-pressed", String(control.textContent === topic));
-    this.steps.tell(caption);
+    const [, topic, , height, placements] = this.frame;
+    const { width, parts } = this.model.get("state");
+    fitDrawing(this.svg, width, height);
+    placeParts(this.svg, parts, placements);
+    const names = [...new Set(this.frames.map((frame) => frame[1]))];
+    if (this.topics.textContent !== names.join(""))
+      this.topics.replaceChildren(...names.map((name) => h("option", {}, name)));
+    this.topics.value = topic;
+    this.steps.update();
     this.onDraw();
   }
 }

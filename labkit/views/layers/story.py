@@ -14,7 +14,7 @@ from typing import Any
 from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH, Frame, Placed, ShapePool
 from labkit.views.common.svg import Shapes, fit
-from labkit.views.layers.experiment import draw_experiment
+from labkit.views.layers.experiment import Snapshot, draw_experiment
 from labkit.views.layers.mounts import draw_mounts, mount_sentence
 from labkit.views.layers.space import draw_space
 from labkit.views.layers.stack import (
@@ -94,8 +94,9 @@ class _Column:
 def layers_story(
     data: Mapping[str, Any],
     state: Mapping[str, Any],
-    picked: Sequence[str] = (),
+    snapshots: Sequence[Snapshot] = (),
     width: int = WIDTH,
+    pane_height: int = 0,
 ) -> dict[str, Any]:
     """Return the `parts`, `frames` and `width` of the view. A frame's `time` holds its topic."""
     pool, frames = ShapePool(), []
@@ -105,7 +106,7 @@ def layers_story(
         placed = Placed("sharing", pool.add(shapes), 0, 0)
         frames.append(Frame("sharing", "Sharing", caption, height, [placed]))
     if state["layers"]:
-        frames += _stack_frames(data, state, pool, width)
+        frames += _stack_frames(data, state, pool, (width, pane_height))
         shapes, height, caption = draw_space(state, width)
         space = Frame("space", "Space", caption, height, [Placed("space", pool.add(shapes), 0, 0)])
         is_wasteful = state["kind"] == "image" and state["wasted"] >= _WASTEFUL_BYTES
@@ -113,25 +114,24 @@ def layers_story(
         frames.insert(0 if opens else len(frames), space)
     else:
         frames.append(Frame("overview", "Overview", "This image has no layers.", 1, []))
-    if picked:
-        # Beside a lesson, the reader's own change comes before the examples that would predict it.
-        opens = width < WIDTH and not state["filter"]
-        frames.insert(
-            0 if opens else len(frames), draw_experiment(data, state, picked, pool, width)
-        )
+    experiment = list(draw_experiment(snapshots, pool, width, pane_height))
+    # Beside a lesson, the reader's own change comes before the examples that would predict it.
+    opens = width < WIDTH and not state["filter"]
+    frames = [*experiment, *frames] if opens else [*frames, *experiment]
     return {"parts": pool.parts, "frames": frames, "width": width}
 
 
 def _stack_frames(
-    data: Mapping[str, Any], state: Mapping[str, Any], pool: ShapePool, width: int
+    data: Mapping[str, Any], state: Mapping[str, Any], pool: ShapePool, pane: tuple[int, int]
 ) -> Iterator[Frame]:
+    width, height = pane[0], 0.0 if state["mounts"] else pane[1]
     columns = [*_columns(data, state), *_mount_column(state)]
     if len(columns) > _COLUMNS_MAX:
         columns = [column for column in columns if column.is_real or column.topic != "Delete"]
     needed = {column.upper for column in columns}
     needed |= {column.hidden[0]["layer"] for column in columns if column.hidden}
     bands, middles, height = draw_stack(
-        state["layers"], needed, is_read_only=state["is_read_only"], width=width
+        state["layers"], needed, is_read_only=state["is_read_only"], width=width, height=height
     )
     height = draw_mounts(bands, state["mounts"], height, width)
     left = label_width(width)

@@ -9,7 +9,7 @@ from labkit.views.common.base import LiveView, Pane, view_module
 from labkit.views.common.frames import WIDTH
 from labkit.views.layers.experiment import Experiment
 from labkit.views.layers.picture import describe, draw, query_of
-from labkit.views.layers.state import directories_to_expand, layers_state
+from labkit.views.layers.state import directories_to_expand, layers_facts
 from labkit.views.layers.story import layers_story
 
 if TYPE_CHECKING:
@@ -52,7 +52,7 @@ class LayersView(LiveView):
 
         def fetch() -> dict[str, Any]:
             data = ask()
-            if self._drawn_from == (data, self._traced_path, pane.width):
+            if self._drawn_from == (data, self._traced_path, pane.width, pane.height):
                 return {**self.state, "lit": [], "error": ""}
             written = {
                 change["path"]
@@ -64,12 +64,13 @@ class LayersView(LiveView):
             if self._unfold(data, fresh):
                 data = ask()
             previous = self._written_paths if self._written_paths is not None else written
-            experiment = self._experiment.update(data, self._traced_path)
-            picked = self._experiment.paths
-            state = layers_state(data, previous, self._traced_path, picked=picked, width=pane.width)
+            actions = self._experiment.update(data, self._traced_path)
+            state = layers_facts(data, previous, self._traced_path)
+            snapshots = self._experiment.snapshots(data, state["layers"])
+            state |= layers_story(data, state, snapshots, pane.width, pane.height)
             self._written_paths, self._data = written, data
-            self._drawn_from = data, self._traced_path, pane.width
-            return {**state, **experiment, "text": describe(state)}
+            self._drawn_from = data, self._traced_path, pane.width, pane.height
+            return {**state, "actions": actions, "text": describe(state)}
 
         super().__init__(fetch, pane=pane, **kwargs)
         self.on_msg(self._handle_message)

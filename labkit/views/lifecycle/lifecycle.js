@@ -1,8 +1,9 @@
 // Draws the lifecycle view: a state diagram (laid out by picture.py), the containers in each state, and the
 // selected container's history. A state change highlights its arrow.
 
-import { h, newId, s, styleElement, whileVisible } from "../common/base.js";
+import { fitDrawing, h, newId, s, whileVisible } from "../common/base.js";
 import { focusedIn } from "../common/controls.js";
+import { Frame, frameStyle } from "../common/frame.js";
 import CSS from "./lifecycle.css" with { type: "text" };
 
 const short = (text, room) => (text.length <= room ? text : `${text.slice(0, room - 1)}…`);
@@ -21,10 +22,9 @@ function stateDiagram(state, { selected, moved, marker }) {
     );
   });
   const nodes = state.nodes.map((node) => stateBox(node, visited));
-  return s(
+  const svg = s(
     "svg",
     {
-      viewBox: `0 0 ${state.width} ${state.height}`,
       role: "img",
       "aria-label": "States of containers and the changes that are allowed",
     },
@@ -33,6 +33,8 @@ function stateDiagram(state, { selected, moved, marker }) {
     s("circle", { cx: state.start.x, cy: state.start.y, r: 6, style: "fill:var(--fg)" }),
     nodes,
   );
+  fitDrawing(svg, state.width, state.height);
+  return svg;
 }
 
 function stateBox(n, visited) {
@@ -109,11 +111,11 @@ function historyStep(step, colours) {
 function render({ model, el }) {
   const view = newId();
   const marker = `lkl-${view}`;
-  const root = h("section", { class: "lkl", "aria-label": "Lifecycle view" });
-  const spoken = h("div", { class: "lkl-sr", "aria-live": "polite" });
+  const frame = new Frame(model, { name: "Lifecycle", kind: "lkl" });
+  const root = frame.element;
   let selected = null;
   let before = new Map();
-  el.replaceChildren(styleElement(CSS), root);
+  el.replaceChildren(frameStyle(CSS), root);
 
   function toggle(id) {
     selected = selected === id ? null : id;
@@ -131,31 +133,29 @@ function render({ model, el }) {
       if (before.size && old === undefined) moved.add(`>${container.state}`);
       if (old !== undefined && old !== container.state) {
         moved.add(`${old}>${container.state}`);
-        announcements.push(`${container.name}: ${old} to ${container.state}`);
+        announcements.push(`${container.name} has gone from ${old} to ${container.state}.`);
       }
     }
     before = now;
-    if (announcements.length) spoken.textContent = announcements.join(". ");
+    if (announcements.length) frame.say(announcements.join(" "));
     if (!now.has(selected)) selected = null;
     const focused = focusedIn(root)?.dataset.id;
     root.classList.toggle("pick", selected !== null);
-    root.replaceChildren(
-      h(
-        "div",
-        { class: "lkl-head" },
-        h("span", { class: `lkl-live${state.error ? " off" : ""}`, title: state.error ? "not live" : "live" }),
-        "Life of a container",
-      ),
-      ...(state.error ? [h("div", { class: "lkl-warn", role: "status" }, `Still picture: ${state.error}`)] : []),
+    frame.showHead({ title: "Life of a container", error: state.error });
+    frame.picture.replaceChildren(
       stateDiagram(state, { selected, moved, marker }),
       containerList(state, selected, toggle),
-      spoken,
     );
     if (focused) root.querySelector(`[data-id="${focused}"]`)?.focus();
   }
 
+  frame.say("Choose a container to see the states that it has passed.");
   draw();
-  return whileVisible(model, el, { state: draw });
+  const gone = whileVisible(model, el, { state: draw });
+  return () => {
+    frame.dispose();
+    gone();
+  };
 }
 
 export default { render };

@@ -123,14 +123,7 @@ def draw(state: Mapping[str, Any]) -> str:
     related elements.
     """
     drawing = Drawing(_WIDTH, "Mounts view", describe(state))
-    drawing.text(_PAD, 32, "Mounts", size=17, classes="b")
-    drawing.text(
-        _WIDTH - _PAD,
-        32,
-        "sources   ·   mounts in containers",
-        classes="s",
-        anchor="end",
-    )
+    drawing.heading(_PAD, 32, "Mounts", "Each line leads from a source to a mount in a container.")
     if not state["containers"] and not state["places"]:
         drawing.text(_PAD, 66, "No container and no volume.", classes="s")
         return drawing.document(84)

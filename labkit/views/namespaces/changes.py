@@ -7,13 +7,18 @@ from typing import Any
 
 from labkit.base.listing import join_names
 from labkit.base.types import JsonDict
-from labkit.views.namespaces.walls import WORDS, room_key
+from labkit.views.namespaces.walls import ROOT_KEY, WORDS, room_key
 
 __all__ = ["Changes"]
 
 _CONTENT_SENTENCES = {
     "uts": "A process called sethostname, which changed the name only in its own UTS namespace.",
     "mnt": "A process changed the mounts, but only in its own mount namespace.",
+}
+_ROOT_SENTENCES = {
+    "below": "{} has another root directory: one of the host’s directories. No wall was built.",
+    "apart": "{} has another root directory, and no path leads from there to the host’s files.",
+    "host": "{} has the host’s root directory again, and so it can reach all of the host’s files.",
 }
 _SAME_STEP_S = 2.0
 """For so long, a new namespace stays the news while its process goes on to set it up."""
@@ -35,7 +40,8 @@ class Changes:
         """Compare `groups` with those of the previous call, and return the latest change."""
         current = {group["id"]: group for group in groups}
         if self._groups is not None:
-            if change := _wall_change(state, self._groups, current):
+            change = _root_change(self._groups, current)
+            if change := change or _wall_change(state, self._groups, current):
                 self._change, self._walls_changed_at = change, now_s
             elif now_s - self._walls_changed_at >= _SAME_STEP_S:
                 self._change = self._content_change(state, groups) or self._change
@@ -51,8 +57,26 @@ class Changes:
                 before, after = self._contents.get(key), state["contents"].get(key)
                 if before and after and before != after:
                     keys = [room_key(tile["kind"], tile["inode"])]
-                    return {"keys": keys, "say": _CONTENT_SENTENCES[tile["kind"]]}
+                    return _change(group, keys, _CONTENT_SENTENCES[tile["kind"]])
         return None
+
+
+def _change(group: Group, keys: list[str], say: str) -> JsonDict:
+    """Return a change. The picture turns to the group that it concerns."""
+    return {"keys": keys, "say": say, "group": group["id"]}
+
+
+def _root_change(before: Mapping[str, Group], after: Mapping[str, Group]) -> JsonDict | None:
+    # A box that is made again under its name replaces the old one.
+    places = {group["name"]: group["root"]["place"] for group in before.values() if group["root"]}
+    for group in after.values():
+        place = group["root"] and group["root"]["place"]
+        if group["kind"] == "box" and place and places.get(group["name"], place) != place:
+            is_new = group["id"] not in before or before[group["id"]]["main"] != group["main"]
+            if place != "host" or not is_new:
+                say = _ROOT_SENTENCES[place].format(f"The box {group['name']}")
+                return _change(group, [ROOT_KEY], say)
+    return None
 
 
 def _wall_change(
@@ -69,12 +93,12 @@ def _wall_change(
                 f"The box {group['name']} called unshare({names}), so the kernel gave it its own "
                 f"{_listed(kinds)}."
             )
-            return {"keys": _rooms(group, kinds), "say": say}
+            return _change(group, _rooms(group, kinds), say)
     running = {group["id"] for group in state["groups"]}
     for key, group in before.items():
         if key not in running:
             say = f"{group['name']} has ended. The kernel removes a namespace with its last user."
-            return {"keys": [], "say": say}
+            return _change(group, [], say)
     return None
 
 
@@ -83,7 +107,7 @@ def _start(group: Group) -> JsonDict:
     own = [tile["kind"] for tile in group["tiles"] if tile["state"] == "own"]
     if group["kind"] == "box":
         walls = f"has its own {_listed(own)}" if own else "is in all the host’s namespaces"
-        return {"keys": _rooms(group, own), "say": f"The new box {group['name']} {walls}."}
+        return _change(group, _rooms(group, own), f"The new box {group['name']} {walls}.")
     partners: dict[str, list[str]] = {}
     for tile in group["tiles"]:
         # Docker's default is the host's user namespace, and on cgroup v1 its cgroup namespace too.
@@ -92,11 +116,11 @@ def _start(group: Group) -> JsonDict:
             partners.setdefault(partner, []).append(tile["kind"])
     started = f"{'The kubelet' if group['pod'] else 'Docker'} started {group['name']}"
     if not partners:
-        return {"keys": _rooms(group, own), "say": f"{started} with its own {_listed(own)}."}
+        return _change(group, _rooms(group, own), f"{started} with its own {_listed(own)}.")
     shared = [kind for kinds in partners.values() for kind in kinds]
     places = [f"{_listed(kinds)} with {partner}" for partner, kinds in partners.items()]
     say = f"{started}, and was asked to let it share the {', and the '.join(places)}."
-    return {"keys": _rooms(group, shared), "say": say}
+    return _change(group, _rooms(group, shared), say)
 
 
 def _rooms(group: Group, kinds: Sequence[str]) -> list[str]:

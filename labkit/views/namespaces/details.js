@@ -6,9 +6,8 @@ import { confinementPanel, systemCallForm } from "./confinement.js";
 import { processTable } from "./processes.js";
 
 export class NamespaceDetails {
-  constructor(model, root) {
+  constructor(model) {
     this.model = model;
-    this.root = root;
     this.pinned = null; // "kind:inode" chosen with a click or the keyboard
     this.inodes = new Map(); // a tile's key → its inode in the previous state
     this.typed = new Map(); // the text typed into each group's query field
@@ -17,7 +16,7 @@ export class NamespaceDetails {
     this.element = h(
       "details",
       { ontoggle: () => this.draw() },
-      h("summary", {}, "Details: namespaces, limits and permissions"),
+      h("summary", {}, "All namespaces, limits and permissions"),
       this.cards,
       this.caption,
     );
@@ -113,8 +112,9 @@ export class NamespaceDetails {
 
   highlight(key) {
     const state = this.model.get("state");
-    this.root.classList.toggle("pick", Boolean(key));
-    for (const tile of this.root.querySelectorAll(".lkn-tile")) tile.classList.toggle("same", tile.dataset.ns === key);
+    this.element.classList.toggle("pick", Boolean(key));
+    for (const tile of this.element.querySelectorAll(".lkn-tile"))
+      tile.classList.toggle("same", tile.dataset.ns === key);
     if (key) {
       const [kind, inode] = key.split(":");
       this.caption.replaceChildren(...describeNamespace(state, kind, Number(inode)));
@@ -129,20 +129,13 @@ export class NamespaceDetails {
     return this.inodes.has(key) && this.inodes.get(key) !== inode;
   }
 
-  // Remembers the inodes of `state`, and returns a sentence for each one that has changed.
+  // Remembers the inodes of `state`, so that a tile turns when its own changes.
   recordChanges(state) {
     const now = new Map();
-    const changes = [];
     for (const group of state.groups)
-      for (const namespace of group.tiles) {
-        const key = `${group.id}/${namespace.kind}`;
-        now.set(key, namespace.inode);
-        if (this.hasChanged(key, namespace.inode))
-          changes.push(`${group.kind} ${group.name}: ${namespace.kind} is now ${namespace.word}`);
-      }
+      for (const namespace of group.tiles) now.set(`${group.id}/${namespace.kind}`, namespace.inode);
     for (const [kind, inode] of Object.entries(state.host.namespaces)) now.set(`host/${kind}`, inode);
     this.inodes = now;
-    return changes;
   }
 }
 

@@ -7,9 +7,11 @@ from typing import Any
 
 from labkit.views.common.actions import Effect, action
 
-__all__ = ["GUEST", "find_guest", "guest_actions"]
+__all__ = ["GUEST", "GUEST_KEY", "REMOVAL", "find_guest", "guest_actions"]
 
 GUEST = "guest"
+GUEST_KEY, REMOVAL = "guest slot", "remove guest"
+"""The keys of the place where the guest would be, and of the button that removes it."""
 _COMMAND = ["sleep", "2d"]
 
 Group = Mapping[str, Any]
@@ -28,7 +30,8 @@ def guest_actions(neighbour: str, groups: Sequence[Group]) -> list[dict[str, Any
     """Return the actions that start the guest beside the container `neighbour`, or remove it."""
     if find_guest(groups):
         effect = Effect(f"removed the container {GUEST}")
-        return [action(f"Remove {GUEST}, to choose again", ["docker", "rm", "-f", GUEST], effect)]
+        argv = ["docker", "rm", "-f", GUEST]
+        return [action(f"Remove {GUEST}", argv, effect, on=GUEST_KEY, control=REMOVAL)]
     if any(group["name"] == GUEST for group in groups):
         return []
     options = {
@@ -43,5 +46,6 @@ def guest_actions(neighbour: str, groups: Sequence[Group]) -> list[dict[str, Any
         argv = ["docker", "run", "-d", "--name", GUEST, *option, "busybox", *_COMMAND]
         did = f"started a container {GUEST} that shares {label}"
         effect = Effect(did, undo={GUEST: [f"docker rm -f {GUEST}"]})
-        actions.append(action(label, argv, effect, group=f"Start a container {GUEST} that shares"))
+        heading = f"Start a container {GUEST} that shares"
+        actions.append(action(label, argv, effect, on=GUEST_KEY, group=heading))
     return actions

@@ -1,16 +1,20 @@
-// The map of namespaces, and below it what the chosen process sees.
+// The two pictures of the namespaces view: one process with its walls, or the host's map above what a process sees.
 
-import { h, placeParts, populateElement, s } from "../common/base.js";
+import { fitDrawing, h, markChanged, placeParts, populateElement, s } from "../common/base.js";
 import { button, consume } from "../common/controls.js";
 
 export class NamespaceMap {
-  constructor(model, announce, onDraw) {
+  // `onDraw` gets the picture's title and sentence.
+  constructor(model, history, onDraw) {
+    this.history = history;
     this.onDraw = onDraw;
     this.model = model;
-    this.announce = announce;
     this.chosen = ""; // the key of the process that the reader chose
     this.shownCase = ""; // the key of the container, pod or task on the map, or "all"
     this.hasChosenCase = false;
+    this.walledGroup = ""; // the ID of the process whose walls are shown
+    this.lastChange = "";
+    this.hasChosenPicture = false;
     this.map = s("svg");
     this.sees = s("svg", { role: "img" });
     this.hosts = h("select", {
@@ -23,60 +27,77 @@ export class NamespaceMap {
     for (const type of ["click", "keydown"]) this.map.addEventListener(type, (event) => this.choose(event));
     this.plumbing = h("input", { type: "checkbox", onchange: () => this.draw() });
     this.plumbing.checked = Boolean(model.get("state").scene?.shows_plumbing);
-    this.controls = [this.hosts, this.cases, this.showAll, h("label", {}, this.plumbing, " Mounts and veth pairs")];
-    this.pictures = [h("div", { class: "lkn-map" }, this.map), h("div", { class: "lkn-sees" }, this.sees)];
+    this.pictures = h(
+      "select",
+      { "aria-label": "Picture", onchange: () => this.choosePicture() },
+      h("option", { value: "walls" }, "Walls of one process"),
+      h("option", { value: "map" }, "Map of the host"),
+    );
+    this.plumbingLabel = h("label", {}, this.plumbing, " Mounts and veth pairs");
+    this.controls = [this.pictures, this.hosts, this.cases, this.plumbingLabel];
+  }
+
+  get showsWalls() {
+    return this.pictures.value === "walls";
+  }
+
+  choosePicture() {
+    this.hasChosenPicture = true;
+    this.draw();
   }
 
   choose(event) {
-    const key = event.target.closest("[role=button]")?.dataset.key;
+    const key = event.target.closest("[aria-pressed]")?.dataset.key;
     if (!key || (event.type === "keydown" && ![" ", "Enter"].includes(event.key))) return;
     consume(event);
-    this.chosen = key;
+    if (this.showsWalls) this.walledGroup = key.replace("show ", "");
+    else this.chosen = key;
     this.draw();
-    this.announce(this.sees.getAttribute("aria-label"));
   }
 
   showCase(key) {
     this.shownCase = key;
     this.hasChosenCase = true;
     this.draw();
-    this.cases.focus();
+    if (this.showAll.hidden && !this.cases.matches(":focus")) this.map.parentNode.focus();
   }
 
   draw() {
-    const state = this.model.get("state");
+    const { state } = this.history;
     const { scene } = state;
     const isGone = this.shownCase !== "all" && !scene.cases.some(({ key }) => key === this.shownCase);
     if (isGone || ((scene.opening === "all" || scene.is_named) && !this.hasChosenCase))
       this.shownCase = scene.cases.length ? scene.opening : "";
+    if (!this.hasChosenPicture) this.pictures.value = scene.opens_on_walls ? "walls" : "map";
     this.drawControls(state);
-    if (scene.plans) this.drawPlan(scene.plans);
-    else this.drawMap(scene);
-    this.onDraw();
+    const plans = scene.plans.by_key[this.shownCase] ?? scene.plans.by_key.all;
+    this.onDraw(this.showsWalls && plans.length ? this.drawWalls(state, plans) : this.drawMap(scene));
   }
 
-  // A narrow pane has a floor plan (walls.py) in the place of the map and the comparison.
-  drawPlan({ parts, width, by_key }) {
-    const { map: placements, height, label } = by_key[this.shownCase] ?? by_key.all;
-    populateElement(this.map, { viewBox: `0 0 ${width} ${height}`, role: "img", "aria-label": label }, []);
-    this.map.style.maxWidth = `${width}px`;
-    placeParts(this.map, parts, placements);
-    this.sees.parentNode.hidden = true;
+  drawWalls({ scene, change }, plans) {
+    if (change && change.say !== this.lastChange) this.walledGroup = change.group;
+    this.lastChange = change?.say;
+    const plan = plans.find(({ id }) => id === this.walledGroup) ?? plans[0];
+    fitDrawing(this.map, plan.width, plan.height);
+    placeParts(this.map, scene.plans.parts, plan.placements);
+    for (const tab of this.map.querySelectorAll("[data-key^='show ']"))
+      makeChoice(tab, tab.dataset.key === `show ${plan.id}`);
+    this.sees.setAttribute("hidden", "");
+    const isNews = change && (change.group === plan.id || !plans.some(({ id }) => id === change.group));
+    markChanged(this.map, isNews ? change.keys : []);
+    return { title: plan.title, say: isNews ? change.say : plan.say };
   }
 
   drawMap(scene) {
     const { map: placements, height, first } = scene.cases.find(({ key }) => key === this.shownCase) ?? scene;
     const current = placements.some(([key]) => key === this.chosen) ? this.chosen : first;
-    const label = "Namespaces and their processes";
-    populateElement(this.map, { viewBox: `0 0 940 ${height}`, role: "group", "aria-label": label }, []);
-    this.map.style.maxWidth = "";
+    fitDrawing(this.map, 940, height);
     placeParts(this.map, scene.parts, placements);
-    for (const group of this.map.children) {
-      const { key } = group.dataset;
-      if (key in scene.comparisons)
-        populateElement(group, { role: "button", tabindex: 0, "aria-pressed": String(key === current) }, []);
-    }
+    for (const group of this.map.children)
+      if (group.dataset.key in scene.comparisons) makeChoice(group, group.dataset.key === current);
     this.drawComparison(scene, current);
+    const say = current ? "Choose a process to see the system as it does." : "No container or box runs on this host.";
+    return { title: "Namespaces", say };
   }
 
   drawControls({ scene, groups, host, hosts: summaries }) {
@@ -90,13 +111,14 @@ export class NamespaceMap {
     hosts.hidden = summaries.length < 2;
     cases.hidden = scene.cases.length < 2;
     const showsEverything = scene.cases.some(({ key, names }) => key === shownCase && names.length === groups.length);
-    showAll.hidden = cases.hidden || shownCase === "all" || showsEverything;
+    this.plumbingLabel.hidden = this.showsWalls;
+    showAll.hidden = this.showsWalls || cases.hidden || shownCase === "all" || showsEverything;
     showAll.textContent = `Show all ${scene.cases.filter(({ key }) => key !== "recent").length}`;
   }
 
   drawComparison({ parts, comparisons }, current) {
     const comparison = comparisons[current];
-    this.sees.parentNode.hidden = !comparison;
+    this.sees.toggleAttribute("hidden", !comparison);
     if (!comparison) return;
     const { part, plumbing, label } = comparison;
     const placements = [[current, part, 0, 0]];
@@ -105,9 +127,14 @@ export class NamespaceMap {
       placements.push([`${current}:plumbing`, plumbing.part, 0, height]);
       height += plumbing.height;
     }
-    populateElement(this.sees, { viewBox: `0 0 940 ${height}`, "aria-label": label }, []);
+    this.sees.setAttribute("aria-label", label);
+    fitDrawing(this.sees, 940, height);
     placeParts(this.sees, parts, placements);
   }
+}
+
+function makeChoice(group, isChosen) {
+  populateElement(group, { role: "button", tabindex: 0, "aria-pressed": String(isChosen) }, []);
 }
 
 // Replacing the options would close an open list, so it happens only when they change.

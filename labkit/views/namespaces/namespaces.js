@@ -1,59 +1,48 @@
-// The namespaces view. Python draws the map and the comparisons (picture.py); the browser lets the reader choose a
-// process, and lays out the details: inode numbers, process tables, limits and privileges.
+// The namespaces view. Python draws the walls, the map and the comparisons (picture.py); the browser lets the reader
+// choose a process, and lays out the details: inode numbers, process tables, limits and privileges.
 
-import { ActionPanel, ACTIONS_CSS } from "../common/actions.js";
-import { h, styleElement, whileVisible } from "../common/base.js";
-import { CHANGE_CSS, ChangeNote } from "../common/change.js";
-import { showWarning } from "../common/controls.js";
+import { whileVisible } from "../common/base.js";
+import { Frame, frameStyle } from "../common/frame.js";
 import { NamespaceDetails } from "./details.js";
+import { History } from "./history.js";
 import { NamespaceMap } from "./map.js";
 import CSS from "./namespaces.css" with { type: "text" };
 
 function render({ model, el }) {
-  const root = h("section", { class: "lkn", "aria-label": "Namespaces view" });
-  const spoken = h("div", { class: "lkn-sr", "aria-live": "polite" });
-  const live = h("span");
-  const warning = h("div", { class: "lkn-warn", role: "status" });
-  const change = new ChangeNote();
-  const actions = new ActionPanel(model);
-  const map = new NamespaceMap(model, announce, () => change.draw(map.map, model.get("state").change));
-  const hint = h("div", { class: "lkn-hint" });
-  const details = new NamespaceDetails(model, root);
-  const head = h(
-    "div",
-    { class: "lkn-head" },
-    h("div", { class: "lkn-title" }, live, "Namespaces"),
-    hint,
-    map.controls,
-  );
-  root.append(h("div", { class: "lkn-main" }, head, warning, map.pictures));
-  root.append(change.element, actions.element, details.element, spoken);
-  el.replaceChildren(styleElement(CSS + CHANGE_CSS + ACTIONS_CSS), root);
-
-  function announce(text) {
-    spoken.textContent = text;
-  }
+  const history = new History(() => map.draw());
+  const map = new NamespaceMap(model, history, ({ title, say }) => {
+    frame.showHead({ title, error: model.get("state").error });
+    frame.say(say);
+    frame.actions.isPast = history.isPast;
+    frame.actions.draw();
+    history.steps.update();
+  });
+  const details = new NamespaceDetails(model);
+  const frame = new Frame(model, {
+    name: "Namespaces",
+    kind: "lkn",
+    picture: [map.map, map.sees],
+    steps: history.steps,
+    tools: map.showAll,
+    menu: map.controls,
+    details: details.element,
+  });
+  el.replaceChildren(frameStyle(CSS), frame.element);
 
   function draw() {
     const state = model.get("state");
     if (!state.host) return;
-    live.className = `lkn-live${state.error ? " off" : ""}`;
-    live.title = state.error ? "not live" : "live";
-    showWarning(warning, state.error);
-    const isPlan = Boolean(state.scene.plans);
-    root.classList.toggle("lkn-narrow", isPlan);
-    hint.textContent = isPlan ? "A wall separates two namespaces." : "Choose a process to see the system as it does.";
+    history.record(state);
     map.draw();
-    actions.draw();
     details.draw();
-    const changes = details.recordChanges(state);
-    if (changes.length) announce(changes.join(". "));
+    details.recordChanges(state);
   }
 
   draw();
   const gone = whileVisible(model, el, { state: draw, verdict: draw });
   return () => {
-    actions.dispose();
+    history.steps.play(false);
+    frame.dispose();
     gone();
   };
 }

@@ -33,13 +33,19 @@ from labkit.views.namespaces.selection import (
     started_last,
 )
 from labkit.views.namespaces.state import distinct_colours, namespaces_state
-from labkit.views.namespaces.walls import draw_walls
+from labkit.views.namespaces.walls import describe_walls, draw_walls
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
+    from labkit.views.common.base import Pane
 
 __all__ = ["describe", "draw", "picture", "plans", "scene"]
 
+_ROOT_PLACES = {
+    "host": "the host’s",
+    "below": "one of the host’s directories",
+    "apart": "apart from the host’s files",
+}
 
 # -- text ---------------------------------------------------------------------------------------
 
@@ -58,6 +64,9 @@ def describe(state: Mapping[str, Any], wanted: str = "") -> str:
         lines += _text_table(group["processes"], inside=True)
         main = next(process for process in group["processes"] if process["pid"] == group["main"])
         lines += comparison_lines(with_host_of(state, group), main)
+        lines += (
+            [f"  root directory: {_ROOT_PLACES[group['root']['place']]}"] if group["root"] else []
+        )
         lines += confinement_lines(group["confinement"])
     if unlisted := [group for group in state["groups"] if group not in groups]:
         lines += ["", f"Also on this host, and not listed: {_counts(unlisted)}."]
@@ -116,6 +125,7 @@ def _text_table(processes: list[dict[str, Any]], *, inside: bool) -> list[str]:
 # -- the drawing --------------------------------------------------------------------------------
 
 _PAD = 14
+_WALLS_WIDTH_MAX, _WALLS_MAX = 760, 6
 _CARD = (WIDTH - _PAD) / 2
 
 
@@ -160,20 +170,28 @@ def scene(state: Mapping[str, Any], wanted: str = "") -> dict[str, Any]:
     }
 
 
-def plans(state: Mapping[str, Any], drawn: Mapping[str, Any], width: int) -> dict[str, Any]:
-    """Return a floor plan of `width` for each case of the scene `drawn`, and one for all groups."""
+def plans(
+    state: Mapping[str, Any], drawn: Mapping[str, Any], pane: Pane, *, has_guest_slot: bool = False
+) -> dict[str, Any]:
+    """Return the walls of each group, for each case of the scene `drawn` and for all groups."""
     pool, by_id = ShapePool(), {group["id"]: group for group in state["groups"]}
     cases = {case["key"]: [by_id[key] for key in case["ids"]] for case in drawn["cases"]}
-    by_key = {}
+    size, by_key = (min(pane.width, _WALLS_WIDTH_MAX), pane.height), {}
     for key, members in (cases | {ALL: state["groups"]}).items():
-        groups = sorted(members, key=lambda group: (group["kind"] != "box", group["own"]))
-        if guest := find_guest(groups):
-            # Between the host and its neighbour, it can share a room with either.
-            others = [group for group in groups if group is not guest]
-            groups = [guest, *sorted(others, key=lambda group: group["kind"] != "container")]
-        placements, height, label = draw_walls(state, groups, pool, width)
-        by_key[key] = {"map": placements, "height": height, "label": label}
-    return {"parts": pool.parts, "width": width, "by_key": by_key}
+        guest = find_guest(members)
+        groups = sorted(members, key=lambda group: (group["kind"] != "box", group is guest))
+        by_key[key] = [
+            {
+                "id": group["id"],
+                "title": f"The walls around {group['name']}",
+                "say": describe_walls(group),
+                **draw_walls(
+                    state, group, groups, pool, size, has_guest_slot=has_guest_slot
+                )._asdict(),
+            }
+            for group in groups[:_WALLS_MAX]
+        ]
+    return {"parts": pool.parts, "by_key": by_key}
 
 
 def _self_built(state: Mapping[str, Any]) -> list[Mapping[str, Any]]:

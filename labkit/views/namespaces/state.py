@@ -68,6 +68,7 @@ def namespaces_state(
             "name": hostnames.get(node, node),
             "is_node": data["host"].get("is_node", False),
             "namespaces": host,
+            "root": data["host"].get("root"),
             "processes": _as_tree(processes),
         },
         "hosts": [
@@ -180,6 +181,7 @@ def _group(
         "image": str(owner.get("image") or ""),
         "namespaces": dict(main["namespaces"]),
         "main": int(main["pid"]),
+        "root": main.get("root"),
         "processes": _as_tree([_process(p, main["namespaces"]) for p in processes]),
     }
 

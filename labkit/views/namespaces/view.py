@@ -60,17 +60,21 @@ class NamespacesView(LiveView):
             sources = state | {
                 "groups": [group | {"confinement": None} for group in state["groups"]]
             }
-            if (sources, pane.width) != self._drawn_from:
-                self._drawn_from, self._scene = (sources, pane.width), scene(state, names)
-                self._scene["is_named"] = bool(named_case(state, names))
-                if pane.width < _WIDE_PX:
-                    self._scene["plans"] = plans(state, self._scene, pane.width)
+            actions = guest_actions(neighbour, state["groups"]) if neighbour else []
+            if (sources, pane.width, pane.height) != self._drawn_from:
+                self._drawn_from = sources, pane.width, pane.height
+                drawn, has_slot = scene(state, names), bool(actions) and not has_guest
+                self._scene = drawn | {
+                    "is_named": bool(named_case(state, names)),
+                    "opens_on_walls": pane.width < _WIDE_PX or bool(pane.height),
+                    "plans": plans(state, drawn, pane, has_guest_slot=has_slot),
+                }
             groups = named_case(state, names) if names not in ("", ALL) else state["groups"]
             return {
                 **state,
                 "scene": self._scene,
                 "change": changes.update(state, groups, time.monotonic()),
-                "actions": guest_actions(neighbour, state["groups"]) if neighbour else [],
+                "actions": actions,
             }
 
         super().__init__(fetch, pane=pane, **kwargs)

@@ -19,7 +19,7 @@ def moves(now: Moment, namespace: str) -> list[JsonDict]:
     offered: list[JsonDict] = []
     for obj in now.objects.values():
         if kind_of(obj) == "ReplicaSet" and now.is_manual:
-            offered.append(_creation(now, name_of(obj), scope))
+            offered.append(_creation(now, obj, scope))
         elif kind_of(obj) == "Pod" and not obj["is_ending"]:
             offered += _moves_on_pod(now, obj, scope)
     if now.is_manual:
@@ -28,15 +28,17 @@ def moves(now: Moment, namespace: str) -> list[JsonDict]:
     return offered
 
 
-def _creation(now: Moment, replica_set: str, scope: list[str]) -> JsonDict:
+def _creation(now: Moment, replica_set: JsonDict, scope: list[str]) -> JsonDict:
     effect = Effect("created a Pod")
     pods = [obj for obj in now.objects.values() if kind_of(obj) == "Pod"]
     # The new Pod has no name yet, but it can be found as the only one without a node.
     if all(pod["facts"]["node"] for pod in pods):
         deletion = ["kubectl", "delete", "pods", "--field-selector", "spec.nodeName=", *scope]
         effect.undo[f"creation at revision {now.revision}"] = [shlex.join(deletion)]
-    command = ["labkit", "control", "create", replica_set, *scope]
-    return action(f"Create a Pod of {replica_set}", command, effect)
+    name, uid = name_of(replica_set), replica_set["uid"]
+    command = ["labkit", "control", "create", name, *scope]
+    group = f"ReplicaSet {name}"
+    return action("Create a Pod", command, effect, on=uid, group=group, control=f"create {uid}")
 
 
 def _moves_on_pod(now: Moment, pod: JsonDict, scope: list[str]) -> Iterator[JsonDict]:
@@ -52,9 +54,10 @@ def _moves_on_pod(now: Moment, pod: JsonDict, scope: list[str]) -> Iterator[Json
         if replacement:
             effect.undo[f"node of {uid}"] = [shlex.join(deletion), *replacement]
         command = ["labkit", "control", "bind", name, candidate, *scope]
-        yield action(f"Assign to {candidate}", command, effect, on=uid, group=name)
+        onto = now.nodes[candidate]["uid"]
+        yield action(f"Assign to {candidate}", command, effect, on=uid, group=name, onto=onto)
     effect = Effect(f"deleted the Pod {name}")
     if replacement:
         binding = [shlex.join(["labkit", "control", "bind", node, *scope])] if node else []
         effect.undo[uid] = [*replacement, *binding]
-    yield action("Delete", deletion, effect, on=uid, group=name)
+    yield action("Delete", deletion, effect, on=uid, group=name, control=f"delete {uid}")

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import contextlib
+import math
+import time
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.types import JsonDict
 from labkit.views.common.frames import describe, still
+from labkit.views.objects.busy_day import days_of
 from labkit.views.objects.drawing import Layout
 from labkit.views.objects.moves import moves
 from labkit.views.objects.records import kind_of, name_of
@@ -63,19 +66,28 @@ def picture(client: LabClient, words: list[str]) -> tuple[str, str]:
     return still(state, lines=8), describe(state)
 
 
-def objects_state(past: Mapping[str, Any], width: int = _WIDTH_MAX) -> JsonDict:
+def objects_state(past: Mapping[str, Any], width: int = _WIDTH_MAX, height: int = 0) -> JsonDict:
     """Build the view state from the response of GET /v1/kube/past."""
     _, namespace, name = past["key"].split("/")
     history, width = list(moments(past))[-_FRAMES_MAX:], min(width, _WIDTH_MAX)
-    layout = Layout(past["key"], history, width)
-    frames = [layout.frame(moment) for moment in history]
+    layout, days = Layout(past["key"], history, width, height), days_of(history, time.time())
+    # The scores stay on the board until somebody begins something else.
+    since = days[0].start if days else math.inf
+    requests = [
+        each.at for each in history if days and each.at > days[-1].until and each.is_command
+    ]
+    until = requests[0] if requests else math.inf
+    frames = [layout.frame(each, days if since <= each.at < until else ()) for each in history]
     facts = [f"namespace {namespace}", f"{len(frames)} changes"]
     broken = [link for link in links_of(history[-1]) if link.is_missing]
     facts += [f"{link.kind} {name_of({'key': link.key})}: {link.said}" for link in broken]
     return {
         "name": "objects",
-        "title": f"{kind_of(past)} {name}",
+        "title": "You are the control plane"
+        if history[-1].is_manual
+        else f"{kind_of(past)} {name}",
         "facts": facts,
+        "conclusion": " ".join(day.result() for day in days if not day.is_running),
         "width": width,
         "parts": layout.pool.parts,
         "frames": frames,

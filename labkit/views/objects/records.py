@@ -33,7 +33,7 @@ _ACTORS = {
     "default-scheduler": "the scheduler",
     "garbage-collector": "the garbage collector",
     "labkit-control": "you",
-    "labkit-churn": "the command churn",
+    "labkit-churn": "the busy day",
 }
 
 

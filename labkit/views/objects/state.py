@@ -10,7 +10,10 @@ from labkit.base.types import JsonDict
 from labkit.views.objects.captions import caption
 from labkit.views.objects.records import actor_of, kind_of, name_of, pod_status_label
 
-__all__ = ["Moment", "actor_of", "kind_of", "moments", "name_of", "pod_status_label"]
+__all__ = ["CHURN", "Moment", "actor_of", "kind_of", "moments", "name_of", "pod_status_label"]
+
+CHURN = "labkit-churn"
+"""The author of a busy day's disturbances."""
 
 
 class Moment(NamedTuple):
@@ -27,7 +30,7 @@ class Moment(NamedTuple):
     actor: str = ""
     """The recorded author of the change."""
     verdict: str = ""
-    """The judgement on a deletion during manual control, until the next request."""
+    """The judgement on the last move of manual control, until the next request."""
 
     @property
     def clock(self) -> str:
@@ -38,6 +41,11 @@ class Moment(NamedTuple):
     def is_manual(self) -> bool:
         """Whether the ReplicaSet controller and the scheduler are off."""
         return any(kind_of(obj) == "Lease" for obj in self.around.values())
+
+    @property
+    def is_command(self) -> bool:
+        """Whether kubectl or Helm made the change while the controllers were on."""
+        return self.actor.startswith(("kubectl", "helm")) and not self.is_manual
 
     @property
     def nodes(self) -> dict[str, JsonDict]:
@@ -60,15 +68,13 @@ def moments(past: Mapping[str, Any]) -> Iterator[Moment]:
     for change, is_related in changes:
         current, name = (around, change["key"]) if is_related else (objects, change["uid"])
         say = caption(change, current.get(name), objects)
+        if say and (change.get("is_request") or kind_of(change) == "Lease"):
+            verdict = ""
+        verdict = _verdict(change) or verdict
         if change["verb"] in ("deleted", "left"):
             current.pop(name, None)
         else:
             current[name] = change
-        if "is_right" in change:
-            mark = "✓ Right:" if change["is_right"] else "An accident, not a controller’s move:"
-            verdict = f"{mark} {change['reason']}"
-        elif say and (change.get("is_request") or kind_of(change) == "Lease"):
-            verdict = ""
         if say and (objects or not is_related):
             if latest is not None:
                 yield latest
@@ -78,3 +84,16 @@ def moments(past: Mapping[str, Any]) -> Iterator[Moment]:
             latest = latest._replace(objects=dict(objects), around=dict(around))
     if latest is not None:
         yield latest
+
+
+def _verdict(change: JsonDict) -> str:
+    """Return the judgement on a change, or "" if it is no move of manual control."""
+    if "is_right" in change:
+        mark = "✓ Right:" if change["is_right"] else "An accident, not a controller’s move:"
+        return f"{mark} {change['reason']}"
+    # The judge refuses a wrong creation or binding, so each one that was recorded is right.
+    if change["by"] != "labkit-control" or kind_of(change) != "Pod":
+        return ""
+    if node := change["facts"]["node"]:
+        return f"✓ Right: {node} can take that Pod."
+    return "✓ Right: the ReplicaSet counted too few Pods."

@@ -56,4 +56,4 @@ def make(client: LabClient, words: list[str]) -> FramesView | ComposeView:
     if namespace := large_namespace(client, words):
         return ComposeView(client, ["-n", namespace])
     past, pane = WorkloadHistory(client, words), Pane()
-    return FramesView(lambda: objects_state(past(), pane.width), pane=pane)
+    return FramesView(lambda: objects_state(past(), pane.width, pane.height), pane=pane)

@@ -14,19 +14,18 @@ from labkit.views.common.svg import Shapes, fit, fit_name
 from labkit.views.overlay.scene import (
     PORT_KINDS,
     inner_title,
-    is_unplugged,
     marker,
     outer_title,
     station_colour,
-    station_key,
 )
 
-__all__ = ["pane_scene"]
+__all__ = ["PACKET_HEIGHT", "packet_parts", "pane_scene"]
 
 _TOP, _PITCH, _BOX_H, _GAP = 26, 31, 24, 10
 _MARKER_W, _UNDERLAY_H = 84, 24
 _TITLE_H, _HEADER_H, _INSET = 20, 48, 6
 _ROW_H = _TITLE_H + _HEADER_H
+PACKET_HEIGHT = 2 * _ROW_H + 2 * _INSET + 6
 _HEADER_SHARES = {"Ethernet": 15, "IP": 21, "payload": 16}
 _PORTS_SHARE = 7
 
@@ -51,16 +50,16 @@ def pane_scene(journey: Journey, width: float) -> JsonDict:
     reached = max((step["at"] for step in journey["steps"]), default=0)
     trail = Shapes()
     trail.raw(
-        f'<path d="{_path(journey, spots[: reached + 1], underlay_y)}" fill="none" '
+        f'<path d="{_path(spots[: reached + 1], underlay_y)}" fill="none" '
         f'stroke="{diagram.WORK}" stroke-opacity=".55" stroke-width="9"/>'
     )
     steps = []
     for step in journey["steps"]:
         placements = [Placed("trail", pool.add(trail), 0, 0), background]
         placements += _position(step, spots[step["at"]], pool)
-        placements += _packet(journey, step, width, packet_y, pool)
+        placements += packet_parts(journey, step, width, packet_y, pool)
         steps.append(placements)
-    height = packet_y + (2 * _ROW_H + 2 * _INSET + 6 if steps else 0)
+    height = packet_y + (PACKET_HEIGHT if steps else 0)
     return {"box": f"0 0 {width} {height:g}", "parts": pool.parts, "steps": steps or [[background]]}
 
 
@@ -87,7 +86,7 @@ def _topology(journey: Journey, width: float) -> tuple[Shapes, list[_Spot], floa
     diagram.box(shapes, 1, underlay_y - _UNDERLAY_H / 2, width - 2, _UNDERLAY_H, diagram.CONTROL)
     shapes.text(9, underlay_y + 4.5, "Underlay", size=13, classes="b")
     shapes.raw(
-        f'<path d="{_path(journey, spots, underlay_y)}" fill="none" stroke="{diagram.PLAIN}" '
+        f'<path d="{_path(spots, underlay_y)}" fill="none" stroke="{diagram.PLAIN}" '
         'stroke-width="2"/>'
     )
     for station, spot in zip(stations, spots, strict=True):
@@ -95,13 +94,11 @@ def _topology(journey: Journey, width: float) -> tuple[Shapes, list[_Spot], floa
     return shapes, spots, underlay_y
 
 
-def _path(journey: Journey, spots: Sequence[_Spot], underlay_y: float) -> str:
+def _path(spots: Sequence[_Spot], underlay_y: float) -> str:
     """Return the path data of the line through the first stations, which are at `spots`."""
     data = f"M{spots[0].x:g} {spots[0].y:g}"
-    for (start, end), pair in zip(pairwise(spots), pairwise(journey["stations"]), strict=False):
-        if is_unplugged(*pair):
-            data += f"M{end.x:g} {end.y:g}"
-        elif start.x == end.x:
+    for start, end in pairwise(spots):
+        if start.x == end.x:
             data += f"V{end.y:g}"
         else:
             data += f"V{underlay_y:g}H{end.x:g}V{end.y:g}"
@@ -116,18 +113,14 @@ def _station(shapes: Shapes, station: JsonDict, spot: _Spot, node: JsonDict) -> 
         note = note or node.get("address", "")
     elif station.get("label"):
         name, note = station["label"], station.get("note", name)
-    if fault := station.get("fault"):
-        note = fault
     left, top = spot.x - spot.width / 2, spot.y - _BOX_H / 2
-    shapes.raw(f'<g data-id="{station_key(station)}">')
     shapes.rect(left, top, spot.width, _BOX_H, fill="var(--back)")
-    diagram.box(shapes, left, top, spot.width, _BOX_H, station_colour(station), dashed=bool(fault))
+    diagram.box(shapes, left, top, spot.width, _BOX_H, station_colour(station))
     name = fit_name(name, spot.width / 2 + 10, 12.5)
     shapes.text(left + 7, spot.y + 4.5, name, size=12.5, classes="b")
     note = fit(note, spot.width - 7.4 * len(name) - 10)
     right = left + spot.width - 6
-    shapes.text(right, spot.y + 4.5, note, classes="b" if fault else "", anchor="end")
-    shapes.raw("</g>")
+    shapes.text(right, spot.y + 4.5, note, anchor="end")
 
 
 def _position(step: JsonDict, spot: _Spot, pool: ShapePool) -> Iterator[Placed]:
@@ -146,7 +139,7 @@ def _position(step: JsonDict, spot: _Spot, pool: ShapePool) -> Iterator[Placed]:
     yield Placed("marker", pool.add(small), spot.x + spot.width / 2 + 39, spot.y)
 
 
-def _packet(
+def packet_parts(
     journey: Journey, step: JsonDict, width: float, y: float, pool: ShapePool
 ) -> Iterator[Placed]:
     """Yield the inner frame and, on the underlay, the outer headers around it."""

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.views.common.svg import Drawing, fit, fit_name, text_on
 from labkit.views.overlay.scene import SCENE_HEIGHT, overlay_scene
-from labkit.views.overlay.selection import choose_capture, newest
-from labkit.views.overlay.state import overlay_state
+from labkit.views.overlay.selection import choose_capture, find_unbuilt, newest
+from labkit.views.overlay.state import overlay_state, unbuilt_state
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -29,7 +29,7 @@ _ROW = 44
 
 def describe(state: Mapping[str, Any]) -> str:
     """Return the view as text, for screen readers and terminals."""
-    lines = [f"{state['title']}: {'; '.join(state['facts'])}."]
+    lines = [f"{state['title']}: {'; '.join(state['facts']) or 'no packet'}."]
     if state["note"]:
         lines.append(state["note"])
     journey = state["journey"]
@@ -184,6 +184,9 @@ def _draw_tables(drawing: Drawing, tables: Sequence[Mapping[str, Any]], y: float
 
 def picture(client: LabClient, words: list[str]) -> tuple[str, str]:
     """Return the SVG and text of a capture, or of a new request to a service."""
-    identifier, _ = choose_capture(client, "".join(words))
-    state = overlay_state(client.json("GET", f"/v1/captures/{identifier}/flows"))
+    if path := find_unbuilt(client, "".join(words)):
+        state = unbuilt_state(path)
+    else:
+        identifier, _ = choose_capture(client, "".join(words))
+        state = overlay_state(client.json("GET", f"/v1/captures/{identifier}/flows"))
     return draw(state), describe(state)

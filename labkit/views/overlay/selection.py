@@ -10,8 +10,16 @@ from labkit.base.errors import CommandError, NotFound
 from labkit.base.types import JsonDict
 from labkit.client import Client, LabClient
 from labkit.commands.docker.swarm.routing import list_on_manager
+from labkit.views.overlay.tunnel import TunnelPath, unbuilt_path
 
-__all__ = ["choose_capture", "later_captures", "newest", "send_request", "wait_for_tasks"]
+__all__ = [
+    "choose_capture",
+    "find_unbuilt",
+    "later_captures",
+    "newest",
+    "send_request",
+    "wait_for_tasks",
+]
 
 _STARTING_S = 30
 
@@ -41,6 +49,11 @@ def later_captures(client: LabClient, identifier: str) -> list[JsonDict]:
     if identifier in identifiers:
         captures = captures[identifiers.index(identifier) + 1 :]
     return [capture for capture in captures if capture["nodes"] and not capture["running"]]
+
+
+def find_unbuilt(client: LabClient, word: str) -> TunnelPath | None:
+    """Return the path from the container `word`, if its tunnel is still to be built."""
+    return unbuilt_path(client.json("GET", "/v1/tunnels/ends"), word) if word else None
 
 
 def choose_capture(client: LabClient, word: str, *, is_live: bool = False) -> tuple[str, str]:

@@ -15,9 +15,9 @@ from labkit.views.overlay.code import station_code
 from labkit.views.overlay.exchange import best_flow, ends, exchange_of, prepare_flows
 from labkit.views.overlay.tunnel import DEFAULT_MAC, TunnelPath, path_between
 
-__all__ = ["overlay_state"]
+__all__ = ["UNBUILT", "overlay_state", "tunnel_journey", "tunnel_title", "unbuilt_state"]
 
-
+UNBUILT = "Each node has a bridge, and nothing connects the two."
 _LISTED_MAX = 200
 _SEAL = "seal0"
 _NODES = {"cable": "bridge", "bridge": "bridge", "vtep": "VTEP", "seal": _SEAL}
@@ -92,6 +92,38 @@ def overlay_state(data: Mapping[str, Any], chosen: int | None = None) -> JsonDic
         "journey": journey,
         "tables": _tables(tables, journey, names),
         "error": "",
+    }
+
+
+def unbuilt_state(path: TunnelPath) -> JsonDict:
+    """Return the view state of a tunnel that is still to be built, and has no capture."""
+    nothing = {"id": "", "target": path.sender, "tables": [], "flows": [], "names": {}}
+    state = overlay_state(nothing | {"running": False, "why_ended": "", "dropped": 0})
+    journey = tunnel_journey(path, UNBUILT)
+    return state | {
+        "title": tunnel_title(path),
+        "facts": [],
+        "journey": journey,
+        "is_overlay": True,
+    }
+
+
+def tunnel_title(path: TunnelPath) -> str:
+    """Return the title of a tunnel without a packet."""
+    return f"The way from {path.sender} to {path.receiver}"
+
+
+def tunnel_journey(path: TunnelPath, outcome: str) -> JsonDict:
+    """Return the journey that shows a tunnel as it is now, without a packet."""
+    ends = (path.near, path.far)
+    return {
+        "summary": "",
+        "outcome": outcome,
+        "lost": False,
+        "tunnel": [path.source, path.target],
+        "nodes": {end["node"]: {"address": end["host"], "containers": []} for end in ends},
+        "stations": path.stations(),
+        "steps": [],
     }
 
 

@@ -11,7 +11,14 @@ from typing import NamedTuple
 
 from labkit.base.types import JsonDict
 
-__all__ = ["DEFAULT_MAC", "TunnelPath", "default_hosts", "path_between", "settings_of"]
+__all__ = [
+    "DEFAULT_MAC",
+    "TunnelPath",
+    "default_hosts",
+    "path_between",
+    "settings_of",
+    "unbuilt_path",
+]
 
 DEFAULT_MAC = "00:00:00:00:00:00"
 
@@ -56,6 +63,19 @@ def path_between(ends: Sequence[JsonDict], source: str, target: str) -> TunnelPa
     return None
 
 
+def unbuilt_path(ends: Sequence[JsonDict], container: str) -> TunnelPath | None:
+    """Return a path from `NODE/NAME` or `NAME`, if no end of its tunnel has a VXLAN device yet."""
+    for near in ends:
+        group = [end for end in ends if end["subnets"][0] == near["subnets"][0]]
+        for source, name in near["containers"].items():
+            is_named = container in (name, f"{near['context']}/{name}")
+            if is_named and not any(end["device"] for end in group):
+                for far in group:
+                    if far is not near and far["containers"]:
+                        return TunnelPath(near, far, source, next(iter(far["containers"])))
+    return None
+
+
 def default_hosts(end: JsonDict) -> list[str]:
     """Return the destinations of the default entry in an end's forwarding database."""
     return [entry["host"] for entry in end["entries"] if entry["mac"] == DEFAULT_MAC]
@@ -77,6 +97,7 @@ def _stations(end: JsonDict, address: str, peer: JsonDict, fault: Fault | None) 
         "kind": "vtep",
         "label": end["device"],
         "note": f"VNI {end['vni']}, to {destinations}",
+        "destinations": destinations,
         "is_detached": not end["is_attached"],
         "lacks_default": not default_hosts(end),
         "fault": fault.label if fault else "",

@@ -10,7 +10,10 @@ from labkit.base.types import JsonDict
 from labkit.views.common.actions import Effect, action
 from labkit.views.overlay.tunnel import DEFAULT_MAC, TunnelPath, default_hosts, settings_of
 
-__all__ = ["tunnel_actions", "tunnel_change"]
+__all__ = ["PING", "piece_control", "tunnel_actions", "tunnel_change"]
+
+PING = "ping"
+"""The name of the button that sends a ping along the path."""
 
 
 class _Switch(NamedTuple):
@@ -25,6 +28,11 @@ class _Piece(NamedTuple):
     is_intact: bool
     breaking: _Switch
     mending: _Switch
+
+
+def piece_control(node: str, number: int) -> str:
+    """Return the name of the button on a VTEP, on its cable, or on its default entry."""
+    return f"piece {node} {number}"
 
 
 def tunnel_actions(path: TunnelPath, seen_intact: set[tuple[str, int]]) -> list[JsonDict]:
@@ -44,17 +52,28 @@ def tunnel_actions(path: TunnelPath, seen_intact: set[tuple[str, int]]) -> list[
                 "the tunnel to work" if is_intact else "",
                 {f"tunnel {node} {number}": [shlex.join([*run, *inverse.argv])]},
             )
-            label, command = f"{node}: {switch.label}", [*run, *switch.argv]
+            command, control = [*run, *switch.argv], piece_control(node, number)
+            offer = action(
+                switch.label, command, effect, on=f"{node}:vtep", group=node, control=control
+            )
             if is_intact:
                 seen_intact.add((node, number))
-                breaks.append(action(label, command, effect, menu="Break"))
+                breaks.append(offer)
             elif (node, number) in seen_intact:
-                repairs.append(action(f"Mend {label}", command, effect))
+                repairs.append(offer)
+    return [*(repairs or breaks), *_pings(path)]
+
+
+def _pings(path: TunnelPath) -> Iterator[JsonDict]:
+    """Yield a captured ping from the sender to each container at the other end."""
     node = path.near["context"]
     capture = ["labkit", "capture", "--overlay", "--all-hops", f"{node}/{path.sender}"]
     capture += ["icmp", "or", "arp", "--"]
     ping = ["docker", "--context", node, "exec", path.sender, "ping", "-c", "1", "-W", "3"]
-    return [*(repairs or breaks), action("Send a ping", [*capture, *ping, path.target])]
+    for address, name in path.far["containers"].items():
+        on, control = f"{path.far['node']}:{name}", PING if address == path.target else ""
+        label = f"Ping {name} from {path.sender}"
+        yield action(label, [*capture, *ping, address], on=on, control=control)
 
 
 def _pieces(end: JsonDict, peer: JsonDict) -> Iterator[_Piece]:
@@ -62,24 +81,24 @@ def _pieces(end: JsonDict, peer: JsonDict) -> Iterator[_Piece]:
     link = ["ip", "link", "set", device]
     yield _Piece(
         end["is_up"],
-        _Switch(f"switch {device} off", f"switched {device} off", [*link, "down"]),
-        _Switch(f"switch {device} on", f"switched {device} on", [*link, "up"]),
+        _Switch(f"Switch {device} off", f"switched {device} off", [*link, "down"]),
+        _Switch(f"Switch {device} on", f"switched {device} on", [*link, "up"]),
     )
     yield _Piece(
         end["is_attached"],
-        _Switch(f"detach {device} from {bridge}", f"detached {device}", [*link, "nomaster"]),
-        _Switch(f"attach {device}", f"attached {device}", [*link, "master", bridge]),
+        _Switch(f"Detach {device} from {bridge}", f"detached {device}", [*link, "nomaster"]),
+        _Switch(f"Attach {device}", f"attached {device}", [*link, "master", bridge]),
     )
     fdb, entry = ["bridge", "fdb"], [DEFAULT_MAC, "dev", device, "dst", peer["host"]]
     yield _Piece(
         peer["host"] in default_hosts(end),
-        _Switch("delete the default entry", "deleted the default entry", [*fdb, "del", *entry]),
-        _Switch("add the default entry", "added the default entry", [*fdb, "append", *entry]),
+        _Switch("Delete the default entry", "deleted the default entry", [*fdb, "del", *entry]),
+        _Switch("Add the default entry", "added the default entry", [*fdb, "append", *entry]),
     )
 
 
 def tunnel_change(before: Sequence[JsonDict], after: Sequence[JsonDict]) -> JsonDict | None:
-    """Return the keys of the VTEPs that differ and a sentence about them, or None if none does.
+    """Return the keys of the pieces that differ and a sentence about them, or None if none does.
 
     The engines leave a user's devices alone, so only a command can have changed one.
     """
@@ -88,6 +107,9 @@ def tunnel_change(before: Sequence[JsonDict], after: Sequence[JsonDict]) -> Json
         if settings_of(old) != settings_of(new):
             keys.append(f"{new['node']}:vtep")
             sentences.append(f"A command on {new['node']} has {_difference(old, new)}.")
+        for name in set(new["containers"].values()) - set(old["containers"].values()):
+            keys.append(f"{new['node']}:{name}")
+            sentences.append(f"{name} has joined the bridge {new['bridge']} on {new['node']}.")
     return {"keys": keys, "say": " ".join(sentences)} if keys else None
 
 

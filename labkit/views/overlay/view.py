@@ -11,10 +11,22 @@ from labkit.views.overlay.code import OVERLAY_STEPS
 from labkit.views.overlay.pane_scene import pane_scene
 from labkit.views.overlay.picture import describe, draw, ladder_svg
 from labkit.views.overlay.scene import overlay_scene
-from labkit.views.overlay.selection import choose_capture, later_captures, send_request
-from labkit.views.overlay.state import overlay_state
+from labkit.views.overlay.selection import (
+    choose_capture,
+    find_unbuilt,
+    later_captures,
+    send_request,
+)
+from labkit.views.overlay.state import (
+    UNBUILT,
+    overlay_state,
+    tunnel_journey,
+    tunnel_title,
+    unbuilt_state,
+)
 from labkit.views.overlay.tunnel import TunnelPath, path_between
 from labkit.views.overlay.tunnel_actions import tunnel_actions, tunnel_change
+from labkit.views.overlay.tunnel_scene import tunnel_scene
 from labkit.views.packets.view import PacketsView
 from labkit.views.source.panel import panel_listings
 
@@ -25,6 +37,7 @@ __all__ = ["OverlayView", "make"]
 
 _WIDE_PX = 780
 _MIN_SCENE_PX = 460  # below it, labels would overlap, so the picture is scaled down
+_TUNNEL_PX = (600, 760)
 _NO_VTEP: JsonDict = {"device": "", "is_up": False, "is_attached": False, "entries": []}
 
 
@@ -36,13 +49,24 @@ class OverlayView(PacketsView):
 
     wishes: ClassVar[dict[str, Any]] = {"nodes": True}
 
-    def __init__(self, client: LabClient, identifier: str, target: str, **kwargs: Any) -> None:
+    def __init__(
+        self,
+        client: LabClient,
+        identifier: str,
+        target: str,
+        path: TunnelPath | None = None,
+        **kwargs: Any,
+    ) -> None:
+        """Show the capture `identifier`, or without one the `path` of a tunnel to be built."""
         self._room = Pane()
-        self._path: TunnelPath | None = None
+        self._path = path
         """The tunnel as it was last seen."""
         self._change: JsonDict | None = None
         """Its latest change, if that is newer than the capture."""
-        self._examined = {identifier}
+        self._examined = (
+            {capture["id"] for capture in later_captures(client, "")} if path else set()
+        )
+        self._examined.add(identifier)
         self._seen_intact: set[tuple[str, int]] = set()
         self._scene_source: object = None
         self._scene: JsonDict | None = None
@@ -52,22 +76,29 @@ class OverlayView(PacketsView):
     def _fetch_state(self) -> Mapping[str, Any]:
         if self._path is not None:
             self._follow_captures(self._path)
-        state = dict(super()._fetch_state())
-        journey = state["journey"]
-        if journey and "tunnel" in journey and self._data:
-            recorded = path_between(self._data["tunnel_ends"], *journey["tunnel"])
-            assert recorded is not None
-            state |= self._tunnel_state(recorded, journey)
-        state["is_narrow"] = self._room.width < _WIDE_PX
-        if state["journey"] and self._scene_source != (state["journey"], self._room.width):
-            self._scene_source = state["journey"], self._room.width
-            self._scene = self._draw_scene(state["journey"], is_narrow=state["is_narrow"])
-        return state | {"scene": self._scene if state["journey"] else None}
+        if self._path is not None and not self._identifier:
+            state = unbuilt_state(self._path) | self._tunnel_state(self._path, None)
+        else:
+            state = dict(super()._fetch_state())
+            journey = state["journey"]
+            if journey and "tunnel" in journey and self._data:
+                recorded = path_between(self._data["tunnel_ends"], *journey["tunnel"])
+                assert recorded is not None
+                state |= self._tunnel_state(recorded, journey)
+        journey, room = state["journey"], self._room
+        source = journey, self._path, room.width, room.height
+        if journey and self._scene_source != source:
+            self._scene_source, self._scene = source, self._draw_scene(journey)
+        return state | {"scene": self._scene if journey else None}
 
-    def _draw_scene(self, journey: JsonDict, *, is_narrow: bool) -> JsonDict:
-        if not is_narrow:
+    def _draw_scene(self, journey: JsonDict) -> JsonDict:
+        width, height = self._room.width, self._room.height
+        if self._path is not None and "tunnel" in journey:
+            narrowest, widest = _TUNNEL_PX
+            return tunnel_scene(self._path, journey, max(narrowest, min(widest, width)), height)
+        if width >= _WIDE_PX:
             return overlay_scene(journey)
-        return pane_scene(journey, max(self._room.width, _MIN_SCENE_PX))
+        return pane_scene(journey, max(width, _MIN_SCENE_PX))
 
     def _follow_captures(self, path: TunnelPath) -> None:
         """Go on to a capture that has ended since, if it has a packet in the same tunnel."""
@@ -82,7 +113,7 @@ class OverlayView(PacketsView):
                     self._identifier, self._chosen, self._data = capture["id"], None, data
                 self._path = self._change = None
 
-    def _tunnel_state(self, recorded: TunnelPath, journey: JsonDict) -> JsonDict:
+    def _tunnel_state(self, recorded: TunnelPath, journey: JsonDict | None) -> JsonDict:
         """Return the actions and the change. A changed tunnel is drawn without the old packet."""
         previous = self._path or recorded
         ends = self._client.json("GET", "/v1/tunnels/ends")
@@ -96,13 +127,14 @@ class OverlayView(PacketsView):
             "facts": [],
             "note": "",
         }
-        if self._change is None:
+        if journey and self._change is None:
             return state | {"change": {"keys": [], "say": journey["outcome"]}}
-        say = f"{self._change['say']} Send a ping to see how far it gets."
+        change = self._change or {"keys": [], "say": UNBUILT}
+        say = f"{change['say']} Send a ping to see how far it gets."
         return state | {
-            "title": f"The tunnel between {path.sender} and {path.receiver}",
-            "journey": journey | {"stations": path.stations(), "steps": [], "outcome": say},
-            "change": {**self._change, "say": say},
+            "title": tunnel_title(path),
+            "journey": tunnel_journey(path, say),
+            "change": change | {"say": say},
         }
 
     def _prepared(self, data: Mapping[str, Any], chosen: int | None) -> dict[str, Any]:
@@ -130,5 +162,7 @@ def _current_end(ends: list[JsonDict], last: JsonDict) -> JsonDict:
 
 
 def make(client: LabClient, words: list[str]) -> OverlayView:
-    """Return the widget of a capture, or of a new request to a service."""
+    """Return the widget of a capture, of a new request, or of a tunnel that is to be built."""
+    if path := find_unbuilt(client, "".join(words)):
+        return OverlayView(client, "", path.sender, path)
     return OverlayView(client, *choose_capture(client, "".join(words), is_live=True))

@@ -1,11 +1,10 @@
 // Draws the packets view and the overlay view. Python provides all text (state.py) and draws the path
 // (picture.py); this module handles packet selection and moves the packet with the controls of steps.js.
 
-import { ActionPanel, ACTIONS_CSS } from "../common/actions.js";
-import { h, newId, onTheme, placeParts, s, styleElement, themed, whileVisible } from "../common/base.js";
-import { CHANGE_CSS, ChangeNote } from "../common/change.js";
+import { fitDrawing, h, markChanged, newId, onTheme, placeParts, s, themed, whileVisible } from "../common/base.js";
 import { button, focusedIn } from "../common/controls.js";
-import { stepFrame, STEPS_CSS } from "../common/steps.js";
+import { Frame, frameStyle } from "../common/frame.js";
+import { StepControls } from "../common/steps.js";
 import { SOURCE_CSS, SourcePanel } from "../source/panel.js";
 import { headerLadder, headerTable } from "./headers.js";
 import { packetList } from "./list.js";
@@ -18,39 +17,29 @@ class PacketsView {
     this.step = 0;
     this.renderedKey = ""; // the recording and packet whose steps are shown
     this.isOverlay = model.get("state").is_overlay;
-    this.root = h("section", {
-      class: this.isOverlay ? "lkpk lkpk-overlay" : "lkpk",
-      "aria-label": this.isOverlay ? "Overlay view" : "Packets view",
-    });
-    this.steps = stepFrame({
-      label: "step along the way",
+    this.steps = new StepControls({
       at: () => this.step,
       last: () => (this.journey()?.steps.length || 1) - 1,
       go: (to) => {
         this.step = to;
         this.drawStep();
       },
-      say: h("div", { class: "lks-say lkpk-say" }),
-      ...(this.isOverlay && { stepMs: 3000, looks: { back: { text: "◀ Back" }, next: { text: "Next ▶" } } }),
+      ...(this.isOverlay && { stepMs: 3000 }),
     });
     // The overlay view opens on its scene; the packet list and the headers of all steps are details.
-    this.stage = s("svg", {
-      class: "lk-stage",
-      role: "img",
-      tabindex: "0",
-      "data-key": "stage",
-      "aria-label": "the packet and its position; arrow keys move it",
-      onkeydown: this.steps.keys,
-    });
+    this.stage = s("svg");
     this.source = new SourcePanel(model, () => this.steps.play(false));
-    this.change = new ChangeNote();
-    this.actions = new ActionPanel(model);
-    this.details = h("details");
-    this.summary = h(
-      "summary",
-      { "data-key": "details" },
-      "All packets, the headers at every step, and the forwarding tables",
-    );
+    this.details = h("div");
+    const toggle = () => model.send({ type: model.get("state").running ? "stop" : "record" });
+    this.recordButton = button("", toggle, { class: "lk-needs-kernel" });
+    this.frame = new Frame(model, {
+      name: this.isOverlay ? "Overlay" : "Packets",
+      kind: "lkpk",
+      steps: this.steps,
+      tools: this.recordButton,
+      details: [this.source.element, this.details],
+    });
+    this.root = this.frame.element;
   }
 
   journey() {
@@ -76,12 +65,9 @@ class PacketsView {
     const { root } = this;
     const focused = focusedIn(root);
     const scroll = root.querySelector(".lkpk-list")?.scrollTop ?? 0;
-    root.classList.toggle("lkpk-narrow", Boolean(state.is_narrow));
-    root.replaceChildren(
-      heading(state, this.model),
-      ...(state.error ? [h("div", { class: "lkpk-warn", role: "status" }, `Still picture: ${state.error}`)] : []),
-      ...(route ? this.body(state, route) : [emptyNote(state)]),
-    );
+    this.drawHead(state);
+    if (route) this.drawBody(state, route);
+    else this.frame.picture.replaceChildren();
     this.drawStep(); // before layout is forced, or the packet would slide in from the left
     const listed = root.querySelector(".lkpk-list");
     if (listed) {
@@ -93,43 +79,58 @@ class PacketsView {
     }
     const successor = focused?.isConnected ? focused : root.querySelector(`[data-key="${focused?.dataset.key}"]`);
     successor?.focus({ preventScroll: true });
-    this.actions.draw();
   }
 
-  body(state, route) {
-    const { root, steps, stage, details } = this;
+  drawHead(state) {
+    const { running, is_sent, change, error } = state;
+    this.frame.showHead({ ...state, isLive: Boolean(running || change) && !error });
+    const again = is_sent ? "Send again" : "● Record again";
+    this.recordButton.textContent = running ? "■ Stop" : again;
+    this.recordButton.hidden = Boolean(change); // a user's tunnel has a button that sends a ping
+  }
+
+  drawBody(state, route) {
+    const { root, steps, stage, frame } = this;
     const list = packetList(state, this.id, (id) => this.choose(id));
     const outcome = h("div", { class: `lkpk-end${route.lost ? " lost" : ""}` }, route.outcome);
     if (!this.isOverlay) {
       const title = h("div", { class: "lkpk-what" }, route.summary);
-      return [list, title, outcome, pathPicture(route, root), steps.bar, headerTable(route, steps)];
+      return frame.picture.replaceChildren(list, title, outcome, pathPicture(route, root), headerTable(route, steps));
     }
-    const ladder = headerLadder(picture(route.ladder, root), steps);
-    stage.setAttribute("viewBox", state.scene.box);
-    stage.style.maxWidth = `${state.scene.box.split(" ")[2]}px`;
-    // The outcome in a user's tunnel is its `change`.
-    const isProminent = (route.lost || route.has_caveat) && !state.change;
-    details.replaceChildren(this.summary, list, ...(isProminent ? [] : [outcome]), ladder);
-    const notes = state.note ? [h("div", { class: "lkpk-end" }, state.note)] : [];
-    const { change, actions, source } = this;
-    if (!route.steps.length) return [change.element, stage, actions.element];
-    if (isProminent) notes.push(outcome);
-    return [...notes, change.element, steps.bar, stage, actions.element, source.element, details];
+    const [, , width, height] = state.scene.box.split(" ");
+    fitDrawing(stage, width, height);
+    if (!stage.parentNode) frame.picture.append(stage);
+    if (!route.steps.length) return this.details.replaceChildren();
+    this.details.replaceChildren(list, outcome, headerLadder(picture(route.ladder, root), steps));
+  }
+
+  // The overlay view's first step says how the journey ends, if that is news: it is lost, or in a user's own tunnel.
+  sentence(state, route) {
+    if (!route) return emptyNote(state);
+    const now = route.steps[this.step];
+    if (!now) return route.outcome;
+    const { owner, name } = route.stations[now.at];
+    if (!this.isOverlay) return `${owner}, ${name}: ${now.say}`;
+    if (this.step !== route.start) return now.say;
+    if (route.lost) return `✕ Lost. ${route.outcome}`;
+    return [now.say, state.note, route.has_caveat || state.change ? route.outcome : ""].filter(Boolean).join(" ");
   }
 
   // Updates only the elements that change between steps.
   drawStep() {
-    const { root, step, steps, stage, isOverlay } = this;
+    const { root, step, steps, stage, frame } = this;
+    const state = this.model.get("state");
     const route = this.journey();
-    if (!route) return;
-    if (isOverlay) {
-      const { scene, change } = this.model.get("state");
-      placeParts(stage, scene.parts, scene.steps[route.steps.length ? step : 0]);
-      this.change.draw(stage, change);
+    frame.say(this.sentence(state, route));
+    steps.update();
+    if (route && this.isOverlay) {
+      placeParts(stage, state.scene.parts, state.scene.steps[route.steps.length ? step : 0]);
+      markChanged(stage, state.change?.keys);
+      frame.actions.draw();
     }
-    const now = route.steps[step];
+    const now = route?.steps[step];
+    this.source.offer(now?.code);
     if (!now) return;
-    const station = route.stations[now.at];
     const packet = root.querySelector(".lkpk-pk");
     if (packet) {
       packet.style.transform = `translate(${route.places[now.at]}px,0)`;
@@ -142,30 +143,12 @@ class PacketsView {
     // Only the table scrolls to the current step; scrollIntoView would move the notebook too.
     const box = root.querySelector(".lkpk-table");
     if (box) box.scrollTop = (box.querySelector("[aria-current]")?.offsetTop ?? 0) - box.clientHeight / 3;
-    this.source.offer(now.code);
-    steps.tell(isOverlay ? now.say : `${station.owner}, ${station.name}: ${now.say}`);
   }
-}
-
-function heading({ running, title, facts, is_sent, change }, model) {
-  const toggle = () => model.send({ type: running ? "stop" : "record" });
-  const again = is_sent ? "Send again" : "● Record again";
-  const items = facts.map((fact) => h("span", {}, fact));
-  return h(
-    "div",
-    { class: "lkpk-head" },
-    h("div", { class: "lkpk-title" }, h("span", { class: `lkpk-live${running ? " on" : ""}` }), title),
-    // A user's tunnel has an action that sends a packet.
-    change && !running
-      ? null
-      : button(running ? "■ Stop" : again, toggle, { class: "lk-needs-kernel", "data-key": "record" }),
-    h("div", { class: "lkpk-facts", role: "status" }, items),
-  );
 }
 
 function emptyNote({ running, note }) {
   const text = running ? "Nothing has passed yet: let a container send something." : "No packets were captured.";
-  return h("div", { class: "lkpk-none" }, note || text);
+  return note || text;
 }
 
 // Returns a drawing made in Python, in the page's colours.
@@ -186,14 +169,14 @@ function pathPicture(route, root) {
 
 function render({ model, el }) {
   const view = new PacketsView(model);
-  el.replaceChildren(styleElement(CSS + STEPS_CSS + SOURCE_CSS + CHANGE_CSS + ACTIONS_CSS), view.root);
+  el.replaceChildren(frameStyle(CSS + SOURCE_CSS), view.root);
   const draw = () => view.draw();
   const unthemed = onTheme(draw);
   draw();
   const gone = whileVisible(model, el, { state: draw });
   return () => {
     view.steps.play(false);
-    view.actions.dispose();
+    view.frame.dispose();
     unthemed();
     gone();
   };

@@ -17,13 +17,14 @@ export function flightsMarkup(moment, places, buttons = []) {
   for (let i = newest; i >= 0 && i > newest - FLIGHTS_MAX; i--) {
     const flight = trace.flights[i];
     const arrow = arrowOf(moment, flight, places);
-    if (!arrow) continue;
+    const isGlance = moment.isPlain && moment.isFollowing; // replies and names would crowd the heartbeats
+    if (!arrow || (isGlance && flight.message[0] === "AppendReply")) continue;
     const isDeadEnd = !trace.state(flight.to, at)?.up || trace.isBlocked(flight, at);
     const link = `${flight.from}:${flight.to}`;
     if (deadEnds.has(link)) continue;
     if (isDeadEnd) deadEnds.add(link);
     parts.push(arrowhead(arrow));
-    if (isDeadEnd && isPlaying) continue;
+    if ((isDeadEnd && isPlaying) || isGlance) continue;
     if (isRoutine(flight.message) && (isPlaying || places.size > 5)) continue;
     if (arrow.name === "lost" && labelled.some(({ name }) => name === "lost")) continue; // they would hide the crosses
     if (labelled.every(({ x, y }) => Math.abs(x - arrow.x) > 108 || Math.abs(y - arrow.y) > 24)) {

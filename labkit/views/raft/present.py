@@ -63,15 +63,19 @@ class Present:
         for node in self._members():
             offered += self._power_actions(node)
             offered += self._link_actions(node) if self._states[node]["up"] else ()
-        cut = [(self._name(first), self._name(second)) for first, second in self._cuts]
-        heal = action("Repair all links", ["labkit", "chaos", "heal"], faults.mended(sorted(cut)))
-        return [*offered, heal]
+        if cut := sorted((self._name(first), self._name(second)) for first, second in self._cuts):
+            offered.append(
+                action("Repair all links", ["labkit", "chaos", "heal"], faults.mended(cut))
+            )
+        return offered
 
     def _action(
-        self, node: int, label: str, words: list[str], effect: Effect | None, **details: str
+        self, node: int, label: str, words: list[str], effect: Effect | None, control: str = ""
     ) -> JsonDict:
         name = self._name(node)
-        return action(label, ["labkit", "chaos", *words], effect, on=name, group=name) | details
+        return action(
+            label, ["labkit", "chaos", *words], effect, on=name, group=name, control=control
+        )
 
     def _power_actions(self, node: int) -> Iterator[JsonDict]:
         state, name, target = self._states[node], self._name(node), self._target(node)
@@ -96,21 +100,20 @@ class Present:
             control = f"link {name} {link[1]}"
             if other not in linked:
                 label, words = f"Mend the link to {link[1]}", ["heal", *sorted(link)]
-                mend = self._action(node, label, words, faults.mended([link]), control=control)
-                yield mend | {"is_unlisted": True}  # the list has "Repair all links" instead
+                yield self._action(node, label, words, faults.mended([link]), control=control)
                 continue
             # The leader comes first, whichever end the learner has chosen.
             ends = sorted((target, self._target(other)), key=lambda end: (end != "leader", end))
-            label, words = f"link to {link[1]}", ["partition", *ends]
-            yield self._action(node, label, words, faults.cut([link]), menu="Cut", control=control)
+            label, words = f"Cut the link to {link[1]}", ["partition", *ends]
+            yield self._action(node, label, words, faults.cut([link]), control=control)
         if len(linked) > 1:
             effect = faults.cut(self._links_from([node]), name)
-            yield self._action(node, "all its links", ["partition", target], effect, menu="Cut")
+            yield self._action(node, "Cut all its links", ["partition", target], effect)
         for other in linked if len(others) > 2 else ():
             partner = self._name(other)
             effect = faults.cut(self._links_from([node, other]), f"{name} and {partner}")
-            label, words = f"it and {partner} from the rest", ["partition", f"{name},{partner}"]
-            yield self._action(node, label, words, effect, menu="Cut")
+            label, words = f"Cut it and {partner} from the rest", ["partition", f"{name},{partner}"]
+            yield self._action(node, label, words, effect)
 
     def _links_from(self, side: list[int]) -> list[faults.Link]:
         """Return the working links between some servers and the rest."""

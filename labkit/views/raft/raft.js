@@ -1,22 +1,23 @@
 // The Raft view: it passes what Python sends to the guided tour and to the explorer, and shows one of them. There is no
 // Raft logic in the browser: every state, message and caption comes from the trace.
 
-import { ACTIONS_CSS } from "../common/actions.js";
-import { h, newId, styleElement, whileVisible } from "../common/base.js";
-import { CHANGE_CSS } from "../common/change.js";
-import { STEPS_CSS } from "../common/steps.js";
+import { newId, paneOf, whileVisible } from "../common/base.js";
+import { frameStyle } from "../common/frame.js";
 import { SOURCE_CSS } from "../source/panel.js";
 import { Explorer } from "./explorer.js";
 import { Tour } from "./rafttour.js";
 import CSS from "./raft.css" with { type: "text" };
-import TOUR_CSS from "./tour.css" with { type: "text" };
 
 const READABLE_SHARE = 0.9;
 const EVENTS_MAX = 30_000;
 
+const isCalm = () => matchMedia("(prefers-reduced-motion: reduce)").matches;
+
 class RaftView {
-  constructor(model) {
+  constructor(model, el) {
     this.model = model;
+    this.el = el;
+    this.style = frameStyle(CSS + SOURCE_CSS);
     this.id = newId();
     this.loadCount = 0;
     this.electedAt = undefined; // the last election that this view knows of
@@ -27,9 +28,9 @@ class RaftView {
       intervene: (interventions) => this.send({ type: "intervene", interventions }),
       explore: (position) => this.explore(position),
     });
-    const wake = () => this.explorer.playback.wake();
-    this.element = h("section", { class: "lkr", "aria-label": "Raft view", onpointermove: wake, onfocusin: wake });
-    this.element.append(this.explorer.element);
+    for (const type of ["pointermove", "focusin"])
+      this.explorer.element.addEventListener(type, () => this.explorer.playback.wake());
+    this.showTour(false);
   }
 
   send(message) {
@@ -37,25 +38,23 @@ class RaftView {
   }
 
   layOut() {
-    this.explorer.resize((this.element.clientWidth || 944) - 5);
+    if (this.el.clientWidth) this.explorer.resize(paneOf(this.el));
   }
 
   showTour(isShown) {
     this.explorer.controls.pause();
-    if (isShown) this.element.prepend(this.tour.element);
-    else this.tour.element.remove();
-    this.explorer.element.hidden = isShown;
+    this.el.replaceChildren(this.style, (isShown ? this.tour : this.explorer).element);
   }
 
   returnToTour() {
     this.showTour(true);
-    this.tour.element.querySelector(".lkrt-next").focus();
+    this.tour.element.querySelector("[data-key=next]").focus();
   }
 
   explore(position) {
     this.showTour(false);
     this.explorer.playback.seek(position);
-    this.explorer.header.tourButton.focus();
+    this.explorer.tourButton.focus();
   }
 
   onState() {
@@ -72,7 +71,7 @@ class RaftView {
     const hasTour = Boolean(state.tour);
     explorer.controls.pause();
     this.electedAt = state.meta.elected_at;
-    if (hasTour !== explorer.element.hidden) this.showTour(hasTour);
+    if (hasTour !== (tour.element.parentNode === this.el)) this.showTour(hasTour);
     if (hasTour) tour.load(state.tour, state.tour_step);
     else tour.stop();
     if (state.election) {
@@ -90,11 +89,10 @@ class RaftView {
   showElection(piece) {
     const { explorer } = this;
     explorer.controls.pause();
+    explorer.replay.leavesAtEnd = this.awaitsNewElection;
     explorer.load(piece);
     explorer.controls.fitSpeed(explorer.trace);
     explorer.playback.seek(explorer.trace.last);
-    // What has happened since a new election is shown as soon as its replay is over.
-    if (this.awaitsNewElection) explorer.trace.meta.disturbed_at = piece.meta.elected_at;
     this.awaitsNewElection = false;
   }
 
@@ -102,17 +100,15 @@ class RaftView {
   replayNewElection({ meta }) {
     if (meta.elected_at === this.electedAt) return;
     this.electedAt = meta.elected_at;
-    if (meta.elected_at === undefined || !this.explorer.isPlain || this.explorer.state.stays_live) return;
+    if (meta.elected_at === undefined || !this.explorer.isPlain || isCalm()) return;
     this.awaitsNewElection = true;
     this.send({ type: "election" });
   }
 
-  // A fault or a new leader brings the view back to the present, unless the reader is stepping through the election.
+  // A fault brings the view back to the present.
   leaveElectionIfOutdated({ meta }) {
-    const { trace, at } = this.explorer.playback;
-    const isOver = this.explorer.isReplaying ? this.explorer.replay.isOver : at >= trace.last;
-    const mayLeave = isOver || this.explorer.state.stays_live;
-    if (meta.disturbed_at === trace.meta.disturbed_at || !mayLeave || this.awaitsNewElection) return;
+    const { trace } = this.explorer;
+    if (meta.disturbed_at === trace.meta.disturbed_at || this.awaitsNewElection) return;
     trace.meta.disturbed_at = meta.disturbed_at; // one request is enough
     this.send({ type: "pull" });
   }
@@ -121,8 +117,10 @@ class RaftView {
     const isForThisView = !message.view || message.view === this.id;
     if (message.type === "piece" && isForThisView) this.replayNewElection(message);
     if (message.type === "said") {
+      if (this.awaitsNewElection && !message.ok) this.send({ type: "pull" });
       this.awaitsNewElection &&= message.ok;
       this.explorer.requests.report(message.text);
+      if (!message.ok) this.explorer.frame.say(message.text);
       this.tour.report(message.text);
       if (message.ok && this.explorer.isOnElection) this.send({ type: "pull" });
     } else if (message.type === "election" && isForThisView) {
@@ -131,7 +129,7 @@ class RaftView {
       this.leaveElectionIfOutdated(message);
     } else if (message.type === "piece" && isForThisView && this.explorer.isLive) {
       if (message.fresh) this.replaceTrace(message);
-      else if (this.explorer.trace) this.extendTrace(message);
+      else if (this.explorer.trace && !this.awaitsNewElection) this.extendTrace(message); // no result before its story
     }
   }
 
@@ -156,20 +154,19 @@ class RaftView {
     if (piece.has_news) playback.wake();
     // The picture must not be older than the sentence about it.
     if (piece.has_news && playback.isFollowing) playback.seek(trace.last);
-    if (!playback.isFollowing) controls.slider.max = String(trace.last);
+    controls.steps.update();
     if (this.needsTrimming) this.send({ type: "pull" });
   }
 }
 
 function render({ model, el }) {
-  const view = new RaftView(model);
-  el.replaceChildren(styleElement(CSS + STEPS_CSS + TOUR_CSS + SOURCE_CSS + CHANGE_CSS + ACTIONS_CSS), view.element);
+  const view = new RaftView(model, el);
   const onMessage = (message) => view.onMessage(message);
   model.on("msg:custom", onMessage);
   view.layOut();
   view.onState();
   const resizes = new ResizeObserver(() => requestAnimationFrame(() => view.layOut()));
-  resizes.observe(el);
+  for (const node of [el, view.explorer.frame.picture]) resizes.observe(node);
   // The replay waits until its sentence can be read, not only some edge of the view.
   const { playback, replay } = view.explorer;
   const inSight = { view: false, sentence: false };
@@ -180,7 +177,7 @@ function render({ model, el }) {
     },
     { threshold: READABLE_SHARE },
   );
-  sentences.observe(replay.frame.bar);
+  sentences.observe(view.explorer.element.querySelector(".lkv-say"));
   const onVisibility = (isVisible) => {
     inSight.view = isVisible;
     playback.setVisible(isVisible);
@@ -189,7 +186,8 @@ function render({ model, el }) {
   const gone = whileVisible(model, el, { state: () => view.onState() }, onVisibility);
   return () => {
     view.explorer.controls.pause();
-    view.explorer.actions.dispose();
+    view.explorer.frame.dispose();
+    view.tour.frame.dispose();
     replay.stop();
     sentences.disconnect();
     view.tour.stop();

@@ -1,8 +1,9 @@
 // The guided tour of the Raft view. Python draws every part (tour.py); this module plays the time between two steps.
 
-import { h, placeParts, s } from "../common/base.js";
+import { fitDrawing, h, placeParts, s } from "../common/base.js";
 import { button } from "../common/controls.js";
-import { stepFrame } from "../common/steps.js";
+import { Frame } from "../common/frame.js";
+import { StepControls } from "../common/steps.js";
 import { SourcePanel } from "../source/panel.js";
 import { codeGroups } from "./source.js";
 
@@ -17,81 +18,47 @@ const SLOW_MS = 13,
 export class Tour {
   constructor({ model, intervene, explore }) {
     this.intervene = intervene;
-    this.explore = explore;
     this.calm = matchMedia("(prefers-reduced-motion: reduce)");
     this.tour = null;
     this.step = 0;
     this.animation = 0;
     this.autoplay = 0;
     this.replyTimer = 0;
-    this.count = h("span", { class: "lkrt-count" });
-    this.title = h("span", { class: "lkrt-title" });
     this.clock = h("span", { class: "lkrt-clock" });
-    this.text = h("div", { class: "lkrt-text" });
-    this.dots = h("span", { class: "lkrt-dots" });
     this.restart = button("Restart tour", () => this.request([]));
     this.actions = h("span", { style: "display:contents" });
     this.status = h("span", { role: "status" });
-    this.controls = this.makeControls();
+    this.controls = new StepControls({
+      at: () => this.step,
+      last: () => (this.tour?.steps.length ?? 1) - 1,
+      go: (to) => this.go(to),
+      run: (on) => this.playOn(on),
+      stepMs: READING_MS,
+    });
     this.stage = this.makeStage();
     this.source = new SourcePanel(model, () => this.controls.play(false));
-    this.element = h(
-      "div",
-      { class: "lkrt" },
-      h("div", { class: "lkrt-head" }, this.count, this.title, this.clock),
-      this.text,
-      this.controls.bar,
-      this.stage,
-      h(
-        "div",
-        { class: "lkrt-try lk-needs-kernel", role: "group", "aria-label": "Change the run at this step" },
-        h("b", {}, "What if…"),
-        this.actions,
-        this.status,
-      ),
-      this.source.element,
-    );
+    const whatIf = { class: "lkr-row lk-needs-kernel", role: "group", "aria-label": "Change the run at this step" };
+    this.frame = new Frame(model, {
+      name: "Raft",
+      kind: "lkr lkrt",
+      picture: this.stage,
+      steps: this.controls,
+      tools: [this.status, this.clock, this.restart],
+      menu: [
+        h("div", whatIf, h("b", {}, "What if…"), this.actions),
+        button("Explore every event", () => explore(this.tour.steps[this.step].at)),
+      ],
+      details: this.source.element,
+    });
+    this.element = this.frame.element;
   }
 
   makeStage() {
     this.links = s("g");
     this.scene = s("g");
     this.flying = s("g", { class: "lkrt-messages" });
-    return s(
-      "svg",
-      {
-        class: "lk-stage",
-        role: "img",
-        tabindex: "0",
-        onclick: (event) => this.act(event.target.closest("[data-action]")?.dataset.action),
-        onkeydown: this.controls.keys,
-      },
-      this.links,
-      this.flying,
-      this.scene,
-    );
-  }
-
-  makeControls() {
-    return stepFrame({
-      label: "Tour",
-      at: () => this.step,
-      last: () => (this.tour?.steps.length ?? 1) - 1,
-      go: (to) => this.go(to),
-      run: (on) => this.playOn(on),
-      say: h("div", { class: "lkr-sr" }),
-      stepMs: READING_MS,
-      looks: { back: { text: "◀ Back" }, next: { text: "Next ▶", class: "lkrt-next" } },
-      arrange: ({ back, play, next }, say) => [
-        back,
-        next,
-        play,
-        this.dots,
-        this.restart,
-        button("Explore every event", () => this.explore(this.tour.steps[this.step].at)),
-        say,
-      ],
-    });
+    const onclick = (event) => this.act(event.target.closest("[data-action]")?.dataset.action);
+    return s("svg", { role: "img", onclick }, this.links, this.flying, this.scene);
   }
 
   paint(now) {
@@ -155,15 +122,9 @@ export class Tour {
     const current = this.tour.steps[to],
       from = isNew || to === this.step + 1 ? (this.tour.steps[to - 1]?.ms ?? 0) : current.ms;
     this.step = to;
-    this.count.textContent = `${this.step + 1} of ${this.tour.steps.length}`;
-    this.title.textContent = current.title;
-    this.text.textContent = current.text;
+    this.frame.showHead({ title: `Raft: ${current.title}`, isLive: false });
+    this.frame.say(current.text);
     this.stage.setAttribute("aria-label", current.title);
-    [...this.dots.children].forEach((dot, number) => {
-      dot.classList.toggle("past", number <= this.step);
-      if (number === this.step) dot.setAttribute("aria-current", "step");
-      else dot.removeAttribute("aria-current");
-    });
     current.actions.forEach(([action, label, applies], number) => {
       // the buttons are reused, to keep the focus
       const control =
@@ -174,7 +135,7 @@ export class Tour {
       control.setAttribute("aria-disabled", String(!applies));
     });
     this.source.offer(codeGroups(current.code));
-    this.controls.tell(`${current.title}. ${current.text}`);
+    this.controls.update();
     cancelAnimationFrame(this.animation);
     this.animate(this.calm.matches ? current.ms : from, current.ms);
   }
@@ -206,18 +167,8 @@ export class Tour {
   load(loaded, firstStep) {
     this.tour = loaded;
     this.report("");
-    this.stage.setAttribute("viewBox", this.tour.box);
-    this.dots.replaceChildren(
-      ...this.tour.steps.map(({ title: name }, number) =>
-        h("button", {
-          type: "button",
-          tabindex: "-1",
-          title: name,
-          "aria-label": `Step ${number + 1}: ${name}`,
-          onclick: () => this.controls.jump(number),
-        }),
-      ),
-    );
+    const [, , width, height] = this.tour.box.split(" ");
+    fitDrawing(this.stage, width, height);
     this.restart.hidden = !this.tour.interventions.length;
     this.go(
       this.tour.interventions.length

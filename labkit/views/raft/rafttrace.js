@@ -135,11 +135,18 @@ export class Trace {
   }
   // The same sentence as in trace.py.
   summary(at) {
-    const members = this.nodes.map((node) => ({ node, ...this.state(node, at) })).filter((s) => s.role && !s.removed);
-    const [leader] = members.filter((s) => s.up && !s.paused && s.role === "leader").sort((a, b) => b.term - a.term);
-    const text = leader ? `${this.name(leader.node)} is the leader of term ${leader.term}.` : "There is no leader.";
-    const count = members.length;
-    return `${text} ${count} server${count === 1 ? "" : "s"}; a quorum is ${Math.floor(count / 2) + 1}.`;
+    const leader = this.leaderAt(at);
+    const count = this.membersAt(at).length;
+    const quorum = `${count} server${count === 1 ? "" : "s"}; a quorum is ${Math.floor(count / 2) + 1}.`;
+    return `${leader ? `${leader} is the leader.` : "There is no leader."} ${quorum}`;
+  }
+  membersAt(at) {
+    return this.nodes.map((node) => ({ node, ...this.state(node, at) })).filter((s) => s.role && !s.removed);
+  }
+  // Returns the name of the running leader with the highest term, or "".
+  leaderAt(at) {
+    const leaders = this.membersAt(at).filter((s) => s.up && !s.paused && s.role === "leader");
+    return leaders.length ? this.name(leaders.sort((a, b) => b.term - a.term)[0].node) : "";
   }
   lastState(node, at) {
     const position = upTo(this.steps.get(node) ?? [], at);

@@ -1,39 +1,37 @@
 // Replays an election in the few steps that Python has chosen (election.py), slowly and with a sentence for each.
 
-import { h } from "../common/base.js";
-import { stepFrame } from "../common/steps.js";
+import { StepControls } from "../common/steps.js";
 
-const READING_MS = 4000;
+const READING_MS = 3000;
 
 export class Replay {
-  // `extras` are the controls that follow the replay's own.
-  constructor(redraw, extras) {
+  /**
+   * @param {object} view
+   * @param {() => void} view.redraw
+   * @param {() => boolean} view.isPast whether there is a present to return to
+   * @param {() => void} view.leave returns to it
+   */
+  constructor({ redraw, isPast, leave }) {
     this.steps = [];
     this.position = 0;
-    this.shownAt = 0;
     this.isDue = false; // whether it plays as soon as it is in sight
     this.isVisible = false;
+    this.leavesAtEnd = false;
+    this.departure = 0;
     this.redraw = redraw;
-    this.frame = stepFrame({
-      label: "The election, step by step",
-      name: "lkr-bar lkr-replay",
+    this.leave = leave;
+    this.controls = new StepControls({
       at: () => this.position,
       last: () => this.steps.length - 1,
       go: (to) => this.go(to),
+      isPast,
+      end: () => (isPast() ? leave() : this.controls.jump(Infinity)),
       stepMs: READING_MS,
-      say: h("div", { class: "lkr-sentence" }),
-      looks: { back: { text: "◀ Back" }, next: { text: "Next ▶" } },
-      arrange: ({ back, play, next }, say) => [back, play, next, extras, say],
     });
   }
 
   get step() {
     return this.steps[this.position];
-  }
-
-  // Whether the last sentence has been shown for long enough to be read.
-  get isOver() {
-    return this.position === this.steps.length - 1 && performance.now() - this.shownAt > READING_MS;
   }
 
   load(steps = []) {
@@ -48,8 +46,11 @@ export class Replay {
 
   go(position) {
     this.position = position;
-    this.shownAt = performance.now();
-    this.frame.tell(this.step.say);
+    clearTimeout(this.departure);
+    // A reader who steps through it stays for as long as they like.
+    if (this.leavesAtEnd && this.controls.isPlaying && position === this.steps.length - 1)
+      this.departure = setTimeout(this.leave, READING_MS);
+    this.controls.update();
     this.redraw();
   }
 
@@ -57,11 +58,12 @@ export class Replay {
     this.isVisible = isVisible;
     if (!isVisible || !this.isDue) return;
     this.isDue = false;
-    this.frame.play(true);
+    this.controls.play(true);
   }
 
   stop() {
     this.isDue = false;
-    this.frame.play(false);
+    clearTimeout(this.departure);
+    this.controls.play(false);
   }
 }

@@ -21,10 +21,11 @@ export class RequestBar {
     this.status = h("span", { class: "lkr-done", role: "status" });
     this.element = h(
       "div",
-      { class: "lkr-act lk-needs-kernel", role: "group", "aria-label": "Requests" },
+      { class: "lkr-row lk-needs-kernel", role: "group", "aria-label": "Requests" },
       this.input,
       this.submit,
       this.reason,
+      this.status,
     );
   }
 

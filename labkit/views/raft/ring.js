@@ -1,15 +1,16 @@
 // The ring of servers, with the links and the messages between them.
 
-import { s } from "../common/base.js";
+import { fitDrawing, s } from "../common/base.js";
 import { flightsMarkup, stepMarkup } from "./flights.js";
 import { emptyPicture, esc, n1, RING_HEIGHT } from "./raftdrawing.js";
 import { describeServer, serverMarkup, serverRadius } from "./server.js";
 
-const LOW_HEIGHT = 264; // enough for three servers, beside a lesson on a laptop
+const POWER = "M0 -6v5m3 -3.6a4.6 4.6 0 1 1 -6 0";
+const SCISSORS = "M-3 2.5L4 -6M3 2.5L-4 -6M-2 4.5a2.2 2.2 0 1 0 0 .1M6.4 4.5a2.2 2.2 0 1 0 0 .1";
+const BUTTON_LOOK = 'fill="var(--back)" stroke="var(--focus)" stroke-width="1.5"';
 
 export class Ring {
-  // `onControl` gets the name of a button in the picture (present.py). The action panel has the same for the keyboard.
-  constructor(onControl) {
+  constructor() {
     this.height = RING_HEIGHT;
     this.width = 520;
     this.groups = new Map(); // node → its element, which is kept so that it keeps the focus
@@ -18,19 +19,14 @@ export class Ring {
     this.servers = s("g", { class: "nodes" });
     this.flights = s("g", { class: "fly" });
     this.element = emptyPicture(`0 0 ${this.width} ${RING_HEIGHT}`, "Servers");
-    this.linkButtons = s("g");
-    this.element.append(this.links, this.servers, this.flights, this.linkButtons);
-    this.element.addEventListener("click", ({ target }) => {
-      const control = target.closest("[data-control]");
-      if (control) onControl(control.dataset.control);
-    });
+    this.buttons = s("g");
+    this.element.append(this.links, this.servers, this.flights, this.buttons);
   }
 
-  resize(width, isLow) {
+  resize(width, height) {
     this.width = width;
-    this.height = isLow ? LOW_HEIGHT : RING_HEIGHT;
-    this.element.setAttribute("viewBox", `0 0 ${width} ${this.height}`);
-    this.element.style.width = `${width}px`;
+    this.height = height;
+    fitDrawing(this.element, width, height);
   }
 
   clearServers() {
@@ -60,7 +56,8 @@ export class Ring {
       this.groups.delete(node);
     }
     fill(this.links, linksMarkup(places, trace.cutAt(at)));
-    fill(this.linkButtons, linksWithButton(moment, places).map(linkButton).join(""));
+    const powerButtons = [...places].map(([node, place]) => powerButton(moment, node, place, places.size));
+    fill(this.buttons, [...powerButtons, ...linksWithButton(moment, places).map(linkButton)].join(""));
     for (const [node, place] of places) {
       const group = this.groups.get(node) ?? this.addGroup(node);
       const server = trace.state(node, at);
@@ -72,8 +69,8 @@ export class Ring {
   }
 
   addGroup(node) {
-    const attributes = { class: "lkr-node", tabindex: "0", role: "button", "data-node": node };
-    const group = s("g", attributes, s("g"), s("g"), s("g"), s("g")); // the pieces of `serverMarkup`
+    const attributes = { class: "lkr-node", tabindex: "0", role: "button", "data-is-button": true, "data-node": node };
+    const group = s("g", attributes, s("g"), s("g"), s("g")); // the pieces of `serverMarkup`
     this.groups.set(node, group);
     this.servers.append(group);
     return group;
@@ -102,20 +99,32 @@ function spread(values, size, margin) {
   return values.map((value) => (extent < 0.01 ? size / 2 : margin + ((value - low) / extent) * (size - 2 * margin)));
 }
 
-// The button on a link: scissors, or a cross that mends it.
-function linkButton({ place: [x, y], control, ends, isCut }) {
-  const title = `${isCut ? "Mend" : "Cut"} the link between ${ends.join(" and ")}`;
-  const [kind, colour] = isCut ? ["lkr-mend", "#D55E00"] : ["lkr-cut", "var(--fg)"];
-  const blades = "M-3 2.5L4 -6M3 2.5L-4 -6M-2 4.5a2.2 2.2 0 1 0 0 .1M6.4 4.5a2.2 2.2 0 1 0 0 .1";
-  return (
-    `<g class="${kind}" data-control="${esc(control)}" transform="translate(${n1(x)} ${n1(y)})"><title>${esc(title)}</title>` +
-    `<circle r="12" fill="var(--back)" stroke="var(--focus)" stroke-width="1.5"/>` +
-    `<path d="${isCut ? "M-4 -4l8 8m0 -8l-8 8" : blades}" fill="none" stroke="${colour}" stroke-width="${isCut ? 2.6 : 1.4}" stroke-linecap="round"/></g>`
-  );
+// A button for the action whose `control` has this name (present.py).
+function drawnButton(control, [x, y], title, kind, markup) {
+  const attributes = `class="${kind}" data-control="${esc(control)}" display="none"`;
+  return `<g ${attributes} transform="translate(${n1(x)} ${n1(y)})">${markup}<title>${esc(title)}</title></g>`;
 }
 
-function linksWithButton({ trace, at, controls }, places) {
-  if (places.size > 3) return []; // their buttons would cover each other
+const icon = (path) =>
+  `<circle r="13" ${BUTTON_LOOK}/><path d="${path}" fill="none" stroke="var(--fg)" stroke-width="1.5" stroke-linecap="round"/>`;
+
+function powerButton({ trace, at }, node, [x, y], count) {
+  const [name, offset] = [trace.name(node), serverRadius(count) * 0.9];
+  const title = `Switch ${name} ${trace.state(node, at)?.up ? "off" : "on"}`;
+  return drawnButton(`power ${name}`, [x + offset, y - offset], title, "lkr-off", icon(POWER));
+}
+
+// The button on a link: scissors, or one that mends it.
+function linkButton({ place, control, ends, isCut }) {
+  const link = `the link between ${ends.join(" and ")}`;
+  if (!isCut) return drawnButton(control, place, `Cut ${link}`, "lkr-cut", icon(SCISSORS));
+  const shape = `<rect x="-30" y="-13" width="60" height="26" rx="6" ${BUTTON_LOOK}/>`;
+  const text = '<text y="4.5" font-size="13" text-anchor="middle" class="b">Mend</text>';
+  return drawnButton(control, place, `Mend ${link}`, "lkr-mend", shape + text);
+}
+
+function linksWithButton({ trace, at, controls, step }, places) {
+  if (places.size > 3 || step) return []; // they would cover each other, or a replay's labels
   const links = [];
   for (const [first, a] of places)
     for (const [other, b] of places) {

@@ -34,17 +34,16 @@ export function describeServer(trace, node, server) {
   return `${name}: ${role}, term ${server.term}, ${vote || ownVote}, ${log}`;
 }
 
-// Returns four pieces. The timer changes at every tick, and the others must stay in place to be clicked.
-export function serverMarkup({ trace, at, palette, step, isPlain, controls }, node, place, radius) {
+// Returns three pieces. The timer changes at every tick, and the others must stay in place to be clicked.
+export function serverMarkup({ trace, at, palette, step, isPlain }, node, place, radius) {
   const server = trace.state(node, at);
   // Without the details, the votes of earlier terms would only distract.
-  const showsVote = !isPlain || (step && server.term === trace.state(trace.events.at(-1).node, trace.last).term);
-  const name = trace.name(node);
+  const showsVote =
+    !isPlain || isCandidate(server) || (step && server.term === trace.state(trace.events.at(-1).node, trace.last).term);
   return [
     disc(server, place, radius, palette),
-    electionTimer(server, place, radius + 5),
+    electionTimer(server, place, radius + 5, step?.code.includes("election-timeout")),
     labels(trace, node, server, place, radius, showsVote),
-    controls.has(`power ${name}`) ? powerButton(name, server, place, radius) : "",
   ];
 }
 
@@ -59,13 +58,15 @@ function disc(server, place, radius, palette) {
   );
 }
 
-function electionTimer(server, place, radius) {
+// In the first step of a replay, the ring `runsDown` to what was left of it.
+function electionTimer(server, place, radius, runsDown) {
   if (!server.up || isLeader(server) || !server.timeout) return "";
   const remaining = 2 * Math.PI * radius * Math.max(0, 1 - server.elapsed / server.timeout);
   const arc = `stroke-dasharray="${n1(remaining)} 999" transform="rotate(-90 ${place.map(n1).join(" ")})"`;
+  const motion = runsDown ? `class="lkr-timer" style="--full:${n1(2 * Math.PI * radius)}"` : "";
   return (
     circle(place, radius, 'fill="none" stroke="var(--line)" stroke-width="4"') +
-    circle(place, radius, `fill="none" stroke="var(--fg)" stroke-opacity=".75" stroke-width="4" ${arc}`)
+    circle(place, radius, `fill="none" stroke="var(--fg)" stroke-opacity=".75" stroke-width="4" ${arc} ${motion}`)
   );
 }
 
@@ -85,14 +86,4 @@ function labels(trace, node, server, [x, y], radius, showsVote) {
 function voteLabel(trace, server, isLarge) {
   if (isCandidate(server)) return `has ${server.votes.length}, needs ${quorum(server)} votes`;
   return server.up && !isLeader(server) && server.vote && isLarge ? `voted for ${trace.name(server.vote)}` : "";
-}
-
-function powerButton(name, server, place, radius) {
-  const [x, y] = [place[0] + radius * 0.9, place[1] - radius * 0.9];
-  const symbol = `M${n1(x)} ${n1(y - 6)}v5m3 -3.6a4.6 4.6 0 1 1 -6 0`;
-  return (
-    `<g class="lkr-off" data-control="power ${esc(name)}"><title>Switch ${server.up ? "off" : "on"} ${esc(name)}</title>` +
-    circle([x, y], 12, 'fill="var(--back)" stroke="var(--focus)" stroke-width="1.5"') +
-    `<path d="${symbol}" fill="none" stroke="var(--fg)" stroke-width="1.6" stroke-linecap="round"/></g>`
-  );
 }

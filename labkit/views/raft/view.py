@@ -88,15 +88,9 @@ class RaftView(LiveView):
         piece: Mapping[str, Any],
         scenarios: list[Any],
         at: int | None = None,
-        *,
-        stays_live: bool = False,
         **kwargs: Any,
     ) -> None:
-        """Show `piece`, a recorded run or a swarm's trace, starting at step `at`.
-
-        With `stays_live`, an election is replayed only on request.
-        """
-        self._stays_live = stays_live
+        """Show `piece`, a recorded run or a swarm's trace, starting at step `at`."""
         self._client, self._scenarios, self._at = client, scenarios, at
         self._live_name = "" if piece.get("election") else "now"
         self._trace_lock = threading.Lock()
@@ -119,7 +113,6 @@ class RaftView(LiveView):
         self._load_count += 1
         return {
             **self._present_state(),
-            "stays_live": self._stays_live,
             "load": self._load_count,
             "tour": tour_state(self._trace) if is_tour(self._trace) else None,
             "election": _narrated_election(piece)
@@ -311,4 +304,4 @@ def make(client: LabClient, words: list[str]) -> RaftView:
     name, numbers = parse_raft_args(words)
     piece = fetch_piece(client, name, numbers)
     scenarios = client.json("GET", "/v1/raft/scenarios")
-    return RaftView(client, piece, scenarios, numbers.get("at"), stays_live=name == "now")
+    return RaftView(client, piece, scenarios, numbers.get("at"))

@@ -101,11 +101,9 @@ def draw(load: Mapping[str, Any]) -> str:
     """Return the view as an SVG document."""
     title = f"{load['service']} under load"
     drawing = Drawing(_WIDTH, title, describe(load))
-    drawing.text(18, 32, fit(title, 330, 15), size=15, classes="b")
     state = "running" if load["running"] else "ended"
     rate = load.get("actual_rate", load["rate"])
-    drawing.text(_WIDTH - _RIGHT, 32, f"{rate:g} requests per second · {state}",
-                 classes="s", anchor="end")  # fmt: skip
+    drawing.heading(18, 32, title, f"{rate:g} requests per second · {state}", 15)
     drawing.text(18, 54, fit(_outcome(load), _WIDTH - 36, 13), size=13,
                  fill=_FAILED if load["failed"] else "")  # fmt: skip
     scale = _Scale(load)

@@ -101,7 +101,7 @@ async def _start(
 
 def _describe_ends(lab: Lab, devices: Sequence[JsonDict]) -> list[JsonDict]:
     """Return the tunnels' ends. `node` is a host name, and `context` its name in commands."""
-    ends = tunnel_ends(lab, devices)
+    ends = tunnel_ends(lab, devices, with_unbuilt=True)
     return [end | {"node": host_name(end["node"]), "context": end["node"]} for end in ends]
 
 

@@ -13,6 +13,7 @@ from labkit.base.changes import CHANGES
 from labkit.base.errors import NotFound
 from labkit.daemon.common.namespace_contents import namespace_contents
 from labkit.daemon.common.procfs import ProcessOwner, describe_all, namespaces_of
+from labkit.daemon.common.root_directory import describe_root
 from labkit.daemon.http.call import Call, json_response
 from labkit.daemon.http.routing import Route, get
 from labkit.daemon.labkitd.api.confinement import confinements
@@ -84,14 +85,21 @@ async def namespaces(call: Call[Lab]) -> web.Response:
     taken_at_ns = time.time_ns()
     # Everything that needs the node is asked for before the first wait, in which it may stop.
     owners, host = owners_of(lab, node), host_namespaces(lab, node)
+    host_pid = _anchor_pid(lab, node) or os.getpid()
     workloads = {name: engine.views.workloads() for name, engine in engines.items()}
     confinement = await confinements(lab, node)
     if node == lab.node and lab.testbeds:
         owners |= await asyncio.to_thread(owners_on_testbeds, dict(lab.testbeds))
     processes, others = await asyncio.to_thread(describe_all, owners)
+    host_root = await asyncio.to_thread(_add_roots, processes, host_pid)
     return json_response(
         {
-            "host": {"name": node, "is_node": node != lab.node, "namespaces": host},
+            "host": {
+                "name": node,
+                "is_node": node != lab.node,
+                "namespaces": host,
+                "root": host_root,
+            },
             "hostnames": hostnames,
             "workloads": workloads,
             "processes": processes,
@@ -102,6 +110,14 @@ async def namespaces(call: Call[Lab]) -> web.Response:
             "taken_at_ns": taken_at_ns,
         }
     )
+
+
+def _add_roots(processes: list[dict[str, Any]], host_pid: int) -> dict[str, Any] | None:
+    """Give the processes of containers and boxes their `root`, and return the host's."""
+    for process in processes:
+        if process["owner"]["kind"] in ("container", "box", "testbed"):
+            process["root"] = describe_root(process["pid"], host_pid)
+    return describe_root(host_pid, host_pid)
 
 
 def _without_machine(processes: list[dict[str, Any]]) -> list[dict[str, Any]]:

@@ -9,6 +9,7 @@ const WIDGET = "application/vnd.jupyter.widget-view+json";
 const DOCKED_ID = "__import__('importlib').import_module('labkit.views.common.dock').docked_id()";
 
 const isOutputOf = (id) => (output) => output.data?.[WIDGET]?.model_id === id;
+const tabName = (words) => `${words[0].toUpperCase()}${words.split(" ")[0].slice(1)} view`;
 const hasRoom = (shell) => shell.mode === "multiple-document" && !isNarrow();
 
 function place(shell, notebook, panel, previous) {
@@ -65,7 +66,7 @@ export async function makePlugin(loadShared) {
     const previous = docks.get(notebook);
     const panel = new Panel();
     panel.id = `labkit-dock-${output.data[WIDGET].model_id}`;
-    panel.title.label = output.metadata.labkit.dock;
+    panel.title.label = tabName(output.metadata.labkit.dock);
     panel.title.closable = true;
     panel.addClass("lk-dock");
     panel.node.tabIndex = 0;

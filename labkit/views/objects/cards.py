@@ -1,0 +1,178 @@
+"""The cards of the objects view: an owner with its count, a node, a Pod, and the scores."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from textwrap import wrap
+
+from labkit.base.types import JsonDict
+from labkit.views.common import diagram
+from labkit.views.common.buttons import icon_button
+from labkit.views.common.svg import Shapes, fit
+from labkit.views.objects.busy_day import DAY_S, Day
+from labkit.views.objects.records import kind_of, name_of, node_trouble, pod_status_label
+
+__all__ = [
+    "NOTE_H",
+    "OWNER_H",
+    "node_card",
+    "owner_card",
+    "pod_card",
+    "scores_card",
+    "small_pod_card",
+    "verdict_card",
+]
+
+OWNER_H, NOTE_H = 46, 46
+_POD_H, _SMALL_H, _CONTAINER_H = 44, 20, 18
+_SLOT, _SLOTS_MAX = 38, 14
+_WAITING = ("Running", "Pending", "ContainerCreating", "PodInitializing")
+_LEAVING = ("Terminating", "Completed")
+
+
+def owner_card(
+    owner: JsonDict, pods: Sequence[JsonDict], width: float, *, has_slots: bool
+) -> Shapes:
+    """Draw a workload, ReplicaSet or Job. Its slots compare the Pods that count with its wish."""
+    facts, shapes = owner["facts"], Shapes()
+    diagram.box(shapes, 0, 0, width, OWNER_H, diagram.PLAIN, dashed=owner["is_ending"], tint=0.06)
+    ready = sum(pod["facts"]["ready"] for pod in pods)
+    count = f"wants {facts['wanted']}, counts {len(pods)}, {ready} ready"
+    count += " · paused" if facts["is_paused"] else ""
+    room = width / 2 - 10 if has_slots else width - 20
+    details = [", ".join(facts["images"]), f"rev. {facts['rollout']}" if facts["rollout"] else ""]
+    label = " · ".join(
+        [f"{kind_of(owner)} {_short_name(name_of(owner), 12)}", *filter(None, details)]
+    )
+    shapes.text(10, 19, fit(label, room, 13), size=12.5, classes="b")
+    shapes.text(10, 37, count, size=13)
+    if has_slots:
+        _slots(shapes, owner, pods, width / 2 + 6, width / 2 - 44)
+        icon_button(
+            shapes, width - 22, OWNER_H / 2, f"create {owner['uid']}", "plus", "Create a Pod"
+        )
+    return shapes
+
+
+def _slots(
+    shapes: Shapes, owner: JsonDict, pods: Sequence[JsonDict], x: float, room: float
+) -> None:
+    """Draw a square for each Pod, and an empty one for each that is missing."""
+    wanted = owner["facts"]["wanted"]
+    count = max(wanted, len(pods))
+    if not 0 < count <= _SLOTS_MAX:
+        return
+    pitch = min(_SLOT, room / count)
+    size, ready_first = pitch - 5, sorted(pods, key=lambda pod: not pod["facts"]["ready"])
+    for number in range(count):
+        left, top = x + number * pitch, (OWNER_H - size) / 2
+        if number >= len(pods):
+            diagram.box(shapes, left, top, size, size, diagram.PLAIN, dashed=True, tint=0)
+            continue
+        colour, sign = _look(ready_first[number])
+        if number >= wanted:
+            colour, sign = diagram.BAD, "+1"
+        diagram.box(shapes, left, top, size, size, colour, tint=0.35)
+        if size > 20:
+            middle = left + size / 2
+            shapes.text(middle, OWNER_H / 2 + 5, sign, size=14, classes="b", anchor="middle")
+
+
+def node_card(name: str, node: JsonDict | None, width: float, height: float) -> Shapes:
+    """Draw a node, with what keeps Pods away from it."""
+    shapes, trouble = Shapes(), node_trouble(node) if node else ""
+    colour = diagram.BAD if trouble else diagram.PLAIN
+    diagram.box(shapes, 0, 0, width, height, colour, tint=0.05, radius=10)
+    shapes.text(10, 20, fit(name, width - 16, 14), size=14, classes="b")
+    if node and trouble:
+        text = f"✕ taint {trouble}" if node["facts"]["ready"] else f"✕ {trouble}"
+        room = width - 24 - 8.5 * len(name)
+        shapes.text(width - 10, 20, fit(text, room, 13), size=12.5, classes="b", anchor="end")
+    return shapes
+
+
+def small_pod_card(pod: JsonDict, width: float) -> tuple[Shapes, float]:
+    """Return the card of one of many Pods, and its height."""
+    shapes = Shapes()
+    diagram.box(shapes, 0, 0, width, _SMALL_H, _look(pod)[0], dashed=pod["is_ending"])
+    shapes.text(width / 2, 14.5, name_of(pod)[-5:], classes="m", anchor="middle")
+    return shapes, _SMALL_H
+
+
+def pod_card(
+    pod: JsonDict, width: float, note: str, *, is_counted: bool, lists_containers: bool
+) -> tuple[Shapes, float]:
+    """Return a Pod's card and its height. `note` follows its status."""
+    facts, shapes = pod["facts"], Shapes()
+    listed = facts["containers"] if lists_containers else []
+    height, (colour, sign) = _POD_H + _CONTAINER_H * len(listed), _look(pod)
+    shapes.rect(0, 0, width, height, fill="var(--back)", radius=8)
+    colour = colour if is_counted else diagram.PLAIN
+    diagram.box(shapes, 0, 0, width, height, colour, dashed=not is_counted, radius=8)
+    shapes.text(9, 18, _short_name(name_of(pod), int((width - 26) / 8)), size=12.5, classes="b")
+    status = pod_status_label(pod)
+    if status == "Running" and not facts["ready"]:
+        ready = sum(container["ready"] for container in facts["containers"])
+        status = f"Running, {ready}/{len(facts['containers'])} ready"
+    line = f"{sign} {status}"
+    # A Pod that does not count is there for its note. Any other keeps its status whole.
+    if note and not is_counted and not pod["is_ending"]:
+        line = note
+    elif note and 6.6 * len(f"{line} · {note}") < width - 8:
+        line += f" · {note}"
+    shapes.text(9, 35, fit(line, width + 6))
+    for number, container in enumerate(listed):
+        restarts = f", restart {container['restarts']}" if container["restarts"] else ""
+        text = f"• {container['name']}: {container['state']}{restarts}"
+        shapes.text(9, 53 + _CONTAINER_H * number, fit(text, width - 10), classes="s")
+    return shapes, height
+
+
+def verdict_card(verdict: str, width: float) -> Shapes:
+    """Draw the judgement on the last move."""
+    shapes = Shapes()
+    colour = diagram.WORK if verdict.startswith("✓") else diagram.DATA
+    shapes.rect(0, 0, width, NOTE_H, fill=f"{colour}2e", radius=8)
+    lines = wrap(verdict, int((width - 24) / 7.7), max_lines=2, placeholder="…")
+    for number, line in enumerate(lines):
+        y = NOTE_H / 2 + 13 - 8.5 * len(lines) + 17 * number
+        shapes.text(12, y, line, size=13, classes="b")
+    return shapes
+
+
+def scores_card(days: Sequence[Day], width: float) -> Shapes:
+    """Draw the learner's last busy day above the controllers'."""
+    shapes, left, right = Shapes(), 128, 250
+    for number, player in enumerate(("You", "The controllers")):
+        day = next((day for day in reversed(days) if day.player == player), None)
+        y, bar = 17 + 22 * number, max(20, width - left - right)
+        shapes.text(4, y, player, size=13, classes="b")
+        shapes.rect(left, y - 11, bar, 13, fill=f"{diagram.PLAIN}30", radius=4)
+        text = "switch them on to compare"
+        if day:
+            colour = diagram.CONTROL if day.is_manual else diagram.WORK
+            shapes.rect(left, y - 11, bar * day.percent / 100, 13, fill=colour, radius=4)
+            text = f"all ready {day.percent} % of the day"
+            if day.is_running:
+                text = (
+                    f"all ready {day.percent} % so far, {day.start + DAY_S - day.until:.0f} s left"
+                )
+        shapes.text(left + bar + 10, y, text, size=13, classes="b" if day else "s")
+    return shapes
+
+
+def _short_name(name: str, length: int) -> str:
+    """Shorten a generated name to its beginning and its random ending."""
+    if len(name) <= length:
+        return name
+    return f"{name.partition('-')[0][: max(1, length - 7)]}…{name[-5:]}"
+
+
+def _look(pod: JsonDict) -> tuple[str, str]:
+    """Return the colour and the sign of a Pod that serves, waits, leaves or has failed."""
+    status = pod_status_label(pod)
+    if status == "Running" and pod["facts"]["ready"]:
+        return diagram.WORK, "✓"
+    if status in _LEAVING:
+        return diagram.PLAIN, "\N{EN DASH}"
+    return (diagram.DATA, "…") if status in _WAITING else (diagram.BAD, "✕")
