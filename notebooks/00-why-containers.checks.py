@@ -32,6 +32,16 @@ FOR_APPLICATION_TO_START = Wait(
 # -- Part 00.1 ------------------------------------------------------------------------------------
 
 
+# Now Ben signs, with the same command. Which names does it print?
+step = chapter.step("second guest")
+
+
+@step.outcome
+def _(world: Attempt) -> str | None:
+    names = tuple(re.findall(r"^(Ada|Ben)$", world.output, re.MULTILINE))
+    return {("Ben",): "only Ben", ("Ada", "Ben"): "Ada and Ben"}.get(names)
+
+
 # Which of the host's running programs can `sleeper` see?
 step = chapter.step("first view")
 

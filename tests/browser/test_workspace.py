@@ -115,7 +115,7 @@ def test_buttons_answer_while_a_cell_runs_and_the_chapter_ends(course, browser):
         student.click("Terminal")  # before any cell
         assert shell(student, "pwd").endswith("work-00")
         student.page.locator(".lm-TabBar-tab[data-lesson]").click()
-        cell = student.select("python --version")
+        cell = student.select("echo Ada")
         server = "%docker run --name hello --init -p 80 busybox sh -c 'echo up$$; exec httpd -f'"
         cell.evaluate("(cell, source) => cell.model.sharedModel.setSource(source)", server)
         student.page.keyboard.press("Shift+Enter")
