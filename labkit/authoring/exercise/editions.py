@@ -18,7 +18,13 @@ from labkit.coursefiles.notebook_file import parse_notebook, read_document
 from labkit.coursefiles.private_content import is_for_instructors, public_document
 from labkit.judging.exercise import EDITIONS_FILE, Exercise, lines_digest
 
-__all__ = ["handed_out_editions", "label_handouts", "public_editions", "record_edition"]
+__all__ = [
+    "editions_text",
+    "handed_out_editions",
+    "label_handouts",
+    "public_editions",
+    "record_edition",
+]
 
 
 def record_edition(exercise: Exercise, directory: Path) -> None:
@@ -28,7 +34,7 @@ def record_edition(exercise: Exercise, directory: Path) -> None:
         editions = record.setdefault(exercise.name, [])
         if edition not in editions:
             editions.append(edition)
-            replace_file(directory / EDITIONS_FILE, json.dumps(record, indent=1) + "\n")
+            replace_file(directory / EDITIONS_FILE, editions_text(record))
 
 
 def label_handouts(exercise: Exercise, edition: str) -> None:
@@ -41,7 +47,7 @@ def label_handouts(exercise: Exercise, edition: str) -> None:
         for entry, handout in zip(record[exercise.name], handouts, strict=True):
             if editions.of_handout(handout) in ("", edition):
                 entry["edition"] = edition
-        replace_file(directory / EDITIONS_FILE, json.dumps(record, indent=1) + "\n")
+        replace_file(directory / EDITIONS_FILE, editions_text(record))
 
 
 def handed_out_editions(exercise: Exercise, directory: Path) -> list[Exercise]:
@@ -77,6 +83,30 @@ def _public(edition: dict[str, Any], exercise: Exercise) -> dict[str, Any]:
 def _read(directory: Path) -> dict[str, list[dict[str, Any]]]:
     path = directory / EDITIONS_FILE
     return read_settings(path.read_bytes(), str(path)) if path.exists() else {}
+
+
+def editions_text(record: dict[str, list[dict[str, Any]]]) -> str:
+    """Return the file's JSON with a line for each cell, so that its diffs can be read."""
+    exercises = []
+    for name, entries in record.items():
+        handouts = ", ".join(map(_entry_text, entries))
+        exercises.append(f" {_compact(name)}: [{handouts}]")
+    return "{\n" + ",\n".join(exercises) + "\n}\n"
+
+
+def _entry_text(entry: dict[str, Any]) -> str:
+    lines = []
+    for key in sorted(entry, key=lambda key: key != "edition"):
+        text = _compact(entry[key])
+        if key in ("notebook", "solution") and list(entry[key]) == ["cells"]:
+            cells = ",".join(f"\n   {_compact(cell)}" for cell in entry[key]["cells"])
+            text = f'{{"cells": [{cells}\n  ]}}'
+        lines.append(f"  {_compact(key)}: {text}")
+    return "{\n" + ",\n".join(lines) + "\n }"
+
+
+def _compact(value: object) -> str:
+    return json.dumps(value, ensure_ascii=False)
 
 
 def _edition(exercise: Exercise) -> dict[str, Any]:

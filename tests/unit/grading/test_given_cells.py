@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from labkit.authoring.exercise.editions import editions_text
 from labkit.coursefiles.files import course_files
 from labkit.coursefiles.notebook_file import Cell, Notebook, parse_notebook
 from labkit.grading.submissions.discovery import find_submissions
@@ -119,3 +120,8 @@ def test_an_answer_that_became_markdown_runs_as_code_and_is_reported():
     cells, (edit,) = restored(SEED, SCENE, answer)
     assert (cells[2].kind, cells[2].source) == ("code", "my_repair()")
     assert "'task' is no longer a code cell" in edit
+
+
+def test_recording_an_edition_changes_no_other_line_of_the_record():
+    path = course_files() / "exercises" / EDITIONS_FILE
+    assert editions_text(EDITIONS).splitlines() == path.read_text("utf-8").splitlines()
