@@ -110,8 +110,53 @@ _RELAY = """  relay:
     ports: ["7000:7000"]
 """
 _TOKEN = "{name: token, projected: {sources: [{serviceAccountToken: {path: token}}]}}"
+_TWO_STAGES = """FROM python:slim AS source
+COPY . /source
+FROM python:slim
+RUN ["python", "-m", "pip", "install", "flask"]
+COPY --from=source /source/app.py /
+USER nobody
+CMD exec python /app.py
+"""
+# Without the image's entrypoint, Redis stays root, and can write to any directory.
+_AS_ROOT = "--protected-mode no\n    entrypoint: []"
+_OTHER_DIRECTORY = ("compose.yaml", "only yes", f"only yes --dir /votes {_AS_ROOT}")
+_REDIS_PROBE = '["CMD", "redis-cli", "-e", "ping"]'
+_CONNECT = "import os, socket; socket.create_connection((os.environ['REDIS_HOST'], 6379), 2)"
+_TCP_PROBE = (_WEB, "httpGet:\n              path: /healthz", "tcpSocket:")
+_WAIT_FOR_REDIS = f"""      initContainers:
+        - name: wait
+          image: poll:1
+          env: [{{name: REDIS_HOST, value: redis}}]
+          command: [sh, -c, 'until python -c "$0"; do sleep 1; done', "{_CONNECT}"]
+      containers:
+"""
+_SETTINGS = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: poll}\ndata: {REDIS_HOST: redis}\n"
+_VARIABLES = "env:\n            - name: REDIS_HOST\n              value: redis"
+_CLAIM = "persistentVolumeClaim:\n            claimName: votes"
 
 RIGHT = (
+    Answer(1, "longer-greeting", (("Dockerfile", "Good morning", "Hello from a container, Ada"),)),
+    Answer(2, "password-only-in-an-earlier-stage", (
+        (".dockerignore", "", ""),
+        ("Dockerfile", "", _TWO_STAGES),
+    )),
+    Answer(4, "volume-at-another-path", (_OTHER_DIRECTORY, ("compose.yaml", ":/data", ":/votes"))),
+    Answer(5, "both-connect-to-redis", (
+        ("compose.yaml", _PROBE, _CONNECT),
+        ("compose.yaml", _REDIS_PROBE, "redis-cli -h redis ping | grep PONG"),
+    )),
+    Answer(7, "config-map-and-named-port", (
+        ("k8s/settings.yml", "", _SETTINGS),
+        (_WEB, _VARIABLES, "envFrom: [{configMapRef: {name: poll}}]"),
+        (_WEB, "poll:1", "poll:1\n          ports: [{name: http, containerPort: 5000}]"),
+        (_WEB, "targetPort: 5000", "targetPort: http"),
+    )),
+    Answer(8, "init-container-waits", (_TCP_PROBE, (_WEB, "      containers:\n", _WAIT_FOR_REDIS))),
+    Answer(8, "application-waits", (
+        (_WEB, '[sleep, "5"]', '["true"]'),
+        ("app.py", "stopping.wait()", "stopping.wait()\n    threading.Event().wait(6)"),
+    )),
     *(Answer(number, "node", _NODE) for number in (1, 2, 3, 4, 7, 8, 9, 10, 11, 12)),
     Answer(5, "node", (*_NODE, ("compose.yaml", *_NODE_PROBE))),
     Answer(6, "node", (*_NODE, ("stack.yaml", *_NODE_STACK_PROBE))),
@@ -176,6 +221,20 @@ RIGHT = (
 )  # fmt: skip
 
 WRONG = (
+    Answer(2, "killed", (("Dockerfile", "USER", "STOPSIGNAL SIGKILL\nUSER"),), ("docker stop",)),
+    Answer(4, "bind-mount-at-another-path", (
+        _OTHER_DIRECTORY,
+        ("compose.yaml", "votes:/data", "./votes:/votes"),
+    ), ("bind mount",)),
+    Answer(5, "redis-is-always-healthy", (
+        ("compose.yaml", _REDIS_PROBE, "redis-cli ping; echo done"),
+    ), ("before it listens",)),
+    Answer(7, "two-stores", ((_REDIS, "replicas: 1", "replicas: 2"),), ("describe",)),
+    Answer(9, "other-port", ((_ROUTE, "P\n      port: 80", "P\n      port: 8"),), ("A Gateway",)),
+    Answer(11, "web-as-root-and-no-claim", (
+        (_WEB, "runAsNonRoot: true\n        runAsUser: 1000", "runAsUser: 0"),
+        (_REDIS, _CLAIM, "emptyDir: {}"),
+    ), ("as root", "survive")),
     Answer(1, "magic-line", (("Dockerfile", "FROM", "%%docker build -\nFROM"),), ("builds",)),
     Answer(1, "loopback", (("app.py", "0.0.0.0", "127.0.0.1"),), ("serves",), shows="on 0.0.0.0"),
     Answer(2, "site-as-root", (("Dockerfile", "", _SITE),), ("root",), shows="`httpd -f"),
@@ -218,7 +277,7 @@ WRONG = (
     Answer(4, "anonymous-volume-and-open-port", (
         ("compose.yaml", "volumes:\n      - votes:/data", 'ports: ["6379:6379"]'),
     ), ("publishes no port", "survive")),
-    Answer(5, "untouched", unmet=("waits until", "crash", "health check"), base=4),
+    Answer(5, "untouched", unmet=("waits until", "listens", "crash", "health check"), base=4),
     Answer(5, "checks-nothing", (("compose.yaml", _PROBE, "import flask"),), ("health check",)),
     Answer(6, "compose-file", (("stack.yaml", "image: poll:1", "build: ."),), ("describes",)),
     Answer(6, "one-replica-and-no-volume", (
@@ -232,21 +291,15 @@ WRONG = (
     Answer(9, "a-second-backend-fails", (
         (_ROUTE, "        port: 80", "        port: 80\n        - {name: redis, port: 6379}"),
     ), ("A Gateway",), shows="requests failed"),
-    Answer(8, "tcp-probe", (
-        (_WEB, "httpGet:\n              path: /healthz", "tcpSocket:"),
-    ), ("reach Redis",)),
+    Answer(8, "tcp-probe", (_TCP_PROBE,), ("reach Redis",)),
     Answer(9, "any-host", ((_ROUTE, "  hostnames:\n    - poll.test\n", ""),), ("other host",)),
     Answer(9, "pods-port", ((_ROUTE, "        port: 80", "        port: 5000"),), ("Gateway",)),
     Answer(9, "only-get", (
         (_ROUTE, "- backendRefs", "- matches: [{method: GET}]\n      backendRefs"),
     ), ("A Gateway",), shows="the vote did not arrive"),
     Answer(9, "untouched", unmet=("A Gateway",), base=8),
-    Answer(10, "empty-dir", (
-        (_REDIS, "persistentVolumeClaim:\n            claimName: votes", "emptyDir: {}"),
-    ), ("survive",)),
-    Answer(10, "host-path", (
-        (_REDIS, "persistentVolumeClaim:\n            claimName: votes", "hostPath: {path: /v}"),
-    ), ("describe",)),
+    Answer(10, "empty-dir", ((_REDIS, _CLAIM, "emptyDir: {}"),), ("survive",)),
+    Answer(10, "host-path", ((_REDIS, _CLAIM, "hostPath: {path: /v}"),), ("describe",)),
     Answer(11, "untouched", unmet=("read-only", "capabilities", "token", "Only web"), base=10),
     Answer(11, "root-image", ((_REDIS, "        runAsUser: 999\n", ""),), ("answers on",)),
     Answer(7, "defined-twice", (("k8s/old.yaml", "", _STATEFUL_SET),), ("describe",)),

@@ -10,6 +10,7 @@ import json
 from pathlib import Path
 
 from labkit.base.errors import Conflict, SystemFailure
+from labkit.coursefiles.judged_by import release_numbers
 from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.world import World
@@ -80,13 +81,21 @@ def examine(number: int) -> None:
 
 
 def judge_milestone(world: World, number: int) -> list[Verdict]:
-    """Return a verdict for each goal of a milestone, and for any other unmet requirement."""
+    """Return a verdict for each goal of a milestone, and for any other unmet requirement.
+
+    So that marks stay as they were, a requirement that was added later earns no points, and does
+    not apply to the work of a release that lacked it.
+    """
     findings = Findings.from_answers(world.answers)
     if findings.undecided:
         raise world.not_gradable(findings.undecided)
-    goals = {goal.title for goal in MILESTONES[number - 1].new_checks}
+    milestone = MILESTONES[number - 1]
+    goals = {goal.title for goal in milestone.new_checks} - set(milestone.added_after)
     verdicts = []
     for title, problem in findings.problems.items():
+        lacking = milestone.added_after.get(title)
+        if lacking and world.release and release_numbers(world.release) <= release_numbers(lacking):
+            continue
         if title in goals or problem:
             found = "not checked, because of an earlier requirement" if problem is None else problem
             verdicts.append(expect(problem == "", expected=title, found=found or "met"))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import secrets
 import shutil
 from collections.abc import Callable
@@ -38,6 +39,7 @@ __all__ = [
 _STOP_S = 8
 _TERMINATED, _KILLED = 143, 137
 _VOLUME = "-v poll-votes:/data"
+_GIVEN_GREETING = re.compile(r"(^|>)\s*Hello from a container[\s!.]*(<|$)", re.MULTILINE)
 _CODE_SUFFIXES = {
     *(".py", ".js", ".mjs", ".cjs", ".ts", ".go", ".rs", ".rb", ".php", ".pl", ".java", ".kt"),
     *(".scala", ".clj", ".cs", ".c", ".cc", ".cpp", ".ex", ".hs", ".lua", ".swift", ".html"),
@@ -74,7 +76,7 @@ def has_own_greeting(trial: Trial) -> Verdict:
     with recording():
         page = trial.page().strip()
     return expect(
-        page and "Hello from a container" not in page,
+        page and not _GIVEN_GREETING.search(page),
         expected="another greeting than `Hello from a container`",
         found=page.partition("\n")[0],
         hint="Change the greeting in the application's code, and save the file.",

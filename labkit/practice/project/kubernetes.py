@@ -93,6 +93,10 @@ class KubeTrial(Trial):
         for key in ("hostPath", "hostPort", "hostNetwork", "volumeName", "externalIPs"):
             expected = "nothing that ties the application to one cluster"
             require(not any(values_of(self.objects, key)), f"a manifest sets {key}", expected)
+        match self.workloads["redis"]:
+            # Otherwise chance would decide whether a vote seems to be counted.
+            case {"kind": "Deployment", "spec": {"replicas": int(count)}} if count > 1:
+                raise Unmet(f"it has {count}", "one replica of redis: each would have other votes")
         images = [str(container.get("image")) for container in containers_in(self.workloads["web"])]
         has_image = self.image in map(self.own_image, images)
         require(has_image, f"web has {', '.join(images)}", f"web has the image {self.image}")

@@ -51,6 +51,21 @@ class Milestone:
             known.add(image.builds)
         return [check for check in self.checks if check.function not in known]
 
+    @property
+    def added_after(self) -> dict[str, str]:
+        """The last release that lacked a requirement, by its title, if one did."""
+        return {
+            check.title: _ADDED_AFTER[self.number, check.function]
+            for check in self.checks
+            if (self.number, check.function) in _ADDED_AFTER
+        }
+
+
+_ADDED_AFTER: dict[tuple[int, Callable[..., object]], str] = {
+    (4, service.has_no_bound_data): "0.9.0",
+    (5, service.tests_redis): "0.9.0",
+    (11, service.redis_keeps_votes): "0.9.0",
+}
 
 _GATES = {
     *(image.builds, image.serves, image.votes_with_volume),
@@ -77,8 +92,12 @@ _GOOD_IMAGE = _requirements(
     image.is_not_root, image.stops, image.caches_dependencies, image.has_no_secret
 )
 _VOLUME = _requirements(image.is_not_root, image.votes_with_volume, image.volume_keeps_votes)
-_STORE = _requirements(service.is_redis_private, service.redis_keeps_votes)
-_HEALTH = _requirements(service.waits_for_redis, service.restarts, service.notices_outage)
+_STORE = _requirements(
+    service.is_redis_private, service.redis_keeps_votes, service.has_no_bound_data
+)
+_HEALTH = _requirements(
+    service.waits_for_redis, service.tests_redis, service.restarts, service.notices_outage
+)
 _UPDATE = _requirements(service.is_replicated, service.updates_stack, service.redis_keeps_votes)
 _ROLLOUT = _requirements(kube.drains, kube.rolls_out, kube.holds_back_bad_release)
 _ROUTE = _requirements(kube.routes, kube.routes_one_host)
@@ -88,6 +107,7 @@ _CONFINEMENT = _requirements(
     kube.is_unprivileged,
     kube.has_no_token,
     kube.is_redis_isolated,
+    service.redis_keeps_votes,
 )
 _VALUES = _requirements(kube.has_replicas_value, kube.has_greeting_value, kube.has_image_value)
 

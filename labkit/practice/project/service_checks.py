@@ -9,6 +9,7 @@ from dataclasses import replace
 from labkit.base.types import JsonDict
 from labkit.judging.availability import expect_no_failures
 from labkit.judging.checks import CannotJudge, Verdict, check, eventually, expect
+from labkit.judging.probes import expect_failing_health_check
 from labkit.practice.project.compose import ComposeTrial, StackTrial
 from labkit.practice.project.image_checks import expect_page, expect_votes_survive
 from labkit.practice.project.kubernetes import KubeTrial
@@ -18,6 +19,7 @@ __all__ = [
     "REDIS_PING",
     "expect_no_loss",
     "has_compose_file",
+    "has_no_bound_data",
     "has_stack_file",
     "is_redis_private",
     "is_replicated",
@@ -25,6 +27,7 @@ __all__ = [
     "publishes",
     "redis_keeps_votes",
     "restarts",
+    "tests_redis",
     "updates_stack",
     "uses_redis",
     "waits_for_redis",
@@ -103,6 +106,19 @@ def redis_keeps_votes(trial: ComposeTrial | KubeTrial) -> Verdict:
     return expect_votes_survive(trial, trial.replace_redis, hint)
 
 
+@check(title="The votes are not in a bind mount")
+def has_no_bound_data(trial: ComposeTrial) -> Verdict:
+    before = trial.vote()
+    trial.compose("down --volumes")
+    trial.compose("up -d")
+    return expect(
+        trial.votes() != before,
+        expected="the votes are deleted with the volumes",
+        found="they are still there",
+        hint="A source that begins with ./ is a bind mount. Give a name, and list it in `volumes`.",
+    )
+
+
 @check(title="At least two replicas of web run", wait_s=START_S / 3)
 def is_replicated(trial: Trial) -> Verdict:
     count = len(trial.shells("web"))
@@ -118,6 +134,14 @@ def waits_for_redis(trial: ComposeTrial) -> Verdict:
         found=dependency.get("condition", "it does not depend on redis"),
         hint="`depends_on` takes a condition, which needs a health check of redis.",
     )
+
+
+@check(title="Redis is not healthy before it listens")
+def tests_redis(trial: ComposeTrial) -> Verdict:
+    config = trial.running("redis")[0].details["Config"]
+    test = (config.get("Healthcheck") or {}).get("Test") or []
+    verdict = expect_failing_health_check(trial.world, config["Image"], test, faults={})
+    return replace(verdict, hint="Give redis a health check that runs `redis-cli -e ping`.")
 
 
 @check(title="web starts again after a crash")

@@ -68,6 +68,25 @@ def test_any_unmet_requirement_rules_out_full_marks(milestone: Milestone) -> Non
         assert [verdict.expected for verdict in verdicts if not verdict.passed] == [title]
 
 
+@pytest.mark.parametrize(
+    ("release", "problem", "passed"),
+    [
+        ("0.9.0", "no", [False, True, True]),
+        ("0.10.0", "", [False, True, True]),
+        ("0.10.0", "no", [False, False, True, True]),
+        ("", "no", [False, False, True, True]),
+    ],
+)
+def test_an_added_requirement_costs_only_later_work_points(release, problem, passed) -> None:
+    health = MILESTONES[4]
+    [added] = health.added_after
+    findings = {requirement.title: "" for requirement in health.checks}
+    findings |= {"web waits until Redis is healthy": "no", added: problem}
+    world = World(Mock(), answers={"findings": findings})
+    world.release = release
+    assert [verdict.passed for verdict in judge_milestone(world, 5)] == passed
+
+
 def test_a_requirement_that_was_not_judged_gives_no_mark(exercise: Exercise) -> None:
     findings = {requirement.title: None for requirement in ROLLOUT.checks}
     world = World(Mock(), answers={"findings": findings, "undecided": "no node:22"})
