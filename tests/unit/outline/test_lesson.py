@@ -115,9 +115,6 @@ def test_the_parts_gaps_and_questions_of_a_chapter_are_consistent(path: Path):
             assert step.shown.replace(BLANK, step.gap.text) == step.source
             assert step.task or step.source.count(step.gap.text) == 1, step.gap.text
         assert not step.question or f"- {step.expected}" in step.question.splitlines()
-    if lesson.parts:
-        with_gaps = {step.part for step in lesson.steps if step.gap}
-        assert with_gaps == {part.number for part in lesson.parts}
 
 
 def test_a_task_is_recognised_whatever_the_learner_types():

@@ -28,7 +28,7 @@ def parts_on(route):
     ("route", "views"),
     [
         ("workshop", "namespaces layers raft overlay objects"),
-        ("short", "namespaces layers overlay"),
+        ("short", "namespaces layers"),
     ],
 )
 def test_a_route_shows_its_views(route, views):

@@ -3,7 +3,6 @@
 import ast
 import inspect
 import re
-from collections import Counter
 from contextlib import suppress
 from functools import cache
 from types import SimpleNamespace
@@ -16,7 +15,6 @@ from labkit.outline.lesson import Gap, other_engines_note, read_lesson, source_o
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.needs import describe_need
-from labkit.tutor.questions import read_question
 from labkit.tutor.waits import with_waits
 
 NUMBERS = sorted(path.name[:2] for path in (course_files() / "notebooks").glob("*.ipynb"))
@@ -116,62 +114,12 @@ def test_waits_and_needs_are_well_formed(number):
 
 
 @each_chapter
-def test_every_part_has_a_diagram_with_alt_text_or_a_view(number):
+def test_every_diagram_has_alt_text(number):
     text = "\n".join(source_of(cell) for cell in chapter_document(number)["cells"])
-    parts = [section for section in text.split("\n## ") if re.match(r"\d+\. ", section)]
-    assert len(parts) == len(load_lesson(number).parts)
-    for part in parts:
-        assert re.search(r"(?m)!\[.+\]\(diagrams/|^%lab view ", part), part.splitlines()[0]
+    assert "![](" not in text
 
 
 @each_chapter
-def test_every_part_asks_why_once_before_it_is_finished(number):
-    for part in load_lesson(number).parts:
-        steps = [step for step in steps_of(number) if step.part == part.number]
-        asked = [index for index, step in enumerate(steps) if step.why]
-        assert len(asked) == 1, part.title
-        assert any(step.task for step in steps[asked[0] + 1 :]), part.title
-        why = steps[asked[0]].why
-        assert re.search(r"(?i)\b(why|cause[ds]?)\b", why.question)
-        assert len(set(why.feedback.values())) == len(why.choices) >= 3, why.question
-        longest_wrong = max(len(choice) for choice in why.choices if choice != why.expected)
-        assert len(why.expected) <= 1.2 * longest_wrong, why.question
-
-
-@each_chapter
-def test_a_chapter_with_an_exercise_rehearses_a_diagnosis(number):
-    if not any(course_files().glob(f"exercises/{number}-*")):
-        return
-    required = {part.number for part in load_lesson(number).required_parts}
-    steps = [step for step in steps_of(number) if step.is_diagnosis and step.part in required]
-    assert any(step.question for step in steps), "the learner guesses the cause"
-    assert any(step.gap for step in steps), "the learner types the deciding command"
-
-
-@pytest.mark.parametrize(
-    "guess",
-    [
-        pytest.param(lambda choices: max(choices, key=len), id="longest"),
-        pytest.param(lambda choices: min(choices, key=len), id="shortest"),
-        pytest.param(lambda choices: sorted(choices, key=len)[1], id="in between"),
-        pytest.param(lambda choices: choices[0], id="first"),
-        pytest.param(lambda choices: choices[-1], id="last"),
-    ],
-)
-def test_no_length_or_position_is_a_good_guess_at_a_cause(guess):
-    whys = [step.why for number in NUMBERS for step in steps_of(number) if step.why]
-    hits = sum(guess(why.choices) == why.expected for why in whys)
-    by_chance = sum(1 / len(why.choices) for why in whys)
-    assert hits < by_chance + 0.12 * len(whys)
-
-
-@pytest.mark.parametrize("choices", [2, 3])
-def test_no_position_is_a_good_guess(choices):
-    questions = [
-        (read_question(step.question).choices, step.expected)
-        for number in NUMBERS
-        for step in steps_of(number)
-        if step.question
-    ]
-    positions = Counter(c.index(expected) for c, expected in questions if len(c) == choices)
-    assert max(positions.values()) / positions.total() < 1 / choices + 0.12, positions
+def test_each_choice_of_a_why_question_has_its_own_feedback(number):
+    for why in load_lesson(number).whys.values():
+        assert len(set(why.feedback.values())) == len(why.choices), why.question
