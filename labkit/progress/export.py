@@ -18,6 +18,7 @@ from labkit.progress.export_file import (
     Progress,
     Requirement,
 )
+from labkit.progress.released import chosen_among
 from labkit.progress.store import counted_predictions, failed_attempts, finished, steps_done
 
 __all__ = ["progress_to_send"]
@@ -48,12 +49,13 @@ def _collect(lessons: Iterable[Lesson], navigation: Navigation) -> Progress:
             part = f"{lesson.number}.{step.part}"
             for title, failures in attempts.get(step.id, {}).items():
                 progress.requirements.append(Requirement(part, step.id, title, failures))
-            if (why := step.why) and predictions.get(lesson.why_key(why)) in why.choices:
-                answer = predictions[lesson.why_key(why)]
-                indexes = why.choices.index(why.expected), why.choices.index(answer)
-                progress.predictions.append(
-                    Prediction(part, why.id, why.question, why.choices, *indexes)
-                )
+            if why := step.why:
+                key = lesson.why_key(why)
+                if answer := chosen_among(why.choices, key, predictions.get(key)):
+                    indexes = why.choices.index(why.expected), why.choices.index(answer)
+                    progress.predictions.append(
+                        Prediction(part, why.id, why.question, why.choices, *indexes)
+                    )
             if not step.question:
                 continue
             question = question_before(lesson, step)

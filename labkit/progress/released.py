@@ -8,6 +8,9 @@ when 80% of its steps had run. released.json describes the chapters of those rel
     questions   `wordings`: hashes of the question's text; `expected`: the choice that was right;
                 `renamed`: the later text of choices that were reworded
 
+An answer is stored as the text of its choice. So `choices` has today's text of each choice that a
+later release had, and that has been reworded since.
+
 Stored entries are translated when they are read and are never rewritten, so an entry that has no
 translation is not lost.
 """
@@ -16,12 +19,13 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import cache
 from pathlib import Path
 from typing import Any
 
 __all__ = [
+    "chosen_among",
     "current_choice",
     "current_key",
     "earlier_steps",
@@ -60,6 +64,17 @@ def current_key(key: str) -> str:
 def current_choice(key: str, choice: str) -> str:
     """Return the latest known wording of a choice of the question `key`."""
     return str(_table()["questions"].get(key, {}).get("renamed", {}).get(choice, choice))
+
+
+def chosen_among(choices: Sequence[str], key: str, stored: object) -> str | None:
+    """Return the one of `choices` that a stored answer to the question `key` means, or None.
+
+    An instructor's copy of a chapter keeps the earlier wording, so the stored text comes first.
+    """
+    if not isinstance(stored, str):
+        return None
+    reworded = _table()["choices"].get(key, {}).get(stored)
+    return next((choice for choice in (stored, reworded) if choice in choices), None)
 
 
 def was_expected(key: str, choice: str) -> bool:

@@ -16,7 +16,7 @@ from labkit.outline.index import chapters, lesson_of
 from labkit.outline.lesson import Step
 from labkit.outline.question import question_before
 from labkit.outline.why import Why
-from labkit.progress.released import current_key, was_expected
+from labkit.progress.released import chosen_among, current_key, was_expected
 from labkit.progress.store import TOPICS, counted_predictions, stored_cards, update_card
 
 __all__ = [
@@ -96,8 +96,8 @@ def _prediction_cards(course: Path) -> Iterator[Card]:
                     yield Card(question.key, topic, int(is_right), due, chapter.number, step)
             if step.why:
                 key = lesson.why_key(step.why)
-                if predictions.get(key) in step.why.choices:
-                    is_right = predictions[key] == step.why.expected
+                if chosen := chosen_among(step.why.choices, key, predictions.get(key)):
+                    is_right = chosen == step.why.expected
                     due = None if is_right else 0.0
                     yield Card(key, topic, int(is_right), due, chapter.number, step, why=step.why)
 

@@ -19,6 +19,7 @@ from labkit.coursefiles.course_copy import STATE, copy_around
 from labkit.coursefiles.course_directory import course_of
 from labkit.coursefiles.notebook_file import read_document
 from labkit.outline.lesson import Lesson, read_lesson, source_of
+from labkit.progress.released import chosen_among
 from labkit.progress.store import store_judged_choice, store_prediction, stored_predictions
 from labkit.tutor.predictions import Question
 from labkit.tutor.questions import question_of
@@ -50,7 +51,7 @@ def describe_notebook(path: Path) -> dict[str, Any] | None:
             "id": cell_id,
             "text": question.question,
             "choices": question.choices,
-            "chosen": predictions.get(question.key),
+            "chosen": chosen_among(question.choices, question.key, predictions.get(question.key)),
             "verdicts": question.verdicts or None,
         }
         for cell_id, question in _questions(lesson).items()
