@@ -14,7 +14,6 @@ from labkit.checks import (
     ExecResult,
     Verdict,
     dig,
-    eventually,
     expect,
     expect_equal,
     expect_in,
@@ -27,6 +26,7 @@ chapter.retire("00705938 0c86357d 186f40fa 2c80184e 2dcbbcf1 314b1a24 5a7c19e2 7
 chapter.retire("c372bf66 e9d23bd4 f2388157")
 chapter.retire("dc8ef5c3")
 chapter.retire("0061c04b 9934914a de322faa fa1689c9")
+chapter.retire("d10c6288")
 
 
 def expect_busybox_base(world: Attempt, image: str) -> Verdict:
@@ -487,121 +487,3 @@ def _(world: Attempt) -> str | None:
     if "TOKEN=hunter2" in world.output:
         return "yes"
     return "no" if "LANGUAGE=en" in world.output else None
-
-
-SHOP = """\
-FROM python:3.15-slim
-ARG VERSION
-ENV VERSION="${VERSION}"
-RUN mkdir -m 1777 /data
-COPY . /srv/
-USER 1000:1000
-ENTRYPOINT ["python3", "-u", "/srv/shop.py"]"""
-
-step = chapter.step(
-    "Task 05.4",
-    hint="You need `FROM`, `WORKDIR`, `COPY`, `ARG`, `ENV NAME=$OTHER`, `USER` and `CMD`. Try the "
-    "file with `%docker build -t shop:7 app`.",
-    mistakes={
-        r"(?i)^\s*ARG(?![\s\S]*FROM[\s\S]*ARG)": (
-            "An `ARG` before `FROM` is visible only in `FROM` lines. Declare it after `FROM`."
-        ),
-        r"ENV +\w+ +=": "Write `NAME=VALUE` without spaces. Here `=` became part of the value.",
-        r"COPY +(\./)?app/": "A source is relative to the build context, which is already `app`.",
-    },
-    right=[SHOP],
-)
-
-
-@step.check(title="the image can be built", wrong=[SHOP.replace("COPY .", "COPY app/shop.py")])
-def shop_builds(world: Attempt) -> Verdict:
-    return expect_output(world.run("docker build -q -t shop:7 --build-arg VERSION=7 app"))
-
-
-@step.check(
-    title="the variable `VERSION` has the value of the build argument",
-    wrong=[SHOP.replace("VERSION=", "VERSION = "), SHOP.replace("ARG VERSION\n", "")],
-)
-def follows_argument(world: Attempt) -> Verdict:
-    return expect_in(
-        "VERSION=7",
-        dig(world.image("shop:7"), "Config", "Env", default=[]),
-        hint="The check passed `--build-arg VERSION=7`. Declare it with `ARG` after `FROM`, and "
-        "below that copy `$VERSION` with `ENV`.",
-    )
-
-
-@step.check(title="a container runs with UID 1000", wrong=[SHOP.replace("USER 1000:1000\n", "")])
-def has_uid(world: Attempt) -> Verdict:
-    user = world.image("shop:7")["Config"].get("User", "").partition(":")[0]
-    return expect_equal(user or "root", "1000", hint="Give `USER` the number.")
-
-
-@step.check(
-    title="the command has the exec form",
-    wrong=[SHOP.replace('["python3", "-u", "/srv/shop.py"]', "python /srv/shop.py")],
-)
-def has_exec_form(world: Attempt) -> Verdict:
-    command = command_of(world, "shop:7")
-    return expect(
-        command[:2] != ["/bin/sh", "-c"],
-        expected="Python as the main process, so that it receives SIGTERM",
-        found=json.dumps(command),
-        hint="Write a JSON list, with each word in double quotes.",
-    )
-
-
-def wget_in(container: str) -> str:
-    return f"docker run --rm --network container:{container} busybox wget -T 5 -qO-"
-
-
-def expect_page(world: Attempt, container: str) -> Verdict:
-    result = world.run(f"{wget_in(container)} --header 'Accept: text/html' 127.0.0.1:8080")
-    log = world.logs(container).strip()
-    return expect(
-        result.exit_code == 0,
-        expected="the page on port 8080",
-        found=log or "no page, and an empty log",
-        hint="The command must run `shop.py` where you copied it, with `index.html` beside it.",
-        final="error" in log or not world.container(container).running,
-    )
-
-
-def expect_order(world: Attempt, container: str) -> Verdict:
-    return expect_output(
-        world.run(f"{wget_in(container)} --post-data bread 127.0.0.1:8080/orders"),
-        hint="The shop could not store an order. Set `DATA_DIR` to a directory in which user 1000 "
-        "can write.",
-    )
-
-
-def expect_logged(world: Attempt, container: str) -> Verdict:
-    log = world.logs(container)
-    return expect(
-        "POST /orders" in log,
-        expected="the order in the log",
-        found=log or "an empty log",
-        hint="The line is still in Python's buffer. Set `PYTHONUNBUFFERED` with `ENV`.",
-    )
-
-
-@step.check(
-    title="a container serves the shop's page, takes an order and logs it",
-    wrong=[
-        SHOP.replace("/srv/shop.py", "shop.py"),
-        SHOP.replace("COPY .", "COPY shop.py"),
-        SHOP.replace("RUN mkdir -m 1777 /data\n", ""),
-        SHOP.replace('"-u", ', ""),
-    ],
-)
-def serves_page(world: Attempt) -> Verdict:
-    container = f"check-{secrets.token_hex(4)}"
-    try:
-        return (
-            expect_output(world.run(f"docker run -d --name {container} shop:7"))
-            and eventually(lambda: expect_page(world, container), 20)
-            and expect_order(world, container)
-            and eventually(lambda: expect_logged(world, container), 3)
-        )
-    finally:
-        world.read(f"docker rm -f -v {container}")

@@ -17,7 +17,6 @@ from labkit.checks import (
     expect_available,
     expect_equal,
     expect_in,
-    expect_no_failures,
     expect_object,
     expect_output,
     other_sources,
@@ -35,8 +34,8 @@ chapter.retire(
 chapter.retire("c8653c88 cd58f03c cea75c6d d6f51603")
 chapter.retire("9884d378 b1ae48aa baefd31b")
 chapter.retire("031bdc43 08fd51d1 20189501 419f07f3 d39d6576")
+chapter.retire("3c18b4bb 5c6ffa4a")
 
-REQUESTS = 30
 POLICIES = "networkpolicies.networking.k8s.io"
 
 
@@ -53,19 +52,6 @@ def ports_of(world: Attempt, service: str) -> dict[int, Any]:
 
 def prices_labels(world: Attempt) -> Any:
     return world.object("deployments.apps", "prices")["spec"]["template"]["metadata"]["labels"]
-
-
-def expect_selects_prices(world: Attempt, service: str) -> Verdict:
-    selector = world.object("services", service)["spec"].get("selector") or {}
-    required = {item for item in selector.items() if item[0] != "pod-template-hash"}
-    return expect(
-        required and required <= prices_labels(world).items(),
-        expected="a selector that matches the prices Pods",
-        found=selector or "no selector",
-        look=f"%kubectl get endpointslices -l kubernetes.io/service-name={service}",
-        hint="`%kubectl get pods --show-labels` shows the labels that the selector must match.",
-        final=True,
-    )
 
 
 def expect_target_port(world: Attempt, service: str, port: int, hint: str) -> Verdict:
@@ -110,10 +96,6 @@ def admitted_by(world: Attempt, peer: Any) -> set[str]:
     for expression in selector.get("matchExpressions", []):
         names += expression.get("values", [])
     return {name for name in names if selector_matches(selector, {label: name})}
-
-
-def route_spec(world: Attempt) -> Any:
-    return world.object("httproutes.gateway.networking.k8s.io", "rolls")["spec"]
 
 
 FOR_TWO_SERVERS = Wait(
@@ -225,63 +207,6 @@ chapter.step(
         ).before_line("wget")
     ],
 )
-
-
-step = chapter.step(
-    "Task 17.1",
-    hint="Start from the cell that wrote `service.yaml`, with its first line.",
-    mistakes={
-        "(?s)^(?!.*--name).*expose": (
-            "Without `--name`, the Service gets the Deployment's name, which is already taken."
-        )
-    },
-    right=[
-        "%kubectl expose deployment prices --name quotes --port 9000 --target-port 8080",
-        """
-        %%kubectl apply -f -
-        apiVersion: v1
-        kind: Service
-        metadata: {name: quotes}
-        spec:
-          selector: {app: prices}
-          ports: [{port: 9000, targetPort: 8080}]
-        """,
-    ],
-    failing=["%kubectl expose deployment prices --port 9000 --target-port 8080"],
-)
-
-
-@step.check(
-    title="the Service quotes has the port 9000",
-    wrong=["%kubectl expose deployment prices --name quotes --port 8080 --target-port 9000"],
-)
-def quotes_has_port(world: Attempt) -> Verdict:
-    return expect_in(
-        9000, list(ports_of(world, "quotes")), hint="`port` is the port that clients use."
-    )
-
-
-@step.check(
-    title="it forwards to the port on which the Pods listen",
-    wrong=["%kubectl expose deployment prices --name quotes --port 9000"],
-)
-def quotes_targets_pods(world: Attempt) -> Verdict:
-    return expect_target_port(
-        world,
-        "quotes",
-        9000,
-        hint="`targetPort` is the port of the Pods. By default, it equals `port`.",
-    )
-
-
-@step.check(
-    title="a prices Pod answers at quotes:9000",
-    wait_s=15,
-    wrong=["%kubectl create service clusterip quotes --tcp 9000:8080"],
-)
-def quotes_answers(world: Attempt) -> Iterator[Verdict]:
-    yield expect_selects_prices(world, "quotes")
-    yield expect_prices(world, "shop", "quotes.default.svc.cluster.local:9000")
 
 
 # -- Part 17.2 ------------------------------------------------------------------------------------
@@ -878,154 +803,6 @@ chapter.step(
         ).before_line('!curl -si -m 5 -H "Host: bakery.test" {url}/prices')
     ],
 )
-
-
-step = chapter.step(
-    "Task 17.4a",
-    hint="Start from the route `bakery` above. A rule without `matches` takes every path.",
-    right=[
-        """
-        apiVersion: gateway.networking.k8s.io/v1
-        kind: HTTPRoute
-        metadata: {name: rolls}
-        spec:
-          parentRefs: [{name: street}]
-          hostnames: [rolls.test]
-          rules:
-            - backendRefs: [{name: rolls, port: 80}]
-        """,
-        """
-        apiVersion: gateway.networking.k8s.io/v1
-        kind: HTTPRoute
-        metadata: {name: rolls}
-        spec:
-          parentRefs: [{name: street, sectionName: http}]
-          hostnames: [rolls.test]
-          rules:
-            - matches: [{path: {value: /}}]
-              backendRefs: [{name: rolls, port: 80}]
-        """,
-    ],
-)
-
-
-@step.check(
-    title="the HTTPRoute rolls is attached to the Gateway street",
-    wrong=[
-        """
-        apiVersion: gateway.networking.k8s.io/v1
-        kind: HTTPRoute
-        metadata: {name: rolls}
-        spec:
-          hostnames: [rolls.test]
-          rules:
-            - backendRefs: [{name: rolls, port: 80}]
-        """
-    ],
-)
-def is_attached(world: Attempt) -> Verdict:
-    return expect_in(
-        "street",
-        [parent["name"] for parent in route_spec(world).get("parentRefs", [])],
-        hint="`parentRefs` lists the Gateways. A route without one serves nothing.",
-    )
-
-
-@step.check(
-    title="it serves the host rolls.test, and no other",
-    wrong=[
-        """
-        apiVersion: gateway.networking.k8s.io/v1
-        kind: HTTPRoute
-        metadata: {name: rolls}
-        spec:
-          parentRefs: [{name: street}]
-          rules:
-            - backendRefs: [{name: rolls, port: 80}]
-        """,
-        """
-        apiVersion: gateway.networking.k8s.io/v1
-        kind: HTTPRoute
-        metadata:
-          name: rolls
-        spec:
-          parentRefs: [{name: street}]
-          hostnames: ["*.test"]
-          rules:
-            - backendRefs: [{name: rolls, port: 80}]
-        """,
-    ],
-)
-def serves_one_host(world: Attempt) -> Verdict:
-    return expect_equal(
-        route_spec(world).get("hostnames") or "every host",
-        ["rolls.test"],
-        hint="`hostnames` lists the hosts that a route serves.",
-    )
-
-
-@step.check(
-    title="the Service rolls answers at every path of that host",
-    wait_s=15,
-    wrong=[
-        """
-        apiVersion: gateway.networking.k8s.io/v1
-        kind: HTTPRoute
-        metadata: {name: rolls}
-        spec:
-          parentRefs: [{name: street}]
-          hostnames: [rolls.test]
-          rules: [{matches: [{method: GET}], backendRefs: [{name: rolls, port: 80}]}]
-        """,
-        """
-        apiVersion: gateway.networking.k8s.io/v1
-        kind: HTTPRoute
-        metadata:
-          name: rolls
-        spec:
-          parentRefs: [{name: street}]
-          hostnames: [rolls.test]
-          rules:
-            - backendRefs: [{name: rolls, port: 80}]
-              matches: [{path: {type: Exact, value: /}}]
-        """,
-        """
-        apiVersion: gateway.networking.k8s.io/v1
-        kind: HTTPRoute
-        metadata: {name: rolls}
-        spec:
-          parentRefs: [{name: street}]
-          hostnames: [rolls.test]
-          rules:
-            - backendRefs: [{name: rolls, port: 8080}]
-        """,
-    ],
-)
-def serves_every_path(world: Attempt) -> Iterator[Verdict]:
-    # Read the route too: for a moment, the proxy may still have that of an earlier attempt.
-    backends, paths = set(), []
-    for rule in route_spec(world).get("rules", []):
-        for backend in rule.get("backendRefs", []):
-            backends.add(f"{backend['name']}:{backend.get('port', '(no port)')}")
-        for match in rule.get("matches") or [{}]:
-            path = match.get("path", {})
-            conditions = [f"{path.get('type', 'PathPrefix')} {path.get('value', '/')}"]
-            conditions += [field for field in match if field != "path"]
-            paths.append(" and ".join(conditions))
-    yield expect_equal(
-        backends, {"rolls:80"}, hint="`backendRefs` needs the Service's name and port.", final=True
-    )
-    yield expect(
-        "PathPrefix /" in paths,
-        expected="every request",
-        found=", ".join(paths),
-        hint="A rule without `matches` takes every path.",
-        final=True,
-    )
-    urls = f"{{url}}/ {{url}}'/hostname?[2-{REQUESTS}]'"
-    pages = world.run(f'curl -sS -m 5 --fail-early -H "Host: rolls.test" {urls}')
-    answered = pages.stdout.splitlines().count("rolls")
-    yield expect_no_failures(answered, REQUESTS - answered)
 
 
 # %kubectl apply -f ingress.yaml

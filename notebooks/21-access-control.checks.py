@@ -9,12 +9,9 @@ from labkit.checks import (
     Chapter,
     Verdict,
     Wait,
-    dig,
     expect,
     expect_equal,
-    expect_in,
     expect_object,
-    expect_pod_running,
 )
 
 chapter = Chapter()
@@ -22,17 +19,12 @@ chapter.retire("8c9a5708")
 chapter.retire("1b714960")
 chapter.retire("5fca57f6 a6f37a43")
 chapter.retire("d19a7e53 d1e4c93b ea7812e2")
+chapter.retire("3b9583fd")
 
 
 def granted_verbs(world: Attempt) -> list[str]:
     role = world.object("roles.rbac.authorization.k8s.io", "secret-names", "payments")
     return sorted({verb for rule in role["rules"] for verb in rule["verbs"]})
-
-
-def capabilities(world: Attempt, change: str) -> list[str]:
-    container = world.object("pods", "proxy", "payments")["spec"]["containers"][0]
-    names = dig(container, "securityContext", "capabilities", change, default=[])
-    return [name.upper().removeprefix("CAP_") for name in names]
 
 
 def security_level(world: Attempt, mode: str) -> Any:
@@ -324,82 +316,6 @@ def _(world: Attempt) -> str | None:
     if "runAsNonRoot and image will run as root" in world.output:
         return "the kubelet does not start the container"
     return None
-
-
-step = chapter.step(
-    "Task 21.3",
-    hint="`%kubectl explain pod.spec.containers.securityContext.capabilities` shows two lists.",
-    mistakes={
-        "cap[-_](add|drop)": (
-            "Those are Docker's names. Here, `capabilities` has the lists `add` and `drop`."
-        ),
-        "^capabilities": "`capabilities` belongs under `securityContext`.",
-    },
-    right=[
-        (
-            "securityContext: {allowPrivilegeEscalation: false, capabilities: {add: "
-            '["NET_BIND_SERVICE"], drop: ["ALL"]}}'
-        )
-    ],
-    failing=[
-        "capabilities: {drop: [ALL], add: [NET_BIND_SERVICE]}",
-        "securityContext: {cap_drop: [ALL], cap_add: [NET_BIND_SERVICE]}",
-    ],
-)
-
-
-@step.check(
-    title="the container drops all capabilities",
-    wrong=["securityContext: {capabilities: {add: [NET_BIND_SERVICE]}}"],
-)
-def drops_all(world: Attempt) -> Verdict:
-    return expect_in(
-        "ALL",
-        capabilities(world, "drop"),
-        hint="A container keeps each default capability that it does not drop. Drop `ALL`.",
-    )
-
-
-@step.check(
-    title="it adds only NET_BIND_SERVICE",
-    wrong=[
-        "securityContext: {capabilities: {drop: [ALL]}}",
-        """
-        securityContext:
-                capabilities:
-                  drop: [ALL]
-                  add: [NET_BIND_SERVICE, NET_RAW]
-        """,
-    ],
-)
-def adds_one(world: Attempt) -> Verdict:
-    return expect_equal(
-        capabilities(world, "add"),
-        ["NET_BIND_SERVICE"],
-        hint="List only `NET_BIND_SERVICE` under `add`.",
-    )
-
-
-@step.check(
-    title="the process runs with that capability alone",
-    wait_s=30,
-    wrong=[
-        """
-        securityContext:
-                privileged: true
-                capabilities:
-                  drop: [ALL]
-                  add: [NET_BIND_SERVICE]
-        """
-    ],
-)
-def has_only_that(world: Attempt) -> Iterator[Verdict]:
-    yield expect_pod_running(world, "proxy", "payments")
-    status = world.read("kubectl -n payments exec proxy -- grep CapBnd /proc/1/status")
-    hint = "A privileged container has every capability." if "privileged" in world.typed else ""
-    yield expect_equal(
-        f"CapBnd {status.split()[-1]}", "CapBnd 0000000000000400", hint=hint, final=True
-    )
 
 
 # -- Part 21.4 ------------------------------------------------------------------------------------

@@ -25,9 +25,6 @@ BROKEN_ON_PURPOSE = {
 }
 """The reason, by task or exercise and the start of the shop's name."""
 
-BUILT_IMAGES = {"Task 05.4": "shop:7"}
-"""The answers that leave a shop's image, and no container of it."""
-
 # These run in the shop's container, whose image need not have wget.
 POST = f"""
 import os, socket
@@ -60,8 +57,6 @@ def world_of(paths):
 
 def use_shops(world, subject):
     """Use one replica of each running shop. Return its problem or "", by its name."""
-    if subject in BUILT_IMAGES:
-        return use_image(world, BUILT_IMAGES[subject])
     exempt = tuple(name for place, name in BROKEN_ON_PURPOSE if place == subject)
     wait_until(lambda: not is_rolling_out(world), TIMEOUT_S, every_s=0.5)
     results = {}
@@ -73,16 +68,6 @@ def use_shops(world, subject):
             except (ShopError, LabkitError, Missing) as error:
                 results[name] = str(error)
     return results
-
-
-def use_image(world, image):
-    """Return the results of `use_shops` with a container of an image that an answer has built."""
-    container = world._docker.post("/containers/create", {"Image": image})["Id"]
-    try:
-        world._docker.read("POST", f"/containers/{container}/start")
-        return use_shops(world, image)
-    finally:
-        world._docker.read("DELETE", f"/containers/{container}", query={"force": "1", "v": "1"})
 
 
 def is_rolling_out(world):

@@ -52,7 +52,7 @@ def test_in_an_exercise(tmp_path):
         follow_advice(notebook, "key.yaml")
 
 
-@pytest.mark.parametrize(("task", "file"), [("14.4", "stack.yaml"), ("21.3", "proxy.yaml")])
+@pytest.mark.parametrize(("task", "file"), [("14.4", "stack.yaml"), ("18.2", "login.yaml")])
 def test_in_a_chapter(tmp_path, task, file):
     opened, parts, steps = open_chapter(tmp_path, task[:2])
     step = steps[f"task {task}"]
@@ -63,7 +63,7 @@ def test_in_a_chapter(tmp_path, task, file):
                 notebook.run(other.id, typed=other.gap.text if other.gap else "")
         right = step.source[step.source.index("%%writefile") :]
         header, _, body = right.partition("\n")
-        wrong = body.replace("shop:3", "shop:1").replace("ALL", "ALL, CHOWN")
+        wrong = body.replace("shop:3", "shop:1").replace("DB_PASSWORD", "PASSWORD")
         notebook.add(f"{header}\n{wrong}")
         notebook.add(f"%%writefile {file}\n{body}")
         assert "Correct." in follow_advice(notebook, file)
