@@ -23,7 +23,6 @@ from labkit.views.objects.state import moments
 
 if TYPE_CHECKING:
     from labkit.client import Client, LabClient
-    from labkit.cluster.control import Object
     from labkit.commands.surface import Surface
 
 __all__ = ["OFF", "TABLE", "run", "run_in_terminal", "switch_off"]
@@ -128,26 +127,28 @@ def churn(call: Call) -> None:
     with contextlib.closing(_manual_client(call)) as api:
         moves = _moves(call, api)
         replica_set = moves.replica_set("".join(call.args))
+        name, original = replica_set.key, replica_set.value["spec"]["replicas"]
         try:
-            _busy_day(call, api, replica_set)
+            _busy_day(call, api, name, original)
             if _wait_for_switch(api, _PATIENCE_S, was_manual=True):
                 time.sleep(_CATCH_UP_S)  # they begin without the learner's unfinished work
-                _busy_day(call, api, replica_set)
+                _busy_day(call, api, name, original)
         finally:
-            moves.scale(replica_set, replica_set.value["spec"]["replicas"])
+            moves.scale(replica_set, original)
 
 
-def _busy_day(call: Call, api: KubeApi, replica_set: Object) -> None:
+def _busy_day(call: Call, api: KubeApi, name: str, original: int) -> None:
     """Disturb a ReplicaSet, and print the result. The day ends early if its player changes."""
     was_manual = is_manual(api)
     for change in _DAY:
         due_at, moves = time.monotonic() + DAY_S / len(_DAY), _moves(call, api)
+        replica_set = moves.replica_set(name)
         if change is not None:
-            replicas = replica_set.value["spec"]["replicas"] + change
+            replicas = original + change
             moves.scale(replica_set, replicas)
             call.surface.out(f"replicas: {replicas}\n")
-        elif name := moves.lose_pod(replica_set):
-            call.surface.out(f"deleted {name}\n")
+        elif pod := moves.lose_pod(replica_set):
+            call.surface.out(f"deleted {pod}\n")
         if _wait_for_switch(api, due_at - time.monotonic(), was_manual=was_manual):
             break
     past = call.client.json("GET", "/v1/kube/past", query={"key": replica_set.key})

@@ -1,5 +1,5 @@
 // Puts the actions that a view's state offers (actions.py) on the things in its picture. A thing opens a menu of its
-// actions, a drawn button runs one, and so does dragging. An action on no thing is a button beside the title.
+// actions, a drawn button runs one, and so does dragging. An action with none of these is a button beside the title.
 
 import { h, newId, populateElement } from "./base.js";
 import { button, consume, focusedIn, keyOf } from "./controls.js";
@@ -77,7 +77,7 @@ export class Actions {
     for (const node of this.picture.querySelectorAll("[data-control]")) {
       const action = controls.get(node.getAttribute("data-control"));
       node.classList.toggle("lka-control", Boolean(action));
-      makeButton(node, action && { "aria-label": [action.group, action.label].filter(Boolean).join(": ") });
+      makeButton(node, action && { "aria-label": [action.label, action.group].filter(Boolean).join(": ") });
     }
     for (const node of this.#things()) {
       const key = keyOf(node);
@@ -88,7 +88,7 @@ export class Actions {
     }
     this.#fill(
       this.buttons,
-      offered.filter(({ on }) => !on),
+      offered.filter(({ on, control }) => !on && !control),
     );
     if (this.#menuOf) this.#openMenu(this.#menuOf);
     if (offered.length) this.command.classList.add("lka-expected");
@@ -158,7 +158,7 @@ export class Actions {
     this.#running = null;
     this.#showCommand(message, false);
     // An action without an effect only observes, and the picture shows what a failed ping has found.
-    const refusal = message.objection || (message.status && action.effect ? message.output : "");
+    const refusal = message.objection || (message.status && action.effect ? reasonIn(message.output) : "");
     if (refusal) this.#showRefusal(refusal, box);
     resolve();
     this.#presses.noteEnd(performance.now());
@@ -211,7 +211,7 @@ export class Actions {
     const floor = this.#boxOf(this.picture).bottom;
     const { offsetWidth: width, offsetHeight: height } = bubble;
     let top = box.bottom + 6 + height <= floor ? box.bottom + 6 : box.top - 6 - height;
-    if (box.height > height + 60) top = box.top + (box.height - height) / 2;
+    if (box.height > height + (kind === "lka-menu" ? 60 : 0)) top = box.top + (box.height - height) / 2;
     const left = Math.min(box.left + (box.width - width) / 2, root.clientWidth - width - 4);
     Object.assign(bubble.style, { left: `${Math.max(4, left)}px`, top: `${Math.max(4, top)}px` });
   }
@@ -230,6 +230,9 @@ export class Actions {
     if (position >= 0) (buttons[position] ?? buttons.at(-1) ?? this.picture).focus({ preventScroll: true });
   }
 }
+
+// Returns a command's error without the program's name and its advice for a terminal. "More" has all of it.
+const reasonIn = (output) => output.replace(/^labkit [\w-]+: /, "").replace(/\n\s*next: .*/, "");
 
 // Makes a drawn element a button with `attributes`, or a plain drawing again if there are none.
 function makeButton(node, attributes) {

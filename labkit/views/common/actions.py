@@ -108,8 +108,8 @@ def action(
 
     `argv` starts with docker, kubectl or labkit. An action without an `effect` only observes.
     `on` is the `data-id` or the frame key of the drawn thing whose menu has the action, and `group`
-    is that thing's name. Without `on`, the action is a button beside the view's title. It can also
-    be run by a drawn button named `control` (buttons.py), or by dragging the thing `onto` another.
+    is that thing's name. A drawn button named `control` (buttons.py) runs the action too, and so
+    does dragging the thing `onto` another. With none of these, it is a button beside the title.
     """
     if argv[0] not in _PROGRAMS:
         raise ValueError(f"an action cannot run {argv[0]}: only {', '.join(_PROGRAMS)}")

@@ -5,10 +5,10 @@
 import { Actions } from "./actions.js";
 import { h, styleElement } from "./base.js";
 import { button } from "./controls.js";
+import { STEPS_CSS } from "./steps.js";
 import ACTIONS_CSS from "./actions.css" with { type: "text" };
 import CSS from "./frame.css" with { type: "text" };
 import PICTURE_CSS from "./picture.css" with { type: "text" };
-import STEPS_CSS from "./steps.css" with { type: "text" };
 
 const VERDICT = /^([✓✕])[^.:]*[.:]/;
 

@@ -3,17 +3,20 @@
 
 import { h } from "./base.js";
 import { button, consume } from "./controls.js";
+import CSS from "./steps.css" with { type: "text" };
+
+export const STEPS_CSS = CSS;
 
 export class StepControls {
   isPlaying = false;
   #timer = 0;
-  #back = button("◀", () => this.step(-1), { "data-key": "back", "aria-label": "one step back" });
-  #play = button("▶ Play", () => this.play(!this.isPlaying), { "data-key": "play" });
-  #forward = button("▶", () => this.step(1), { "data-key": "next", "aria-label": "one step on" });
+  #back = button("◀ Back", () => this.step(-1), { "data-key": "back" });
+  #play = button("Play", () => this.play(!this.isPlaying), { "data-key": "play" });
+  #forward = button("Next ▶", () => this.step(1), { "data-key": "next" });
   #slider = h("input", { type: "range", min: 0, "aria-label": "moment" });
   #place = h("span", { class: "lks-place" });
   // Without it, an earlier moment of a live view would pass for the present.
-  #now = button("Back to now", () => this.#returnToNow(), { class: "lks-now", hidden: true });
+  #now = button("Go to now", () => this.#returnToNow(), { class: "lks-now", hidden: true });
 
   /**
    * @param {object} view
@@ -24,7 +27,7 @@ export class StepControls {
    * @param {(on: boolean) => void} [view.run] its clock, if it moves between steps; people who prefer no motion get steps
    * @param {number} [view.stepMs] the time between steps when it plays without `run`
    * @param {() => boolean} [view.isOver] whether playing has come to its end
-   * @param {() => void} [view.end] what the End key and "Back to now" do
+   * @param {() => void} [view.end] what the End key and "Go to now" do
    * @param {() => boolean} [view.isPast] whether a live view shows an earlier moment
    * @param {() => string} [view.place] the name of the position
    */
@@ -68,7 +71,7 @@ export class StepControls {
   // A button at the end of its range stays focusable; `disabled` would remove the focus from it.
   update() {
     const { at, last, place, isPast } = this.view;
-    const content = this.isPlaying ? "❚❚ Pause" : "▶ Play";
+    const content = this.isPlaying ? "Pause" : "Play";
     if (this.#play.textContent !== content) this.#play.textContent = content;
     this.#play.setAttribute("aria-disabled", String(last() <= 0));
     this.#back.setAttribute("aria-disabled", String(at() <= 0));
@@ -108,4 +111,15 @@ export class StepControls {
     this.#slider.focus({ preventScroll: true }); // this button is about to go
     this.view.end();
   }
+}
+
+// The released way to get these controls for a view without a frame. `tell` shows a sentence beside them.
+export function stepFrame({ say = h("div", { "aria-live": "polite" }), ...view }) {
+  const controls = new StepControls(view);
+  controls.bar.append(say);
+  const tell = (sentence) => {
+    say.textContent = sentence;
+    controls.update();
+  };
+  return Object.assign(controls, { tell });
 }

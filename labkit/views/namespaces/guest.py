@@ -31,7 +31,7 @@ def guest_actions(neighbour: str, groups: Sequence[Group]) -> list[dict[str, Any
     if find_guest(groups):
         effect = Effect(f"removed the container {GUEST}")
         argv = ["docker", "rm", "-f", GUEST]
-        return [action(f"Remove {GUEST}", argv, effect, on=GUEST_KEY, control=REMOVAL)]
+        return [action(f"Remove {GUEST}", argv, effect, control=REMOVAL)]
     if any(group["name"] == GUEST for group in groups):
         return []
     options = {

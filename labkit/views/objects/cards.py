@@ -7,7 +7,7 @@ from textwrap import wrap
 
 from labkit.base.types import JsonDict
 from labkit.views.common import diagram
-from labkit.views.common.buttons import icon_button
+from labkit.views.common.buttons import text_button
 from labkit.views.common.svg import Shapes, fit
 from labkit.views.objects.busy_day import DAY_S, Day
 from labkit.views.objects.records import kind_of, name_of, node_trouble, pod_status_label
@@ -27,11 +27,12 @@ OWNER_H, NOTE_H = 46, 46
 _POD_H, _SMALL_H, _CONTAINER_H = 44, 20, 18
 _SLOT, _SLOTS_MAX = 38, 14
 _WAITING = ("Running", "Pending", "ContainerCreating", "PodInitializing")
+_AIM = "Keep as many Pods as the ReplicaSet wants, and give each of them a node."
 _LEAVING = ("Terminating", "Completed")
 
 
 def owner_card(
-    owner: JsonDict, pods: Sequence[JsonDict], width: float, *, has_slots: bool
+    owner: JsonDict, pods: Sequence[JsonDict], width: float, *, has_slots: bool, is_manual: bool
 ) -> Shapes:
     """Draw a workload, ReplicaSet or Job. Its slots compare the Pods that count with its wish."""
     facts, shapes = owner["facts"], Shapes()
@@ -39,18 +40,17 @@ def owner_card(
     ready = sum(pod["facts"]["ready"] for pod in pods)
     count = f"wants {facts['wanted']}, counts {len(pods)}, {ready} ready"
     count += " · paused" if facts["is_paused"] else ""
-    room = width / 2 - 10 if has_slots else width - 20
+    button_width = 122 if is_manual else 0
+    room = 0.55 * (width - button_width) if has_slots else width - 20
     details = [", ".join(facts["images"]), f"rev. {facts['rollout']}" if facts["rollout"] else ""]
     label = " · ".join(
         [f"{kind_of(owner)} {_short_name(name_of(owner), 12)}", *filter(None, details)]
     )
-    shapes.text(10, 19, fit(label, room, 13), size=12.5, classes="b")
+    shapes.text(10, 19, fit(label, room - 10, 13.5), size=12.5, classes="b")
     shapes.text(10, 37, count, size=13)
     if has_slots:
-        _slots(shapes, owner, pods, width / 2 + 6, width / 2 - 44)
-        icon_button(
-            shapes, width - 22, OWNER_H / 2, f"create {owner['uid']}", "plus", "Create a Pod"
-        )
+        _slots(shapes, owner, pods, room, width - room - button_width)
+        text_button(shapes, width - 118, OWNER_H / 2, f"create {owner['uid']}", "Create a Pod")
     return shapes
 
 
@@ -109,7 +109,7 @@ def pod_card(
     shapes.rect(0, 0, width, height, fill="var(--back)", radius=8)
     colour = colour if is_counted else diagram.PLAIN
     diagram.box(shapes, 0, 0, width, height, colour, dashed=not is_counted, radius=8)
-    shapes.text(9, 18, _short_name(name_of(pod), int((width - 26) / 8)), size=12.5, classes="b")
+    shapes.text(9, 18, _short_name(name_of(pod), int((width - 32) / 8)), size=12.5, classes="b")
     status = pod_status_label(pod)
     if status == "Running" and not facts["ready"]:
         ready = sum(container["ready"] for container in facts["containers"])
@@ -129,14 +129,14 @@ def pod_card(
 
 
 def verdict_card(verdict: str, width: float) -> Shapes:
-    """Draw the judgement on the last move."""
+    """Draw the judgement on the last move, or without one the aim of the game."""
     shapes = Shapes()
-    colour = diagram.WORK if verdict.startswith("✓") else diagram.DATA
+    colour = {"✓": diagram.WORK, "": diagram.PLAIN}.get(verdict[:1], diagram.DATA)
     shapes.rect(0, 0, width, NOTE_H, fill=f"{colour}2e", radius=8)
-    lines = wrap(verdict, int((width - 24) / 7.7), max_lines=2, placeholder="…")
+    lines = wrap(verdict or _AIM, int((width - 24) / 7.7), max_lines=2, placeholder="…")
     for number, line in enumerate(lines):
         y = NOTE_H / 2 + 13 - 8.5 * len(lines) + 17 * number
-        shapes.text(12, y, line, size=13, classes="b")
+        shapes.text(12, y, line, size=13, classes="b" if verdict else "")
     return shapes
 
 

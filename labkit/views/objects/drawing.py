@@ -8,12 +8,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from labkit.base.types import JsonDict
-from labkit.views.common import diagram
 from labkit.views.common.buttons import icon_button
 from labkit.views.common.frames import Frame, Placed, ShapePool
 from labkit.views.common.svg import Shapes
-from labkit.views.objects import cards
 from labkit.views.objects.busy_day import Day
+from labkit.views.objects.cards import (
+    NOTE_H,
+    OWNER_H,
+    node_card,
+    owner_card,
+    pod_card,
+    scores_card,
+    small_pod_card,
+    verdict_card,
+)
 from labkit.views.objects.records import counted_pods, kind_of, name_of
 from labkit.views.objects.related import links_of, place_related
 from labkit.views.objects.state import Moment
@@ -66,7 +74,7 @@ class Layout:
         links = list(links_of(moment))
         has_note = bool(days) or moment.is_manual
         below = place_related(links, 0, [], ShapePool(), self._width)
-        below += cards.NOTE_H + _GAP if has_note else 0
+        below += NOTE_H + _GAP if has_note else 0
         if moment.objects:
             y = self._node_row(moment, y, self._height - below - _EDGE)
         else:
@@ -76,10 +84,10 @@ class Layout:
             y += _HEAD_H
         y = place_related(links, y, self._things, self.pool, self._width + 2 * _EDGE)
         if days:
-            self._place("scores", cards.scores_card(days, self._width), 0, y)
-        elif moment.verdict:
-            self._place("verdict", cards.verdict_card(moment.verdict, self._width), 0, y)
-        y += cards.NOTE_H + _EDGE if has_note else 0
+            self._place("scores", scores_card(days, self._width), 0, y)
+        elif moment.is_manual:
+            self._place("verdict", verdict_card(moment.verdict, self._width), 0, y)
+        y += NOTE_H + _EDGE if has_note else 0
         changed = [moment.changed, f"by {moment.actor.partition(' ')[0]}"]
         name = f"{moment.revision}:{moment.say}"
         return Frame(name, moment.clock, moment.say, y, self._things, changed)
@@ -98,10 +106,10 @@ class Layout:
         for name, label in labels.items():
             is_off = moment.is_manual and name in _SWITCHABLE
             text = f"{label}: off" if is_off else label
-            width, chip = 7 * len(text) + 12, Shapes()
+            width, chip = 6.6 * len(text) + 18, Shapes()
             if x + width > self._width:
                 x, y = 0, y + 26
-            chip.rect(0, 0, width, 20, fill=f"{diagram.PLAIN if is_off else diagram.CONTROL}2a")
+            chip.rect(0, 0, width, 20, stroke="var(--line)", dash="4 3" * is_off, radius=10)
             chip.text(width / 2, 14, text, classes="s" if is_off else "", anchor="middle")
             self._place(f"by {name}", chip, x, y)
             x += width + 10
@@ -119,9 +127,11 @@ class Layout:
                 if empty > _EMPTY_MAX:
                     continue
             inset, has_slots = 0 if is_root else 2 * _GAP, not (is_root and owners[1:])
-            card = cards.owner_card(owner, pods, self._width - inset, has_slots=has_slots)
+            card = owner_card(
+                owner, pods, self._width - inset, has_slots=has_slots, is_manual=moment.is_manual
+            )
             self._place(owner["uid"], card, inset, y)
-            y += cards.OWNER_H + _EDGE
+            y += OWNER_H + _EDGE
         return y + 2
 
     def _tray(self, moment: Moment, y: float) -> float:
@@ -144,7 +154,7 @@ class Layout:
             bottom = max(bottom, self._pods(moment, name, place))
         for number, name in enumerate(self._nodes):
             node = moment.nodes.get(name)
-            part = self.pool.add(cards.node_card(name, node, pitch - _GAP, bottom - y))
+            part = self.pool.add(node_card(name, node, pitch - _GAP, bottom - y))
             key = node["uid"] if node else f"node {name}"
             self._things.insert(behind, Placed(key, part, _EDGE + number * pitch, y))
         # A Pod is in front of the nodes, also while it moves from above into one.
@@ -167,7 +177,7 @@ class Layout:
             if moment.is_manual and not self._is_small:
                 button = Shapes()
                 icon_button(button, 0, 0, f"delete {pod['uid']}", "cross", "Delete this Pod")
-                self._place(f"delete {pod['uid']}", button, x + width - 8, y + 7)
+                self._place(f"delete {pod['uid']}", button, x + width - 11, y + 10)
             bottom = max(bottom, y + height + _GAP - 2)
         return bottom
 
@@ -194,18 +204,19 @@ class Layout:
 
     def _pod(self, pod: JsonDict, width: float) -> tuple[Shapes, float]:
         if self._is_small:
-            return cards.small_pod_card(pod, width)
+            return small_pod_card(pod, width)
         facts, is_root = pod["facts"], pod["key"] == self._root_key
         is_released = not pod["owner"] and not is_root
         labels = facts.get("labels", {}) if is_released else facts.get("stray_labels")
         if labels is not None:
             note = ",".join(map("=".join, labels.items())) or "no labels"
+            note = f"no owner, {note}" if is_released else note
         elif self._node_of(pod) == _ANY_NODE:
             note = facts["node"]
         else:
             note = facts["address"] if is_root else facts["containers"][0]["image"]
         is_counted = not pod["is_ending"] and labels is None
-        return cards.pod_card(pod, width, note, is_counted=is_counted, lists_containers=is_root)
+        return pod_card(pod, width, note, is_counted=is_counted, lists_containers=is_root)
 
 
 def _pods_of(moment: Moment) -> list[JsonDict]:

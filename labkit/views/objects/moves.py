@@ -38,7 +38,7 @@ def _creation(now: Moment, replica_set: JsonDict, scope: list[str]) -> JsonDict:
     name, uid = name_of(replica_set), replica_set["uid"]
     command = ["labkit", "control", "create", name, *scope]
     group = f"ReplicaSet {name}"
-    return action("Create a Pod", command, effect, on=uid, group=group, control=f"create {uid}")
+    return action("Create a Pod", command, effect, group=group, control=f"create {uid}")
 
 
 def _moves_on_pod(now: Moment, pod: JsonDict, scope: list[str]) -> Iterator[JsonDict]:

@@ -35,7 +35,7 @@ def describe(state: Mapping[str, Any]) -> str:
     journey = state["journey"]
     if journey is None:
         return "\n".join(lines if state["note"] else [*lines, "No packets were captured."])
-    lines += ["", journey["summary"], journey["outcome"], ""]
+    lines += ["", *filter(None, (journey["summary"], journey["outcome"])), ""]
     direction = "there"
     for number, step in enumerate(journey["steps"], 1):
         if step["way"] != direction:

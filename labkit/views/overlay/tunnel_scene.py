@@ -21,7 +21,7 @@ from labkit.views.overlay.tunnel_actions import PING, piece_control
 __all__ = ["tunnel_scene"]
 
 _GAP, _BOX_H, _VTEP_H, _CONTAINER_W, _CONTAINERS_MAX = 12, 26, 50, 96, 2
-_LOW, _HIGH = 240, 400
+_LOW, _HIGH = 232, 400
 """The height of the nodes and the underlay: above a packet's headers, and at most."""
 
 Journey = Mapping[str, Any]
@@ -45,7 +45,11 @@ def tunnel_scene(path: TunnelPath, journey: Journey, width: float, height: float
         packet = packet_parts(journey, step, width, tunnel.height + 6, pool)
         steps.append([*ground, trail, *pieces, *placed(tunnel.position(step)), *packet])
     box = f"0 0 {width} {tunnel.height + below:g}"
-    return {"box": box, "parts": pool.parts, "steps": steps or [[*ground, *pieces]]}
+    return {
+        "box": box,
+        "parts": pool.parts,
+        "steps": steps or [[*ground, *pieces, *placed(tunnel.label())]],
+    }
 
 
 class _Tunnel:
@@ -73,7 +77,6 @@ class _Tunnel:
         diagram.box(
             shapes, 1, self._underlay_y - 16, self._width - 2, 32, diagram.CONTROL, tint=0.1
         )
-        shapes.text(self._width - 10, self._underlay_y + 4.5, "Underlay", classes="b", anchor="end")
         yield "nodes", shapes, 0, 0
 
     def pieces(self, stations: Sequence[JsonDict]) -> Iterator[Part]:
@@ -158,12 +161,19 @@ class _Tunnel:
         (x, y), at = self._spots[step["at"]], step["at"]
         small = marker(step, is_wrapped=step["layers"][0]["outer"], has_arrow=False)
         if at in (3, 4):
-            x += 132 if at == 3 else -98 - 52 * step["lost"]
+            x += 130
         elif at in (2, 5):
             x, y = x + 54, y - _VTEP_H / 2 - 13
         else:
             x, y = x + (104 if at in (1, 6) else 70), y - (0 if at in (1, 6) else 20)
         yield "marker", small, x, y
+        yield from self.label() if at != 4 else ()
+
+    def label(self) -> Iterator[Part]:
+        """Yield the underlay's name, whose place the packet takes when it has arrived there."""
+        shapes = Shapes()
+        shapes.text(0, 4.5, "Underlay", classes="b", anchor="end")
+        yield "label", shapes, self._width - 10, self._underlay_y
 
 
 def _box(width: float, height: float, colour: str, *, is_missing: bool = False) -> Shapes:

@@ -24,6 +24,7 @@ class PacketsView {
         this.step = to;
         this.drawStep();
       },
+      place: () => (this.journey()?.steps.length ? `${this.step + 1} of ${this.journey().steps.length}` : ""),
       ...(this.isOverlay && { stepMs: 3000 }),
     });
     // The overlay view opens on its scene; the packet list and the headers of all steps are details.

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from typing import Any
 from xml.etree import ElementTree
 
-from labkit.views.layers.experiment import Experiment
+from labkit.views.common.frames import ShapePool
+from labkit.views.layers.experiment import Experiment, Snapshot, draw_experiment
 from labkit.views.layers.picture import describe, draw, query_of
 from labkit.views.layers.space import draw_space
-from labkit.views.layers.state import directories_to_expand, layers_state
+from labkit.views.layers.state import directories_to_expand, layers_facts, layers_state
 
 
 def _layer(
@@ -216,39 +218,56 @@ def test_a_larger_layer_is_a_higher_box() -> None:
     assert larger > 2 * smaller
 
 
+def _moments(experiment: Experiment, data: dict[str, Any]) -> list[Snapshot]:
+    return experiment.snapshots(data, layers_facts(data)["layers"])
+
+
 def test_the_experiment_tells_a_copy_from_a_second_write_and_a_whiteout() -> None:
     experiment = Experiment()
-    state = experiment.update(_running(), "")
-    assert state["change"] is None
-    commands = [action["command"] for action in state["actions"] if action["group"] == "/b"]
+    actions = experiment.update(_running(), "")
+    assert [moment.changed for moment in _moments(experiment, _running())] == [[]]
+    commands = [action["command"] for action in actions if action["group"] == "/b"]
     assert commands == ["docker exec web sh -c 'printf x >> /b'", "docker exec web rm /b"]
     for deed, words in (
         (_deed("/b", "replaced", 4, l1=3), "copied the whole file, 3B"),
         (_deed("/b", "replaced", 5, l1=3), "again"),
         (_deed("/b", "deleted", 0, l1=3), "a whiteout, and its 3B stay"),
     ):
-        state = experiment.update(_running(deed), "")
-        assert words in state["change"]["say"]
-        assert state["change"]["keys"] == ["upper:/b"]
-    assert "/b" not in [action["group"] for action in state["actions"]]
+        actions = experiment.update(_running(deed), "")
+        now = _moments(experiment, _running(deed))[-1]
+        assert words in now.say
+        assert now.changed == ["/b"]
+    assert "/b" not in [action["group"] for action in actions]
+    experiment.update(_running(deed), "")
+    assert len(_moments(experiment, _running(deed))) == 4, "only a change is a new moment"
+
+
+def test_the_experiment_fills_its_pane_and_a_copy_rises_from_its_original() -> None:
+    experiment, pool, data = Experiment(), ShapePool(), _running(_deed("/b", "replaced", 4, l1=3))
+    experiment.update(data, "/b")
+    (frame,) = draw_experiment(_moments(experiment, data), pool, 600, 380)
+    assert 370 <= frame.height <= 380
+    (copy,) = [pool.parts[thing.part] for thing in frame.things if thing.key == "upper:/b"]
+    assert float(re.search(r"--from:0 (\S+)px", copy)[1]) > 0
 
 
 def test_the_experiment_leaves_a_containers_own_files_alone() -> None:
     experiment = Experiment()
-    state = experiment.update(_running(_deed("/orders.db", "added", 9)), "/orders.db")
+    actions = experiment.update(_running(_deed("/orders.db", "added", 9)), "/orders.db")
     assert "/orders.db" in experiment.paths
-    assert "/orders.db" not in [action["group"] for action in state["actions"]]
-    assert experiment.update(_running() | {"state": "exited"}, "")["actions"] == []
+    assert "/orders.db" not in [action["group"] for action in actions]
+    assert experiment.update(_running() | {"state": "exited"}, "") == []
 
 
 def test_a_file_name_stays_one_word_of_the_command() -> None:
     data, path = _running(), "/a; reboot '<b>"
     data["layers"][0]["deeds"].append(_deed(path, "added", 1))
-    experiment = Experiment()
-    append, delete = experiment.update(data, path)["actions"][-2:]
+    experiment, pool = Experiment(), ShapePool()
+    append, delete = experiment.update(data, path)[-2:]
     assert shlex.split(shlex.split(append["command"])[-1]) == ["printf", "x", ">>", path]
     assert shlex.split(delete["command"])[-1] == path
-    for part in layers_state(data, picked=experiment.paths, width=600)["parts"]:
+    assert list(draw_experiment(_moments(experiment, data), pool, 600))
+    for part in pool.parts:
         assert ElementTree.fromstring(f"<g>{part}</g>").find(".//b") is None
 
 

@@ -20,7 +20,7 @@ def test_a_shortened_name_keeps_the_end_that_tells_pods_apart(width):
 def test_a_long_title_ends_before_the_facts():
     drawing = Drawing(940, "", "")
     drawing.heading(14, 26, f"Layers of container nginx-sidecar of Pod {POD}", "a fact · " * 12)
-    texts = list(ElementTree.fromstring(f"<g>{drawing.markup()}</g>"))
+    texts = list(ElementTree.fromstring(drawing.markup()))
     assert texts[0].text.endswith("x2k9q")
     assert sum(0.56 * float(text.get("font-size")) * len(text.text) for text in texts) < 912
 

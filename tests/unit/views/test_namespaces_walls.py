@@ -1,9 +1,12 @@
-"""The namespaces view in a narrow pane: its walls, its changes and its second container."""
+"""The namespaces view's picture of one process: its walls, its changes and its second container."""
 
 from __future__ import annotations
 
+import re
 from typing import Any
 from xml.etree import ElementTree
+
+import pytest
 
 from labkit.views.common.frames import ShapePool
 from labkit.views.namespaces.changes import Changes
@@ -17,32 +20,62 @@ def named(state: dict[str, Any], *names: str) -> list[dict[str, Any]]:
     return [group for name in names for group in state["groups"] if group["name"] == name]
 
 
-def rooms(state: dict[str, Any], *names: str) -> dict[str, list[list[str]]]:
-    """Return the texts of each room, from left to right, by the kind of namespace."""
-    pool, texts = ShapePool(), {}
-    placements, _, _ = draw_walls(state, named(state, *names), pool, 600)
-    for placed in placements[1:]:
-        room = ElementTree.fromstring(f"<g>{pool.parts[placed.part]}</g>")
-        texts.setdefault(placed.key.split(":")[1], []).append(list(room.itertext()))
+def drawn(state: dict[str, Any], name: str) -> dict[str, list[str]]:
+    """Return the texts of each part of the picture around one process, by its key."""
+    pool, (group,) = ShapePool(), named(state, name)
+    texts = {}
+    for placed in draw_walls(state, group, [group], pool, (600, 390)).placements:
+        part = ElementTree.fromstring(f"<g>{pool.parts[placed.part]}</g>")
+        texts[re.sub(r":\d+$", "", placed.key)] = list(part.itertext())
     return texts
 
 
+def with_root(place: str, pid: int = 841) -> dict[str, Any]:
+    data = namespaces_example()
+    data["host"]["root"] = {"place": "host", "names": ["boot", "srv"]}
+    for process in data["processes"]:
+        if process["owner"]["kind"] == "box":
+            process["root"] = {"place": place, "names": ["bin", "<b>"]}
+            process["pid"] += pid - 841
+    return namespaces_state(data)
+
+
 def test_a_box_has_a_wall_only_where_it_has_its_own_namespace() -> None:
-    plan = rooms(namespaces_state(namespaces_example()), "mine")
-    assert [kind for kind in plan if len(plan[kind]) == 2] == ["uts", "pid"]
-    host, box = plan["pid"]
-    assert host[0].startswith("PID 841:")
-    assert box[0].startswith("PID 1:")
+    picture = drawn(namespaces_state(namespaces_example()), "mine")
+    assert [key for key in picture if key.startswith("room:")] == ["room:uts", "room:pid"]
+    assert picture["host pid"][1].startswith("841:")
+    assert picture["room:pid"][1].startswith("1:")
 
 
-def test_two_containers_with_one_network_are_in_one_room() -> None:
-    plan = rooms(namespaces_state(namespaces_example()), "sidecar", "web")
-    assert (len(plan["net"]), len(plan["pid"]), len(plan["user"])) == (2, 3, 1)
+def test_a_namespace_of_two_containers_names_the_other() -> None:
+    picture = drawn(namespaces_state(namespaces_example()), "sidecar")
+    assert (picture["room:net"][0], picture["room:pid"][0]) == ("Also web’s", "Own processes")
 
 
-def test_a_room_of_columns_that_are_not_neighbours_names_the_first() -> None:
-    plan = rooms(namespaces_state(namespaces_example()), "web", "mine")
-    assert plan["net"][-1] == ["same as the host"]
+@pytest.mark.parametrize(
+    ("place", "names", "way"),
+    [
+        ("host", "boot srv", []),
+        ("below", "bin <b>", ["lies within"]),
+        ("apart", "bin <b>", ["no path", "✕"]),
+    ],
+)
+def test_the_root_directory_shows_its_way_to_the_hosts(
+    place: str, names: str, way: list[str]
+) -> None:
+    picture = drawn(with_root(place), "mine")
+    assert (picture["root directory"][1], picture["way"]) == (names, way)
+
+
+def test_an_escape_is_told_but_a_new_box_of_the_same_name_has_not_escaped() -> None:
+    def change(*states: dict[str, Any]) -> str:
+        changes = Changes()
+        told = [changes.update(state, named(state, "mine"), 0) for state in states][-1]
+        return told["say"] if told else ""
+
+    assert "No wall was built" in change(with_root("host"), with_root("below"))
+    assert "the host’s root directory again" in change(with_root("below"), with_root("host"))
+    assert "again" not in change(with_root("below"), with_root("host", pid=5000))
 
 
 def test_a_new_wall_is_marked_with_the_call_that_made_it() -> None:
@@ -57,6 +90,7 @@ def test_a_new_wall_is_marked_with_the_call_that_made_it() -> None:
     assert change == {
         "keys": ["room:net:77"],
         "say": 'The box mine called unshare("net"), so the kernel gave it its own network.',
+        "group": "box:b1",
     }
     assert changes.update(state, named(state, "mine"), 9) == change
 

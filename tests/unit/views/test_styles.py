@@ -14,7 +14,7 @@ _SHEETS = [path.read_text() for path in Path(views.__file__).parent.rglob("*.css
 
 def test_every_widget_has_class_names_of_its_own() -> None:
     names = [match.group(1) for text in _SHEETS if (match := _FIRST_RULE.search(text))]
-    assert len(names) >= 8
+    assert "lkv" in names
     assert {name: count for name, count in Counter(names).items() if count > 1} == {}
 
 

@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 __all__ = ["ROUTES"]
 
 _START_TIMEOUT_S = 4
+_VXLAN_PORT = 4789
 
 
 def _hosts(call: Call[Lab]) -> dict[str, Captures]:
@@ -94,7 +95,11 @@ async def _start(
     """Start a capture that knows the users' tunnels. Nothing in a packet says that it is VXLAN."""
     devices = await custom_tables(lab)
     ends = _describe_ends(lab, devices)
-    capture = await host.start(body, everywhere, lab.cables, [table["port"] for table in devices])
+    ports = [table["port"] for table in devices]
+    # With a port, the capture listens on the bridges, also of a tunnel that is still to be built.
+    if any(body.get("target") in end["containers"].values() for end in ends):
+        ports = ports or [_VXLAN_PORT]
+    capture = await host.start(body, everywhere, lab.cables, ports)
     capture.tunnel_ends = ends
     return capture
 
