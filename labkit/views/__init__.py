@@ -88,7 +88,7 @@ VIEWS: dict[str, ViewEntry] = {
         "It sends one request to a service (shop), a task (shop.1) or a published port (8080), "
         "and captures it: GET /, or a ping if nothing listens. Without a name, it takes the "
         "newest service, or your own `capture --overlay` if that is newer. It also draws a VXLAN "
-        "tunnel that you have built yourself.",
+        "tunnel that you build yourself, piece by piece.",
     ),
     "apply": ViewEntry(
         "one request to Kubernetes, from the API to a ready pod, with measured times",

@@ -52,15 +52,21 @@ def cases(page, lesson):
     """Yield for each case: its name, its first view, a text that comes and goes, and the change."""
     views = page.page.locator(".lkfr")
 
-    def click(first, label):
-        views.nth(first).get_by_role("button", name=label).dispatch_event("click")
+    def click(first, label, thing=""):
+        if thing:
+            views.nth(first).locator(".lka-object", has_text=thing).first.press("Enter")
+        views.nth(first).get_by_role("button", name=label).last.dispatch_event("click")
         page.page.wait_for_function("!document.querySelector('.lka-running')")
 
     docker = "docker --context manager-1 service scale -d web={}"
     yield "Swarm, from a cell", 0, "of 0 run", lambda n: page.execute(f"%{docker.format(n)}")
     yield "Swarm, from a terminal", 0, "of 0 run", lambda n: lesson.labkit(docker.format(n))
-    views.first.get_by_label("Object to act on").select_option(label="worker-1")
-    yield "Swarm, from a click", 0, "in fact", lambda n: click(0, "Cut off" if n else "Repair all")
+    yield (
+        "Swarm, from a click",
+        0,
+        "in fact",
+        lambda n: click(0, "Cut off" if n else "Repair its", "worker-1"),
+    )
 
     kubectl = "kubectl scale deployment shop --replicas {}"
     yield "Kubernetes, from a cell", 2, "wants 1", lambda n: page.execute(f"%{kubectl.format(n)}")

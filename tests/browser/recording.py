@@ -9,6 +9,7 @@ from typing import Any
 import nbformat
 from PIL import Image, ImageDraw, ImageFont
 
+from tests.browser.views import wait_for_action
 from tests.browser.workbench import NOTEBOOK, Workbench
 
 # A git host shows the README about 850 pixels wide, so a larger window would be illegible.
@@ -115,7 +116,7 @@ def record(workbench: Workbench, target: Path) -> None:
     before = int(view.get_by_label("moment", exact=True).input_value())
     recording.click(view.locator(".lka-object").first)
     recording.click(view.get_by_role("button", name="Delete"))
-    view.locator(".lka:not(.lka-running) .lka-result code").wait_for()
+    wait_for_action(view)
     workbench.execute("%kubectl rollout status deployment web")
     workbench.settle()
     page.locator("svg").get_by_text("wants 2, counts 2, 2 ready").nth(1).wait_for()

@@ -1,8 +1,10 @@
 """A learner takes a chapter's steps in the docked view, on a laptop's screen."""
 
 import json
+import re
 
 import pytest
+from playwright.sync_api import expect
 
 from labkit.base.paths import LabPaths
 from labkit.client import LabClient
@@ -11,6 +13,7 @@ from labkit.lesson_labs.labs import all_labs
 from tests.browser.audit import audit, smallest_text
 from tests.browser.conftest import running_lab
 from tests.browser.panel import Learner
+from tests.browser.views import choose, wait_for_action
 
 pytestmark = pytest.mark.slow
 
@@ -62,33 +65,34 @@ def test_raft_is_broken_in_the_view_and_each_step_is_judged_once(browser, lab):
         learner.run("^%lab view raft now")
         dock = learner.page.locator(".lk-dock")
         leader = dock.locator(".lkr-node[aria-label*=': leader']")
-        leader.locator(".lkr-off").wait_for()
+        power = dock.locator(f"[data-control='power {leader.get_attribute('data-id')}']")
+        power.wait_for()
         assert_fits(learner, "raft-before")
 
-        leader.locator(".lkr-off").click()
+        power.click()
         dock.get_by_text("Predict first").wait_for()
         assert faults(lab, "chapter-11") == []
         predict(learner, "The leader of three", "in a higher term")
-        leader.locator(".lkr-off").click()
+        power.click()
         see_in_lesson(learner, "as you predicted")
         dock.get_by_text("$ labkit chaos kill leader").wait_for()
-        dock.locator(".lk-change", has_text="won term").wait_for()
+        dock.get_by_text("Its heartbeats have stopped").wait_for()  # the election, slowed down
+        dock.locator(".lkv-say", has_text="won term").wait_for()  # and the present again
         assert_fits(learner, "raft-leader-off")
         assert audit(dock.locator(".lkr")) == []
         learner.run("%lab chaos kill leader")
         assert faults(lab, "chapter-11") == ["kill"]
 
-        dock.get_by_role("button", name="Replay the last election").click()
+        dock.get_by_role("button", name="Replay the election").click()
         dock.get_by_text("2 of 6").wait_for()
         learner.picture("raft-replay")
-        assert dock.locator("[data-control]").count() == 0
-        dock.get_by_role("button", name="Now").click()
+        dock.get_by_role("button", name="Go to now").click()
 
         # By keyboard. The focus stays where it is, on what is then Switch off.
-        dock.locator(".lkr-node[aria-label*=': down']").press("Enter")
-        dock.get_by_role("button", name="Switch on", exact=True).press("Enter")
+        power.press("Enter")
         see_in_lesson(learner, "It returns as a follower")
-        assert learner.page.evaluate("document.activeElement.textContent") == "Switch off"
+        expect(power).to_be_focused()
+        expect(power).to_have_accessible_name(re.compile("^Switch off"))
         assert_fits(learner, "raft-restarted")
 
         name = leader.get_attribute("data-id")
@@ -107,7 +111,8 @@ def test_raft_is_broken_in_the_view_and_each_step_is_judged_once(browser, lab):
         predict(learner, "Two managers crash, and", "no")
         for number in (2, 3):
             dock.locator(f"[data-control='power manager-{number}']").click()
-            dock.locator(".lka:not(.lka-running)", has_text=f"kill manager-{number}").wait_for()
+            dock.locator(".lka-command", has_text="kill").wait_for()
+            wait_for_action(dock)
         see_in_lesson(learner, "but has only its own")
         assert_fits(learner, "raft-no-quorum")
         taken = ["kill", "restart", "partition", "partition", "heal", "kill", "kill"]
@@ -141,9 +146,10 @@ def test_a_task_moves_when_its_node_is_switched_off_in_the_view(browser, lab):
         learner.run("^%lab view cluster")
         dock = learner.page.locator(".lk-dock")
         dock.get_by_text("5 of 5 run").wait_for()
-        dock.locator("svg").get_by_text("worker-2", exact=True).click()  # the cell has worker-1
         assert_fits(learner, "cluster-before")
         predict(learner, "has five replicas", "five, on the four nodes")
+        worker = dock.locator(".lka-object", has_text="worker-2").first  # the cell has worker-1
+        worker.get_by_text("worker-2", exact=True).click()
         dock.get_by_role("button", name="Switch off").click()
         see_in_lesson(learner, "as you predicted")
         dock.locator(".lk-changed", has_text="← worker-2").wait_for()
@@ -152,17 +158,17 @@ def test_a_task_moves_when_its_node_is_switched_off_in_the_view(browser, lab):
 
         sentences = []
         for _ in range(5):
-            sentences.insert(0, dock.locator(".lks-say").inner_text())
-            dock.get_by_role("button", name="one step back").press("Enter")
+            sentences.insert(0, dock.locator(".lkv-say").inner_text())
+            dock.get_by_role("button", name="Back").press("Enter")
         assert_fits(learner, "cluster-stepped-back")
-        back_to_now = dock.get_by_role("button", name="This is the past")
+        back_to_now = dock.get_by_role("button", name="Go to now")
         back_to_now.click()
         back_to_now.wait_for(state="hidden")
         causes = ["The lab reports", "Down, because", "created a", "scheduler", "An agent started"]
         assert all(map(str.__contains__, sentences, causes)), json.dumps(sentences, indent=1)
 
         predict(learner, "is Ready again", "they stay where they are")
-        dock.get_by_role("button", name="Switch on").click()
+        choose(dock, worker, "Switch on")
         see_in_lesson(learner, "gets no task")
         assert_fits(learner, "cluster-returned")
         assert faults(lab, "chapter-12") == ["kill", "restart"]

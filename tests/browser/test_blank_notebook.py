@@ -52,22 +52,22 @@ def test_raft_opens_on_the_last_election_until_the_next_fault(notebook):
     try:
         page.run_all()
         view = page.page.locator(".lkr")
-        sentence = view.locator(".lkr-sentence")
-        sentence.get_by_text("2 of 6").wait_for()  # it plays by itself
+        sentence = view.locator(".lkv-say")
+        view.get_by_text("2 of 6").wait_for()  # it plays by itself
         buttons = view.locator("button:visible").all_inner_texts()
-        replay = ["◀ Back", "❚❚ Pause", "Next ▶", "● Now"]
-        assert buttons == ["More controls", *replay, "Repair all links", "campaign"]
-        view.get_by_role("button", name="Next ▶").press("End")
+        replay = ["◀ Back", "Pause", "Next ▶", "Go to now"]
+        assert buttons == ["More", *replay]
+        view.get_by_label("moment", exact=True).fill("5")
         assert "With 3 of 5 votes" in sentence.inner_text()
-        view.get_by_role("button", name="More controls").click()
+        view.get_by_role("button", name="More").click()
         view.get_by_text("with 3 of 5 votes.").wait_for()
         view.locator("[data-entry]").first.hover()
         view.locator(".lkr-entry", has_text="Entry 1 of term").wait_for()
-        view.get_by_role("button", name="Play").click()
+        view.get_by_role("button", name="Play", exact=True).click()
         view.locator(".lkr-node[aria-label*=candidate]").first.wait_for()
-        view.get_by_role("button", name="Play").wait_for()
+        view.get_by_role("button", name="Play", exact=True).wait_for()
         page.execute("%lab chaos kill leader")
-        view.get_by_text("the servers, live").wait_for()
+        view.get_by_text("now", exact=True).wait_for()
         view.locator(".lkr-node[aria-label*=': down']").nth(1).wait_for()
     finally:
         page.execute("%swarm down")

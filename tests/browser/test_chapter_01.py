@@ -7,6 +7,7 @@ import pytest
 
 from labkit.coursefiles.files import chapter_document
 from labkit.outline.lesson import BLANK, learners_form, read_lesson
+from tests.browser.views import show_details
 
 DOCUMENT = chapter_document("01")
 LESSON = read_lesson("01", DOCUMENT)
@@ -93,8 +94,8 @@ def test_chapter_01_runs_and_its_namespaces_view_is_on_the_screen(chapter):
     page.page.wait_for_function(ALL_DONE, timeout=120_000)
     assert page.errors() == []
     view = page.page.locator(".lk-dock .lkn")
-    view.locator("svg text", has_text="Container guest").wait_for()
-    view.locator("summary").click()
+    view.locator("svg text", has_text="guest:").wait_for()
+    show_details(view)
     container = view.locator(".lkn-card[aria-label='container sleeper']")
     container.wait_for(timeout=60_000)
     text = view.inner_text()

@@ -38,6 +38,6 @@ def test_the_cluster_view_follows_a_swarm_and_steps_back(notebook: Callable[...,
     page.page.keyboard.press("End")
     picture.get_by_text("rejected").first.wait_for()
     page.execute("%docker swarm leave --force")
-    view.locator(".lkfr-warn:visible").wait_for(timeout=60_000)
+    view.locator(".lkv-warn:visible").wait_for(timeout=60_000)
     assert page.errors() == []
     assert page.problems == []

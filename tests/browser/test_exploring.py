@@ -64,9 +64,11 @@ class Explorer(Learner):
         objects = self.dock.locator(".lka-object:visible").all()
         if objects:
             self.random.choice(objects).dispatch_event("click")
-        buttons = self.dock.locator(".lka-rows button:visible").all()
+        buttons = self.dock.locator(
+            ":is(.lka-menu button, .lka-buttons button, .lka-control):visible"
+        ).all()
         if buttons:
-            self.random.choice(buttons).click()
+            self.random.choice(buttons).dispatch_event("click")  # a menu may cover it
             self.settle()
 
     def go_back(self, card):

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from tests.browser.views import show_details
+
 BUILD = """%%docker build -q -t {tag} -
 FROM busybox
 RUN mkdir /app && echo secret > /app/key && head -c 200000 /dev/zero > /app/data
@@ -26,18 +28,18 @@ def test_the_layers_view_follows_a_container_that_writes(notebook: Callable[...,
     )
     page.run_all()
     view = page.page.locator(".lky")
-    caption = view.locator(".lks-say")
+    caption = view.locator(".lkv-say")
     caption.filter(has_text="Identical base layers are stored once").wait_for()
 
     # A read falls through the layers, with the keyboard alone.
-    view.get_by_role("button", name="Read", exact=True).click()
-    assert caption.inner_text().startswith("Step 6 of 6 · Layer 1 has the file")
-    page.page.keyboard.press("ArrowLeft")
-    assert caption.inner_text().startswith("Step 5 of 6 · Layer 2 has no /")
+    view.get_by_label("Topic").select_option("Read")
+    assert caption.inner_text().startswith("Layer 1 has the file")
+    view.get_by_label("Picture").press("ArrowLeft")
+    assert caption.inner_text().startswith("Layer 2 has no /")
     assert view.locator("[data-key='Read:token']").count() == 1
     page.shoot(".lky", "layers-steps-light.png")
 
-    view.locator("summary").click()
+    show_details(view)
     gone = view.locator(ROW.format(path="/app/key"))
     gone.wait_for()
     assert "deleted by layer 3" in gone.inner_text()
@@ -53,7 +55,7 @@ def test_the_layers_view_follows_a_container_that_writes(notebook: Callable[...,
         " return document.querySelector('.lky-more').textContent; }"
     )
     page.shoot(".lky", "layers-light.png")
-    view.get_by_role("button", name="Write", exact=True).click()
+    view.get_by_label("Topic").select_option("Write")
     assert "The container wrote to /app/word" in caption.inner_text()
     gone.click()
     caption.filter(has_text="No such file or directory").wait_for()

@@ -10,8 +10,6 @@ from tests.browser.audit import audit
 
 CAPTURE = Path(__file__).parents[1] / "unit/views/overlay_recorded.json"
 NOTEBOOK_AREA_PX = 650
-BUTTONS_PX = 450
-"""How far down a view's buttons may be, to be in sight below its cell in a window of 650 px."""
 
 SETUP = """%load_ext labkit
 %docker run -d --name fit busybox sh -c 'echo hi >> /etc/passwd; rm /bin/vi; exec sleep 1d'"""
@@ -63,9 +61,9 @@ def test_the_main_views_fit_and_are_accessible(notebook: Callable[..., Any]) -> 
                 view = cell.locator(".jp-OutputArea section").first
                 view.locator("svg:visible, button:visible").first.wait_for()
                 problems += [f"{name}, {theme}: {finding}" for finding in audit(view)]
-                for bar in view.locator(".lks-bar:visible").all():
-                    if bar.bounding_box()["y"] - view.bounding_box()["y"] > BUTTONS_PX:
-                        problems.append(f"{name}: a low window hides its buttons")
+                bar, frame = view.get_by_label("Timeline").bounding_box(), view.bounding_box()
+                if frame["y"] + frame["height"] - bar["y"] - bar["height"] > 4:
+                    problems.append(f"{name}: its timeline is not at the bottom")
                 height, overflows, faults = view.evaluate(MEASURE)
                 problems += [f"{name}, {theme}: {fault}" for fault in faults]
                 if height > NOTEBOOK_AREA_PX or overflows:

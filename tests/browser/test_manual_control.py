@@ -1,10 +1,13 @@
 """In 16.1 a learner does the work of the control plane in the docked view, on a laptop's screen."""
 
+import re
+
 import pytest
 
 from tests.browser.audit import smallest_text
 from tests.browser.conftest import running_lab
 from tests.browser.panel import Learner
+from tests.browser.views import choose, drag, wait_for_action
 
 CHAPTER = "notebooks/16-deployments.ipynb"
 RELABEL = (
@@ -33,12 +36,16 @@ class Operator(Learner):
         self.pictures += 1
         self.picture(f"manual-control-{self.pictures:02}")
 
-    def choose_pod(self, status):
-        self.view.locator(".lka-object", has_text=status).first.click()
+    def thing(self, text):
+        return self.view.locator("g[data-key]", has_text=text).first
 
     def act(self, label):
-        self.view.locator(".lka:not(.lka-running)").wait_for()
-        self.view.get_by_role("button", name=label).press("Enter")
+        wait_for_action(self.view)
+        self.view.get_by_role("button", name=label).first.press("Enter")
+
+    def drag_pod(self, node):
+        wait_for_action(self.view)
+        drag(self.view.locator(".lka-movable"), self.thing(node))
 
 
 @pytest.mark.slow
@@ -52,47 +59,47 @@ def test_the_learner_makes_each_move_in_the_view(browser):
 
         learner.run("What replaces the Pod")
         learner.page.get_by_role("radio", name="nothing").check()
-        learner.choose_pod("Running")
-        learner.act("Delete")
+        choose(learner.view, learner.thing("Running"), "Delete")
         learner.expect("wants 3, counts 2", "Somebody has to count")
         learner.act("Create a Pod")
-        learner.expect("Pending · shop:1", "an object without containers")
+        learner.expect("drag a Pod to one", "an object without containers")
         learner.act("Create a Pod")
         learner.expect("A Pending Pod counts too")
-        learner.choose_pod("Pending")
+        learner.view.locator(".lka-movable").click()
         learner.view.get_by_role("button", name="Assign to kube-1").dblclick(delay=150)
         learner.expect("counts 3, 3 ready", "started a real container")
 
         for _ in range(2):  # the text, and then the cell that scales: neither presses Delete
             learner.page.keyboard.press("Shift+Enter")
         learner.expect("wants 2, counts 3")
-        learner.choose_pod("Running")
         learner.act("Delete")
         learner.expect("✓ Right", "interchangeable")
 
         learner.run("suspect = ", RELABEL)
         learner.expect("app=debug")
         learner.run("chaos kill")
-        learner.expect("kube-2: out-of-service")
+        learner.expect("taint out-of-service")
         learner.act("Create a Pod")
-        learner.choose_pod("Pending")
-        learner.act("Assign to kube-2")
+        learner.drag_pod("kube-2")
         learner.expect("TaintToleration rejects kube-2")
-        learner.act("Assign to kube-1")
+        learner.drag_pod("kube-1")
         learner.expect("1 ready", "Pods never move")
 
         learner.run("control churn")
-        learner.expect("wants 6")
+        learner.expect("s left")
+        learner.expect("all ready 0 % of the day")
         learner.act("Switch the controllers on")
+        results = learner.view.get_by_text(re.compile(r"all ready \d+ % of the day"))
+        assert results.nth(1).text_content() != "all ready 0 % of the day"
         learner.expect("wants 3, counts 3, 3 ready", "within milliseconds")
 
         learner.select("%kubectl delete pods -l app=shop")
         learner.page.keyboard.press("Shift+Enter")
         learner.view.get_by_text("It is Pending").wait_for()  # without stepping back
         learner.expect("wants 3, counts 3, 3 ready", "None of them called another")
-        caption = learner.view.locator(".lks-say")
+        caption = learner.view.locator(".lkv-say")
         for _ in range(20):
             if "so the ReplicaSet controller created" in caption.inner_text():
                 break
-            learner.view.get_by_role("button", name="one step back").click()
+            learner.view.get_by_role("button", name="Back").click()
         learner.expect("It is Pending")

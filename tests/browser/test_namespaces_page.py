@@ -8,6 +8,8 @@ from typing import Any
 
 import pytest
 
+from tests.browser.views import show_more
+
 POD = """%%kubectl apply -f -
 apiVersion: v1
 kind: Pod
@@ -54,6 +56,7 @@ def test_a_pod_is_one_region_on_its_node(notebook: Callable[..., Any]) -> None:
         assert all(f"Container {name}" in text for name in ("app", "sidecar", "pause"))
         assert "What the node sees" in view.locator(".lkn-sees").text_content()
         page.shoot(".lkn", "namespaces-pod.png")
+        show_more(view)
         view.get_by_label("Host", exact=True).select_option(os.uname().nodename)
         view.locator(".lkn-map").get_by_text("Host", exact=True).wait_for()
     finally:

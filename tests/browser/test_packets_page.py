@@ -7,6 +7,8 @@ from typing import Any
 
 import pytest
 
+from tests.browser.views import show_more
+
 CELLS = [
     "%load_ext labkit\n%lab chapter 08\n%docker network create shop",
     "%docker run -d --name web --network shop -p 8081:80 busybox httpd -f -p 80",
@@ -31,11 +33,11 @@ def test_the_packets_view_follows_a_packet_through_nat_to_its_reply(
     table.focus()
     rows = view.locator(".lkpk-steps tr[data-step]").count()
     page.page.keyboard.press("End")
-    assert view.locator(".lkpk-say").inner_text().startswith(f"{rows} of {rows} ·")
+    assert view.locator(".lks-place").inner_text() == f"{rows} of {rows}"
     page.page.keyboard.press("Home")
     for _ in range(3):
         page.page.keyboard.press("ArrowRight")
-    assert "rewrites it" in view.locator(".lkpk-say").inner_text()
+    assert "rewrites it" in view.locator(".lkv-say").inner_text()
     page.page.wait_for_timeout(500)
     page.shoot(".lkpk", "packets-light.png")
     view.locator("[data-key=list]").focus()
@@ -61,7 +63,8 @@ def test_the_packets_view_follows_a_packet_through_nat_to_its_reply(
     page.theme("JupyterLab Dark")
     live.evaluate("node => { document.querySelector('.lkpk').style.display = 'none'; }")
     page.page.locator(".lkpk").nth(1).screenshot(path="artifacts/packets-dark.png")
-    live.locator("[data-key=record]").click()
+    live.get_by_role("button", name="Stop").click()
+    show_more(live)
     live.get_by_text("ended: it was stopped").wait_for()
     page.execute("%lab leave")
     assert page.errors() == []

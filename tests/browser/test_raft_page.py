@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from tests.browser.audit import audit, smallest_text
+from tests.browser.views import show_more
 
 
 @pytest.mark.slow
@@ -26,7 +27,7 @@ def test_a_raft_scenario_can_be_stepped_forward_and_back(notebook: Callable[...,
 
     at = view.locator("input[type=range]")
     view.locator("button", has_text="Next election").click()
-    assert "starts an election" in view.locator(".lkr-say").inner_text()
+    assert "starts an election" in view.locator(".lkv-say").inner_text()
     position = int(at.input_value())
     assert position > 155
     before = [server.get_attribute("aria-label") for server in servers.all()]
@@ -40,26 +41,27 @@ def test_a_raft_scenario_can_be_stepped_forward_and_back(notebook: Callable[...,
     at.fill(str(position))
     assert servers.locator(".ring").count() == 5
     assert view.locator("[data-act=propose]").is_hidden()
+    show_more(view)
     assert "recorded" in view.locator(".why").inner_text()
 
     # Another story and size, chosen in the picture; played for a moment, then stopped.
     view.locator("select").nth(0).select_option("latency")
-    view.locator(".lkr-title", has_text="How long a decision takes").wait_for()
+    view.locator(".lkv-title", has_text="How long a decision takes").wait_for()
     view.locator("select").nth(1).select_option("9")
     page.page.wait_for_function("() => document.querySelectorAll('.lkr-node').length === 9")
-    view.locator("button.main").click()
+    view.locator("[data-key=play]").click()
     page.page.wait_for_function(
         "() => Number(document.querySelector('.lkr input[type=range]').value) > 20"
     )
-    view.locator("button.main").click()
+    view.locator("[data-key=play]").click()
     at.fill("700")
-    assert "step 700 of" in view.locator(".lkr-when").inner_text()
+    assert at.input_value() == "700"
     page.shoot(".lkr", "raft-latency-light.png")
 
     # Who prefers no movement gets the run in steps: nothing is drawn between two of them.
     page.page.emulate_media(reduced_motion="reduce")
-    clock = view.locator(".lkr-when")
-    view.locator("button.main").click()
+    clock = view.locator(".lks-place")
+    view.locator("[data-key=play]").click()
     page.page.wait_for_function(
         "() => Number(document.querySelector('.lkr input[type=range]').value) > 700"
     )
@@ -73,7 +75,7 @@ def test_a_raft_scenario_can_be_stepped_forward_and_back(notebook: Callable[...,
             return seen.size;
         }"""
     ) in range(2, 5)
-    view.locator("button.main", has_text="Pause").click()
+    view.locator("[data-key=play]", has_text="Pause").click()
     assert page.errors() == []
     assert page.problems == []
 
@@ -84,27 +86,27 @@ def test_the_docked_raft_tour_allows_interventions_and_a_restart(
     page = notebook("tour.ipynb", ["%load_ext labkit", "%lab view raft tour at=5 --dock"])
     page.run_all()
     view = page.page.locator(".lk-dock .lkr")
-    title = view.locator(".lkrt-title")
+    title = view.locator(".lkv-title")
     title.get_by_text("Heartbeats").wait_for()
     assert page.page.locator(".jp-Notebook .lkr").is_hidden()
     notebook_box = page.page.locator(".jp-NotebookPanel").bounding_box()
     assert view.bounding_box()["x"] > notebook_box["x"] + notebook_box["width"]
 
+    show_more(view)
     view.get_by_role("button", name="Stop S2").press("Enter")
     title.get_by_text("The leader S2 crashes").wait_for()
-    view.locator(".lk-stage").press("ArrowRight")
+    view.get_by_label("Picture").press("ArrowRight")
     assert "starts an election" in title.inner_text()
-    view.locator(".lk-stage[aria-busy=false]").wait_for()
+    view.locator("svg[aria-busy=false]").wait_for()
     assert view.locator(".lkrt-messages > g", has_text="RequestVote").count() == 2
     view.get_by_role("button", name="Explore every event").click()
     assert view.locator(".lkr-node[aria-label^='S2: down']").is_visible()
-    assert view.get_by_role("button", name="To the beginning").is_visible()
     assert audit(view) == []
     view.get_by_role("button", name="Back to the tour").click()
     view.get_by_role("button", name="Restart tour").click()
     title.get_by_text("Three followers").wait_for()
 
-    page.page.locator(".lm-TabBar-tab", has_text="raft tour").locator(
+    page.page.locator(".lm-TabBar-tab", has_text="Raft view").locator(
         ".lm-TabBar-tabCloseIcon"
     ).click()
     page.page.locator(".jp-Notebook .lkrt").wait_for()
@@ -133,13 +135,12 @@ def test_the_live_view_is_readable_on_half_a_laptop_screen(notebook: Callable[..
         assert dock.evaluate(
             "d => [d.scrollWidth - d.clientWidth, d.scrollHeight - d.clientHeight]"
         ) == [0, 0]
-        dock.get_by_role("button", name="More controls").dispatch_event("click")
-        dock.get_by_role("button", name="Now").dispatch_event("click")  # it opens on the election
+        dock.get_by_label("Picture").press("End")  # it may open on an election
         # An idle swarm is not redrawn, and a failure ends the rest.
         dock.get_by_text("No server has changed for a while").wait_for()
-        clock = dock.locator(".lkr-when").inner_text()
+        picture = dock.locator("svg").first.inner_html()
         page.page.wait_for_timeout(1000)
-        assert dock.locator(".lkr-when").inner_text() == clock
+        assert dock.locator("svg").first.inner_html() == picture
         page.execute("%lab chaos kill manager-3")
         dock.locator(".lkr-node[aria-label^='manager-3: down']").wait_for()
     finally:
@@ -160,8 +161,8 @@ def test_a_live_swarm_is_broken_with_a_click(notebook: Callable[..., Any]) -> No
     )
     page.run_all()
     view = page.page.locator(".lkr")
-    view.get_by_role("button", name="More controls").click()
-    view.get_by_role("button", name="Now").click()
+    view.get_by_role("button", name="More").click()
+    view.get_by_label("Picture").press("End")
     leader = view.locator(".lkr-node[aria-label*=': leader']")
     leader.wait_for(timeout=60_000)
     name = leader.get_attribute("aria-label").partition(":")[0]
@@ -169,7 +170,7 @@ def test_a_live_swarm_is_broken_with_a_click(notebook: Callable[..., Any]) -> No
     view.locator("[data-act=propose]").click()
     view.locator(".lkr-done", has_text="Committed: 'milk'").wait_for(timeout=60_000)
 
-    leader.locator(".lkr-off").click()
+    view.locator(f"[data-control='power {name}']").click()
     old = view.locator(f".lkr-node[aria-label^='{name}: down']")
     old.wait_for(timeout=60_000)
     leader.wait_for(timeout=60_000)

@@ -8,6 +8,7 @@ import pytest
 
 from tests.browser.audit import audit
 from tests.browser.test_main_views_fit import VIEWS
+from tests.browser.views import show_more
 
 ROOT = Path(__file__).parents[2]
 LOAD = ROOT / "tests/unit/views/rollout_recorded.json"
@@ -57,6 +58,8 @@ def test_the_views_open_the_code(notebook):
             view = output(name)
             if name == "timeline":
                 view.get_by_role("option").filter(has_text="pivot_root").click()
+            elif theme == "Light":
+                show_more(view)
             panel = view.locator(".lksrc:visible")
             panel.get_by_role("button", name=step, exact=True).press("Enter")
             if step in ("child", "veth") and theme == "Light":
@@ -77,10 +80,11 @@ def test_the_views_open_the_code(notebook):
 
     tour = output("raft")
     tour.get_by_role("button", name="tick", exact=True).click()
-    tour.locator(".lkrt-next").click()
+    tour.locator("[data-key=next]").click()
     assert "def campaign" in tour.locator("pre:visible").inner_text()
     events = output("events")
-    events.get_by_role("button", name="To the beginning").click()
+    show_more(events)
+    events.get_by_label("Picture").press("Home")
     events.get_by_role("button", name="Next election").click()
     events.get_by_role("button", name="campaign", exact=True).click()
     assert "def campaign" in events.locator("pre:visible").inner_text()

@@ -10,8 +10,12 @@ from tests.browser.audit import audit, smallest_text
 from tests.browser.conftest import running_lab
 from tests.browser.panel import Learner
 from tests.browser.test_tutor_display import RUN
+from tests.browser.views import choose, show_details, show_more, wait_for_action
 
 pytestmark = pytest.mark.slow
+CLEO = "%docker --context worker-2 run -d --name cleo --network shop busybox:1.38 sleep 1d"
+KERNEL_RUNS = """code => [...jupyterapp.shell.widgets('main')].find(tab => tab.sessionContext)
+  .sessionContext.session.kernel.requestExecute({code}).done"""
 
 
 @pytest.fixture
@@ -31,7 +35,7 @@ class Experimenter(Learner):
         self.lesson = read_lesson(chapter, chapter_document(chapter))
         self.position = 0
         self.view = self.page.locator(".lk-dock section").first
-        self.change = self.view.locator(".lk-change")
+        self.change = self.view.locator(".lkv-say")
 
     def start_part(self, number):
         part = self.lesson.parts[number - 1]
@@ -58,13 +62,17 @@ class Experimenter(Learner):
             self.position += 1
         self.position += 1
 
-    def act(self, label, *, is_asked=False):
-        button = self.view.get_by_role("button", name=label)
-        if is_asked:
-            button.press("Enter")
-            self.view.get_by_text("Predict first").wait_for()
-        button.press("Enter")
-        self.view.locator(".lka:not(.lka-running) .lka-result code").wait_for()
+    def act(self, label, *, on="", is_asked=False):
+        """Press a button, or choose from the menu of the thing with the text `on`."""
+        for is_last in (False, True)[not is_asked :]:
+            if on:
+                choose(self.view, self.view.locator(".lka-object", has_text=on).first, label)
+            else:
+                wait_for_action(self.view)
+                self.view.get_by_role("button", name=label).first.press("Enter")
+            if not is_last:
+                self.view.get_by_text("Predict first").wait_for()
+        wait_for_action(self.view)
 
     def see_output(self, text):
         self.page.locator(".jp-Notebook .jp-OutputArea").get_by_text(text).first.wait_for()
@@ -76,35 +84,42 @@ class Experimenter(Learner):
         self.picture(name)
         assert smallest_text(self.view) >= (12,)
         assert audit(self.view) == []
-        for command in self.view.locator(".lka-result code").all():
-            expect(command).to_be_in_viewport()
-        for stage in self.view.locator(".lk-stage").all():
-            picture, actions = stage.bounding_box(), self.view.locator(".lka").bounding_box()
-            assert picture["y"] + picture["height"] <= actions["y"] + 1
+        expect(self.view.get_by_label("Timeline")).to_be_in_viewport(ratio=1)
+        picture = self.view.get_by_label("Picture")
+        assert picture.evaluate("node => node.scrollHeight - node.clientHeight") <= 1
 
 
-def test_walls_appear_and_a_guest_shares_what_the_learner_chooses(browser, course):
+def test_the_root_moves_walls_appear_and_a_guest_shares_what_is_chosen(browser, course):
     with Experimenter(browser, course, "01") as learner:
-        learner.start_part(2)
+        learner.start_part(1)
         learner.run_through("--dock")
-        learner.view.get_by_text("A wall separates").wait_for()
+        learner.look("walls-none", "No wall separates")
+        learner.run_through("naive.chroot(tree)")
+        learner.look("walls-chroot", "one of the host’s directories")
+        learner.run_through('chdir("../"')
+        learner.look("walls-escape", "the host’s root directory again")
+        learner.view.get_by_role("button", name="Back").click()
+        learner.view.get_by_text("lies within").wait_for()
+        learner.start_part(2)
         learner.run_through('unshare("uts")')
-        learner.look("walls-uts", "its own host name")
+        learner.look("walls-uts", "name")
         learner.run_through("echo $PPID")
         learner.look("walls-pid", 'called unshare("pid")')
-        expect(learner.view.locator(".lk-changed")).to_contain_text("PID 1:")
+        expect(learner.view.locator(".lk-changed")).to_contain_text("1: labkit-box")
+        learner.run_through("pivot_root(tree)")
+        learner.look("walls-pivot", "no path leads")
         learner.run_through("ip link")
         learner.look("walls-net", 'called unshare("net")')
         learner.start_part(3)
         learner.run_through("mine sleeper --dock")
-        learner.view.get_by_role("img", name="host name of sleeper").wait_for()
-        learner.look("walls-before-guest", "")
-        learner.act("the network of sleeper", is_asked=True)
-        learner.see_output("Result: only its own")
+        learner.act("sleeper: ")
+        learner.look("walls-before-guest", "Walls separate sleeper")
+        learner.act("the network of sleeper", on="Start a guest", is_asked=True)
+        learner.see_output("only its own")
         learner.look("walls-guest-network", "share the network with sleeper")
         learner.act("Remove guest")
-        learner.act("the processes of sleeper")
-        learner.look("walls-guest-processes", "share the process list with sleeper")
+        learner.act("the processes of sleeper", on="Start a guest")
+        learner.look("walls-guest-processes", "share the processes with sleeper")
         expect(learner.view.locator(".lk-changed")).to_contain_text("sleep 1d")
         expect(learner.view.locator(".lk-changed")).to_contain_text("sleep 2d")
 
@@ -113,69 +128,78 @@ def test_a_write_makes_a_copy_and_a_deletion_a_whiteout(browser, course):
     with Experimenter(browser, course, "04") as learner:
         learner.start_part(2)
         learner.run_through("--dock")
-        learner.view.get_by_text("Pick a file").wait_for()
-        chosen = learner.view.get_by_label("Object to act on")
-        learner.view.get_by_role("button", name="Overview").click()
+        learner.look("layers-before", "Click a file")
+        topics = learner.view.get_by_label("Topic")
+        topics.select_option("Overview")
         card = learner.view.locator("svg [data-file]").last
         path = card.get_attribute("data-file")
         card.click()
-        expect(chosen).to_have_value(f"file:{path}")
-        learner.view.get_by_text("Details:").click()
+        learner.view.locator(f"[data-key='file:{path}']").wait_for()
+        show_details(learner.view)
         learner.view.locator(".lky-layer").last.click()
         entry = learner.view.locator("li[data-file]").first
         entry.click()
-        expect(chosen).to_have_value(f"file:{entry.get_attribute('data-file')}")
-        expect(chosen).to_be_in_viewport()
-        learner.view.get_by_text("Details:").click()
-        learner.view.locator("[data-id='upper:/data/film']").click()
-        expect(chosen).to_have_value("file:/data/film")
-        learner.look("layers-before", "")
-        learner.act("Append one byte", is_asked=True)
-        learner.see_output("Result: 20 MB")
+        column = learner.view.locator(f"[data-key='file:{entry.get_attribute('data-file')}']")
+        expect(column).to_be_in_viewport()
+        show_more(learner.view)
+        learner.act("Append one byte", on="/data/film", is_asked=True)
+        learner.see_output("20MB (virtual")
         learner.look("layers-copy", "the whole file, 20MB")
         expect(learner.view.locator(".lk-changed")).to_contain_text("20MB · copy")
-        for topic in ("Sharing", "Write", "Space"):
-            learner.view.get_by_role("button", name=topic, exact=True).click()
+        for topic in ("Sharing", "Write", "Space", "Try it"):
+            topics.select_option(topic)
             learner.look(f"layers-{topic.lower()}", "")
-        learner.act("Delete the file", is_asked=True)
+        learner.act("Delete the file", on="/data/film", is_asked=True)
         learner.see_output("A whiteout of 0 bytes")
         learner.look("layers-whiteout", "its 20MB stay there")
         expect(learner.view.locator(".lk-changed")).to_contain_text("whiteout")
+        learner.view.get_by_role("button", name="Back").click()
+        learner.look("layers-stepped-back", "the whole file, 20MB")
+        learner.view.get_by_role("button", name="Go to now").click()
         learner.skip_through("rm /data/film")
         learner.run_through("rm -f cut twin")
-        expect(learner.view.get_by_role("button", name="Delete the file")).to_have_count(
-            0, timeout=30_000
-        )
+        expect(learner.view.locator(".lka-object")).to_have_count(0, timeout=30_000)
         learner.picture("layers-removed")
 
 
-def test_a_ping_ends_at_the_piece_that_the_learner_breaks(browser, course):
+def test_a_ping_shows_how_far_the_tunnel_leads_so_far(browser, course):
     with Experimenter(browser, course, "13") as learner:
         learner.start_part(1)
+        learner.run_through("--dock")
+        learner.look("tunnel-unbuilt", "nothing connects the two")
+        learner.act("Ping bob")
+        learner.look("tunnel-no-vtep", "last seen at shop0 on worker-1")
+        learner.run_through("ip link add")
+        learner.look("tunnel-vteps", "has created tunnel0")
+        learner.act("Ping bob")
+        learner.look("tunnel-no-entry", "has no default entry")
         learner.run_through("--dock")
         learner.look("tunnel-whole", "The request reached bob")
         table = learner.page.locator(".lk-scroll", has_text="LENGTH").first
         assert table.evaluate("node => node.scrollWidth - node.clientWidth") == 0
-        pieces = learner.view.get_by_role("combobox", name="Break")
-        pieces.select_option(label="worker-2: switch tunnel0 off")
-        learner.act("Break", is_asked=True)
+        learner.act("Switch tunnel0 off: worker-2", is_asked=True)
         learner.look("tunnel-broken", "A command on worker-2 has switched tunnel0 off")
-        learner.act("Send a ping")
-        learner.see_output("Result: on worker-2, still encapsulated")
+        learner.act("Ping bob")
+        learner.see_output("on worker-2, still encapsulated")
         learner.look("tunnel-lost", "last seen at eth0 on worker-2")
-        learner.act("Mend worker-2")
+        learner.act("Switch tunnel0 on")
         learner.see_output("The tunnel works again")
-        learner.act("Send a ping")
+        learner.act("Ping bob")
         learner.look("tunnel-mended", "The request reached bob")
-        for piece, ending in (
-            ("worker-1: delete the default entry", "default entry"),
-            ("worker-2: detach tunnel0 from shop0", "last seen at tunnel0 on worker-2"),
-            ("worker-1: detach tunnel0 from shop0", "last seen at shop0 on worker-1"),
+        for number, (fault, ending, repair) in enumerate(
+            [
+                ("Delete the default entry: worker-1", "default entry", "Add the default"),
+                ("Detach tunnel0 from shop0: worker-2", "at tunnel0 on worker-2", "Attach"),
+                ("Detach tunnel0 from shop0: worker-1", "at shop0 on worker-1", "Attach"),
+            ]
         ):
-            pieces.select_option(label=piece)
-            learner.act("Break")
+            learner.act(fault)
             expect(learner.change).to_contain_text("Send a ping to see")
-            learner.act("Send a ping")
+            learner.act("Ping bob")
             expect(learner.change).to_contain_text("request")
-            learner.look(f"tunnel-{piece[7]}-{piece.split()[1]}", ending)
-            learner.act("Mend")
+            learner.look(f"tunnel-fault-{number}", ending)
+            learner.act(repair)
+        learner.page.evaluate(KERNEL_RUNS, CLEO)
+        learner.look("tunnel-cleo", "cleo has joined")
+        learner.act("Ping cleo from ann", on="cleo")
+        learner.look("tunnel-to-cleo", "The request reached cleo")

@@ -8,6 +8,8 @@ from typing import Any
 
 import pytest
 
+from tests.browser.views import show_details
+
 QUOTES = """%docker run -d --name quotes busybox \\
     sh -c 'i=0; while :; do i=$((i+1)); echo quote $i; sleep 0.3; done'"""
 CONFINED = (
@@ -38,7 +40,7 @@ def test_the_namespaces_view_draws_a_running_container_and_follows_it(
     view = page.page.locator(".lkn")
     view.locator(".lkn-map", has_text="Container web").wait_for()
     assert "What sleep in web sees" in view.locator(".lkn-sees").text_content()
-    view.locator("summary").click()
+    show_details(view)
     view.locator(".lkn-card[aria-label='container web']").wait_for()
     assert "own" in view.locator(TILE.format(kind="pid")).get_attribute("class")
     assert "sleep 1d" in view.inner_text()
@@ -72,7 +74,7 @@ def test_the_confinement_panel_expands_and_answers_queries(notebook: Callable[..
     )
     page.run_all()
     card = page.page.locator(".lkn-card[aria-label='container jail']")
-    page.page.locator(".lkn summary").click()
+    show_details(page.page.locator(".lkn"))
     card.locator(".lkn-caps li.held").first.wait_for()
     assert card.locator(".lkn-caps li.held").all_inner_texts() == ["CHOWN"]
     card.locator("input").fill("mount")
@@ -98,7 +100,7 @@ def test_a_namespace_tile_updates_when_a_box_unshares(notebook: Callable[..., An
     )
     page.run_all()
     tile = page.page.locator(".lkn-card[aria-label='box mine'] [data-key$='/uts']")
-    page.page.locator(".lkn summary").click()
+    show_details(page.page.locator(".lkn"))
     tile.wait_for()
     assert "the host" in tile.get_attribute("aria-label")
     page.execute("box.unshare('uts')")
@@ -216,7 +218,7 @@ def test_the_events_view_and_the_stats_chart_are_live(notebook: Callable[..., An
     # With the keyboard alone: a dot says its whole event.
     view.locator("g[role=button][aria-label*='story: die']").first.focus()
     page.page.keyboard.press("Enter")
-    assert "exit code 137" in view.locator(".lke-say").inner_text()
+    assert "exit code 137" in view.locator(".lkv-say").inner_text()
     view.locator("summary").click()
     assert "destroy" in view.locator("table").inner_text()
     page.shoot(".lke", "events.png")

@@ -31,6 +31,7 @@ class FramePlayer {
     this.source = new SourcePanel(model);
     this.frame = new Frame(model, {
       name: this.state.name,
+      kind: "lkfr",
       picture: this.svg,
       steps: this.steps,
       details: this.source.element,

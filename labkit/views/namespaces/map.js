@@ -15,8 +15,8 @@ export class NamespaceMap {
     this.walledGroup = ""; // the ID of the process whose walls are shown
     this.lastChange = "";
     this.hasChosenPicture = false;
-    this.map = s("svg");
-    this.sees = s("svg", { role: "img" });
+    this.map = s("svg", { class: "lkn-map" });
+    this.sees = s("svg", { class: "lkn-sees", role: "img" });
     this.hosts = h("select", {
       class: "lk-needs-kernel",
       "aria-label": "Host",

@@ -120,7 +120,7 @@ def pod_card(
         line = note
     elif note and 6.6 * len(f"{line} · {note}") < width - 8:
         line += f" · {note}"
-    shapes.text(9, 35, fit(line, width + 6))
+    shapes.text(9, 35, fit(line, width + 12))
     for number, container in enumerate(listed):
         restarts = f", restart {container['restarts']}" if container["restarts"] else ""
         text = f"• {container['name']}: {container['state']}{restarts}"
