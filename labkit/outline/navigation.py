@@ -7,11 +7,12 @@ from collections.abc import Mapping
 from itertools import zip_longest
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 from labkit.coursefiles.course_config import Course, Route
 from labkit.coursefiles.markup import is_on_route, source_of
 from labkit.outline.index import Chapter, chapters_of, exercise_title, lesson_of
-from labkit.outline.lesson import Lesson, Part
+from labkit.outline.lesson import Lesson, Part, Step
 
 __all__ = ["LAST_PAGE", "Navigation", "part_link"]
 
@@ -30,12 +31,24 @@ def _text_cell(cell_id: str, lines: list[str]) -> dict[str, Any]:
     return {"cell_type": "markdown", "id": cell_id, "metadata": {}, "source": "\n".join(lines)}
 
 
-def _end_of_part(cells: list[Any], following: Part | None) -> int:
-    """Return the position of the following part's heading, or else of the chapter's summary."""
+def _position_above(cells: list[Any], following: Part | Step | None) -> int:
+    """Return the position of the text that introduces a cell, or else of the chapter's summary."""
     if following is None:
         return max(n for n, cell in enumerate(cells, 1) if cell["cell_type"] == "code")
     position = [cell.get("id") for cell in cells].index(following.id)
     return position - 1 if cells[position - 1]["cell_type"] == "markdown" else position
+
+
+def _as_one_link(item: str) -> str:
+    """Turn "- Go to [A](a.md)" into "[Go to A](a.md)", which JupyterLab shows as a button."""
+    return re.sub(r"^- ([^\[]*)\[", r"[\1", item)
+
+
+def _cleanup_of(lesson: Lesson, part: Part) -> Step | None:
+    """Return the first step below a part's last task."""
+    steps = [step for step in lesson.steps if step.part == part.number]
+    tasks = [index for index, step in enumerate(steps) if step.task]
+    return next(iter(steps[tasks[-1] + 1 :]), None) if tasks else None
 
 
 class Navigation:
@@ -65,6 +78,12 @@ class Navigation:
         """Whether the route is a selection of parts, after which another route can follow."""
         return bool(self.route.parts) and len(self.course.routes) > 1
 
+    @property
+    def _way_on(self) -> Route | None:
+        """The route that follows a selection of parts: the first one of whole chapters."""
+        whole = [route for route in self.course.routes.values() if not route.parts]
+        return whole[0] if self.route.parts and whole else None
+
     def prerequisites(self, number: str) -> list[str]:
         """Return the chapters to take first. A route of parts explains what it needs itself."""
         if self.route.parts and number in self.route.chapters:
@@ -75,6 +94,17 @@ class Navigation:
         """Return the parts after which the learner goes on to the next chapter."""
         listed = self.route.parts.get(lesson.number, ())
         return tuple(p for p in lesson.parts if p.number in listed) or lesson.required_parts
+
+    def has_signpost(self, lesson: Lesson, part: Part) -> bool:
+        """Return whether a cell at the end of a part leads on, because the route leaves there."""
+        taken = [other.number for other in self.required_parts(lesson)]
+        is_selection = lesson.number in self.route.parts
+        return is_selection and part.number in taken and part.number + 1 not in taken
+
+    def is_last_of_parts(self, lesson: Lesson, part: Part) -> bool:
+        """Return whether the route is a selection of parts that ends with this one."""
+        is_last_chapter = bool(self.route.parts) and self.numbers[-1:] == [lesson.number]
+        return is_last_chapter and part == self.required_parts(lesson)[-1]
 
     def without_other_routes(self, document: Mapping[str, Any]) -> dict[str, Any]:
         """Return a chapter without the text that is meant for other routes."""
@@ -110,14 +140,20 @@ class Navigation:
         lesson = lesson_of(chapter)
         taken = self.required_parts(lesson)
         for part, following in zip_longest(lesson.parts, lesson.parts[1:]):
-            if part not in taken or following in taken:
+            if not self.has_signpost(lesson, part):
                 continue
             later = [f"- Continue with {part_link(p)}" for p in taken if p.number > part.number]
-            skipped = "the part below" if later else "the rest of this chapter"
-            lines = [f"**{self.route.title}:** skip {skipped}.", ""]
-            lines += later[:1] or self.next_steps(chapter)
-            signpost = _text_cell(f"labkit-skip-{part.number}", [f"> {line}" for line in lines])
-            cells.insert(_end_of_part(cells, following), signpost)
+            text = "skip the part below." if later else "skip the rest of this chapter."
+            below: Part | Step | None = following
+            if self.is_last_of_parts(lesson, part):  # the learner keeps what they have just built
+                below, text = _cleanup_of(lesson, part) or following, "your route ends here."
+                if self._way_on and self._way_on.about:
+                    text += f" Your next goal: *{self._way_on.about}.*"
+            lines = [f"> **{self.route.title}:** {text}"]
+            for item in later[:1] or self.next_steps(chapter):
+                lines += [">", f"> {_as_one_link(item)}"]
+            signpost = _text_cell(f"labkit-skip-{part.number}", lines)
+            cells.insert(_position_above(cells, below), signpost)
         if taken and cells[0]["cell_type"] == "markdown":
             names = " and ".join(f"part {part.number}" for part in taken)
             text = f"> **{self.route.title}:** take only {names} of this chapter."
@@ -161,6 +197,9 @@ class Navigation:
             if later in route.chapters and later in self.chapters:
                 part = f"part {route.parts[later][0]} of " if route.skips(later, 1) else ""
                 return f"Continue with {part}{self.link(later)}"
+        if self._way_on:  # the course panel changes the route for this fragment
+            target = f"../start.md#route={quote(self._way_on.name)}"
+            return f"Continue with the route [{self._way_on.title}]({target})"
         if self.ends_with_choice:
             return "Choose what comes next on the [start page](../start.md)"
         if self.has_last_page:

@@ -11,6 +11,7 @@ from labkit.coursefiles.course_directory import course_files
 from labkit.outline.lesson import Lesson, Part, Step
 from labkit.outline.navigation import Navigation, part_link
 from labkit.progress.store import chosen_route, finished, part_progress, steps_done
+from labkit.tutor.cards import note_card
 from labkit.views.common.style import OKABE_ITO, as_code, with_style
 
 __all__ = ["Note", "answer_note", "notice", "open_task", "part_banner", "reset_note"]
@@ -27,7 +28,7 @@ class Note:
         return self.text
 
     def _repr_html_(self) -> str:
-        return with_style(self._html)
+        return self._html
 
 
 def show(displayable: object, metadata: dict[str, Any] | None = None) -> None:
@@ -37,28 +38,22 @@ def show(displayable: object, metadata: dict[str, Any] | None = None) -> None:
     display(displayable, metadata=metadata)
 
 
-def notice(text: str) -> Note:
-    """Return a remark that is no verdict on an answer."""
-    style = f"border-left:4px solid {OKABE_ITO['blue']};padding:.4em 1em;margin:.3em 0"
-    return Note(
-        f"→ {text}", f'<div class="lk-spoken" style="{style}"><b>→</b> {as_code(text)}</div>'
-    )
+def notice(*remarks: str) -> Note:
+    """Return a note with remarks that are no verdict on an answer."""
+    html = "".join(f'<div class="lk-spoken">{as_code(remark)}</div>' for remark in remarks)
+    return Note("\n".join(f"→ {remark}" for remark in remarks), note_card(html))
 
 
 def unwrapped(text: str) -> Note:
     """Return a command's output whose columns stay aligned in a narrow notebook."""
     attributes = 'class="lk-scroll lk-said" style="white-space:pre" tabindex="0"'
-    return Note(text, f"<div {attributes}>{escape(text)}</div>")
+    return Note(text, with_style(f"<div {attributes}>{escape(text)}</div>"))
 
 
 def answer_note(answer: str, *, title: str = "Show a solution") -> Note:
     """Return a note that offers code to copy. In a browser it stays folded until it is opened."""
-    html = (
-        f'<details style="border-left:4px solid {OKABE_ITO["blue"]};padding:.4em 1em">'
-        f'<summary style="cursor:pointer;display:list-item">{escape(title)}</summary>'
-        f'<pre class="lk-paste" style="margin:.4em 0">{escape(answer)}</pre></details>'
-    )
-    return Note(f"→ {title}:\n{answer}", html)
+    code = f'<pre class="lk-paste">{escape(answer)}</pre>'
+    return Note(f"→ {title}:\n{answer}", _folded_note(title, code))
 
 
 def reset_note(text: str, commands: Sequence[str]) -> Note:
@@ -66,12 +61,11 @@ def reset_note(text: str, commands: Sequence[str]) -> Note:
     if not commands:
         return notice(text)
     listing = "\n".join(commands)
-    html = (
-        f'<details style="border-left:4px solid {OKABE_ITO["blue"]};padding:.4em 1em">'
-        f'<summary style="cursor:pointer;display:list-item">{as_code(text)}</summary>'
-        f'<pre style="margin:.4em 0;white-space:pre-wrap">{escape(listing)}</pre></details>'
-    )
-    return Note(f"→ {text}", html)
+    return Note(f"→ {text}", _folded_note(text, f"<pre>{escape(listing)}</pre>"))
+
+
+def _folded_note(summary: str, html: str) -> str:
+    return note_card(f"<details><summary>{as_code(summary)}</summary>{html}</details>")
 
 
 def _listed_parts(lesson: Lesson, part: Part) -> list[Part]:
@@ -101,14 +95,12 @@ def part_banner(lesson: Lesson, part: Part, done: Iterable[str], *, restored: bo
         share = (
             1.0 if finished(lesson, lesson_part, done) else part_progress(lesson, lesson_part, done)
         )
-        edge = (
-            f"2px solid {OKABE_ITO['blue']}" if lesson_part is part else "1px solid var(--lk-edge)"
-        )
+        rest = f"{OKABE_ITO['blue']}66" if lesson_part is part else "#80889033"
         label = f"part {lesson_part.number}, {lesson_part.title}: {round(share * 100)} % done"
         bars.append(
             f'<span role="img" aria-label="{escape(label)}" title="{escape(label)}" '
-            f'style="flex:{lesson_part.minutes};height:8px;border:{edge};border-radius:5px;background:'
-            f"linear-gradient(90deg,{OKABE_ITO['green']} {share:.0%},transparent {share:.0%})"
+            f'style="flex:{lesson_part.minutes};height:4px;border-radius:2px;background:'
+            f"linear-gradient(90deg,{OKABE_ITO['green']} {share:.0%},{rest} {share:.0%})"
             '"></span>'
         )
     head = f"<b>{escape(phrases[0])}</b> · {escape(' · '.join(phrases[1:]))}"
@@ -117,7 +109,7 @@ def part_banner(lesson: Lesson, part: Part, done: Iterable[str], *, restored: bo
         f'style="max-width:46em;padding:.3em 0">{head}'
         f'<div style="display:flex;gap:4px;margin-top:6px">{"".join(bars)}</div></div>'
     )
-    return Note(" · ".join(phrases), html)
+    return Note(" · ".join(phrases), with_style(html))
 
 
 def finish_text(lesson: Lesson, number: int) -> str:
@@ -126,14 +118,19 @@ def finish_text(lesson: Lesson, number: int) -> str:
     navigation = Navigation(load_course(course_files()), chosen_route())
     unfinished = [part for part in lesson.parts if not finished(lesson, part, done)]
     remaining = [part for part in unfinished if part in navigation.required_parts(lesson)]
+    current = next(part for part in lesson.parts if part.number == number)
+    place = _place(current, _listed_parts(lesson, current))
+    is_at_end = _has_run_to_end(lesson, number, done)
+    has_open_part_above = any(part.number < number for part in remaining)
+    if navigation.has_signpost(lesson, current) and not has_open_part_above:
+        return f"**✓ {place} is finished.**" + (
+            "" if is_at_end else " Run its remaining cells below."
+        )
     optional = [part for part in unfinished if part not in remaining and part.number > number]
     if remaining:
         part = next((part for part in remaining if part.number > number), remaining[0])
         # The link would lead past the cells below the task, which the next part runs out of sight.
-        is_at_end = _has_run_to_end(lesson, number, done)
         lead = "Next" if is_at_end else "Run its remaining cells below. Then"
-        current = next(other for other in lesson.parts if other.number == number)
-        place = _place(current, _listed_parts(lesson, current))
         text = f"**✓ {place} is finished.** {lead}: {_link(part)}."
         if task := open_task(lesson, part, done):
             text = f"**✓ {place} is finished.** Still open: [{task.title}](#cell-id={task.id})."
@@ -143,13 +140,11 @@ def finish_text(lesson: Lesson, number: int) -> str:
     chapter = navigation.chapters.get(lesson.number)
     if unfinished and lesson.number in navigation.route.parts:
         lines = [f"### ✓ You have finished your route's parts of chapter {lesson.number}", ""]
-        if not _has_run_to_end(lesson, number, done):
-            lines.append("- Run this part's remaining cells below")
     else:
         lines = [f"### ✓ You have finished chapter {lesson.number}", ""]
         lines += [f"- Go deeper with {_link(part)}" for part in optional]
     lines += navigation.next_steps(chapter) if chapter else []
-    return "\n".join(f"> {line}" for line in lines)
+    return "\n".join(lines)
 
 
 def open_task(lesson: Lesson, part: Part, done: Iterable[str]) -> Step | None:

@@ -272,11 +272,12 @@ class Checker:
         requests = self._hint_requests[step.id]
         hints = [gap.nudge] if gap.nudge else []
         hints += self.verdicts.unmet_hints.get(step.id, ())
-        for hint in hints[:requests]:
-            show(notice(f"Hint for {step.title}: {hint}"))
+        remarks = [f"Hint for {step.title}: {hint}" for hint in hints[:requests]]
         if requests < len(hints):
-            show(notice("For another hint, click Hint or run `%hint` again."))
+            remarks.append("For another hint, click Hint or run `%hint` again.")
         elif requests == len(hints):
-            show(notice("For a solution, click Hint or run `%hint` again."))
-        else:
+            remarks.append("For a solution, click Hint or run `%hint` again.")
+        if remarks:
+            show(notice(*remarks))
+        if requests > len(hints):
             show(answer_note(step.source))

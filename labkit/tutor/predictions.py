@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Any, TypeVar
 
 from labkit.progress.store import expected_for, record_choice
+from labkit.tutor.cards import verdict_card
 from labkit.views.common.style import as_code
 
 __all__ = [
@@ -16,6 +17,7 @@ __all__ = [
 ]
 
 _Displayable = TypeVar("_Displayable")
+_OUTCOME_CLASSES = "lk-outcome lk-spoken"
 
 
 class Question:
@@ -94,14 +96,11 @@ class Outcome:
         return self.text
 
     def _repr_html_(self) -> str:
-        right = self.expected == self.happened
-        colour = "#0072b2" if self.expected is None else "#009e73" if right else "#d55e00"
-        mark = "" if self.expected is None else "✓ " if right else "≠ "
-        return (
-            '<div class="lk-spoken lk-outcome" '
-            f'style="border-left:4px solid {colour};padding:.4em 1em;margin:.3em 0">'
-            f"<strong>{mark}</strong>{as_code(self.text)}</div>"
-        )
+        if self.expected is None:
+            return verdict_card(as_code(self.text), "not judged", _OUTCOME_CLASSES)
+        if self.expected == self.happened:
+            return verdict_card(f"<b>✓</b> {as_code(self.text)}", "met", _OUTCOME_CLASSES)
+        return verdict_card(f"<b>≠</b> {as_code(self.text)}", "wrong", _OUTCOME_CLASSES)
 
 
 def predict(key: str, question: str, *choices: str) -> Question | None:

@@ -12,10 +12,19 @@ from dataclasses import dataclass, field, replace
 from labkit.base.errors import LabkitError
 from labkit.cells.execution import Recording, evaluate, hidden
 from labkit.coursecopy.learner_copy import refresh_start_page
+from labkit.coursefiles.course_config import load_course
+from labkit.coursefiles.course_directory import course_files
 from labkit.judging.card import Card, Remark
 from labkit.judging.checklist import Checklist
 from labkit.outline.lesson import BLANK, Gap, Step
-from labkit.progress.store import complete_step, record_attempt, record_last_part, settle_prediction
+from labkit.outline.navigation import Navigation
+from labkit.progress.store import (
+    chosen_route,
+    complete_step,
+    record_attempt,
+    record_last_part,
+    settle_prediction,
+)
 from labkit.recording.terminal_record import TerminalRecord
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.banner import answer_note, finish_text, notice, show
@@ -35,6 +44,7 @@ from labkit.tutor.feedback import (
 from labkit.tutor.gaps import judge_gap
 from labkit.tutor.obstacles import Obstacle, find_obstacle
 from labkit.tutor.questions import outcome_of, question_of
+from labkit.tutor.recap import recap
 from labkit.tutor.waits import run_waits
 
 _MISSES = 3
@@ -163,9 +173,13 @@ class Verdicts:
         from IPython.display import Markdown
 
         number, self._finished_part = self._finished_part, 0
-        if number and self.tells:
-            banner = Markdown(finish_text(self.lesson, number))
-            show(banner, {"labkit": {"spoken": True}})
+        if not (number and self.tells):
+            return
+        navigation = Navigation(load_course(course_files()), chosen_route())
+        if navigation.is_last_of_parts(self.lesson, self.lesson.parts[number - 1]):
+            show(recap(navigation))
+        else:
+            show(Markdown(finish_text(self.lesson, number)), {"labkit": {"spoken": True}})
 
     def unsolved_above(self, step: Step) -> Step | None:
         return self.state.journal.unsolved_before(self.lesson, step) if self.tells else None

@@ -60,6 +60,7 @@ def describe_notebook(path: Path) -> dict[str, Any] | None:
         "given": [{**cell, "source": source_of(cell)} for cell in given_cells(copy, name)],
         "questions": questions,
         "deciding_cells": _deciding_cells(lesson),
+        "view_steps": [step.id for step in lesson.steps if step.actions and step.gap is None],
         "deleted": [cell._asdict() for cell in _read_deleted(_deleted_file(path))],
     }
 

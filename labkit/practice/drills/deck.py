@@ -125,6 +125,7 @@ def _front(course: Path, card: Card, step: Step) -> dict[str, Any]:
         "earlier": in_part[:start],
         "context": [cell for cell in above if cell in needed],
         "experiment": step.source.strip(),
+        "is_why": card.why is not None,
         "text": question.question,
         "choices": question.choices,
     }

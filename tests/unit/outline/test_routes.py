@@ -8,6 +8,7 @@ from labkit.base.errors import InvalidParameter
 from labkit.coursecopy.start_page import entries, start_page
 from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.course_directory import builtin_course
+from labkit.coursefiles.notebook_file import read_document
 from labkit.outline.index import chapters, exercise_minutes, lesson_of
 from labkit.outline.navigation import Navigation
 from labkit.practice.drills.choice import finished_chapters
@@ -110,7 +111,12 @@ def take_parts(course, places):
 def test_a_route_of_parts_leads_past_the_others_which_stay_open(course):
     take_parts(course, "30.3 31")
     assert upcoming(course) == ["C"]
-    assert "Continue with [31-b]" in solve(course, 3)
+    assert solve(course, 3) == "**✓ Part 3 is finished.**"  # the signpost below it has the link
+    document = read_document(course / "notebooks/30-a.ipynb")
+    cells = Navigation(load_course(course), "few").add_to("30", document)["cells"]
+    (position,) = (n for n, cell in enumerate(cells) if cell["id"] == "labkit-skip-3")
+    assert "".join(cells[position - 1]["source"]).startswith("# Task 30.3")
+    assert cells[position]["source"].endswith("[Continue with 31-b](31-b.ipynb)")
     assert upcoming(course) == ["E (optional)"]
     assert "30" not in finished_chapters()
 

@@ -7,7 +7,7 @@
 
 import { announce, plainText, spokenResults } from "./announcer.js";
 import { EXPERIMENT, isHeld, returnToStep, showDetour, wayBackIn } from "./detours.js";
-import { element, text } from "./elements.js";
+import { element, isVerdict, text } from "./elements.js";
 import { afterLayout } from "./layout.js";
 import {
   cellOnScreen,
@@ -15,6 +15,7 @@ import {
   fileInSight,
   goToCell,
   indexOfCell,
+  indexOfHeading,
   keepPlace,
   levelInSight,
   milestoneHeadings,
@@ -64,7 +65,7 @@ export const incidentAgainCommand = (name) => `%lab drill incident ${name} --aga
 const execute = (kernel, code, metadata = {}) =>
   kernel.requestExecute({ code, stop_on_error: false }, false, { ...metadata, cellId: PANEL_CELL });
 const sourceOf = (cell) => cell.model.sharedModel.source;
-const isRightAnswer = ({ data }) => String(data?.["text/html"]).includes('data-outcome="met"');
+const isRightAnswer = (output) => isVerdict(output, "met");
 const codeCell = (source) => ({ cell_type: "code", source, metadata: { trusted: true } });
 
 function inSight(panel) {
@@ -124,21 +125,24 @@ export class Actions {
     // The server decides whether the chapter can do without its kernel.
     if (kind === "chapter")
       panel.disposed.connect(() => this.course.request("/closed", panel.context.path, {}).catch(console.warn));
-    const followLink = (event) => {
-      const id = event.target
-        .closest("a")
-        ?.getAttribute("href")
-        ?.match(/^#cell-id=(.+)/)?.[1];
-      if (!id) return;
-      event.preventDefault();
-      event.stopPropagation();
-      goToCell(panel, indexOfCell(panel, decodeURIComponent(id)), "center").then(() => panel.content.activate());
-    };
-    panel.node.addEventListener("click", followLink, true);
+    panel.node.addEventListener("click", (event) => this.#followLink(panel, event), true);
     panel.sessionContext.statusChanged.connect((_, status) => {
       if (status.endsWith("restarting")) state.preparedKernel = null;
     });
     return state;
+  }
+
+  // A lesson's link may lead to one of its cells, or on to another route.
+  #followLink(panel, event) {
+    const [, kind, target] = event.target.closest("a")?.hash?.match(/^#(cell-id|route)=(.+)/) ?? [];
+    if (!kind) return;
+    event.preventDefault();
+    event.stopPropagation();
+    const name = decodeURIComponent(target);
+    if (kind === "route") return this.act("goOnWithRoute", name)(event);
+    const part = this.course.lessonAt(panel.context.path)?.parts?.find(({ cell }) => cell === name);
+    const index = part ? indexOfHeading(panel, part) : indexOfCell(panel, name);
+    goToCell(panel, index, part ? "start" : "center").then(() => panel.content.activate());
   }
 
   // The panel's buttons depend on the level on screen.
@@ -236,8 +240,7 @@ export class Actions {
     this.course.select(path);
     if (!factory) this.adopt(panel);
     await this.workspace.follow();
-    // A part's heading is in the cell above its first code.
-    if (part) goToCell(panel, Math.max(0, indexOfCell(panel, part.cell) - 1));
+    if (part) goToCell(panel, indexOfHeading(panel, part));
     return panel;
   }
 
@@ -679,6 +682,13 @@ export class Actions {
       setTimeout(resolve, PROMPT_TIMEOUT_MS);
     });
     session.send({ type: "stdin", content: [`${line}\r`] });
+  }
+
+  async goOnWithRoute(name) {
+    await this.chooseRoute(name);
+    const chapter = this.course.chapters.find(({ parts }) => parts.some((part) => part.is_next));
+    const index = chapter?.parts.findIndex((part) => part.is_next);
+    await this.open(chapter ?? { path: "start.md" }, index ? chapter?.parts[index] : undefined);
   }
 
   // A route changes the links in the chapters' files, so open ones are saved before and reloaded after.

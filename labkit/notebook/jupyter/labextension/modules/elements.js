@@ -15,12 +15,22 @@ export function element(selector, attributes = {}, ...children) {
 
 export const text = (selector, ...children) => element(selector, {}, ...children);
 
+// Returns whether an output is a card of judging/card.py with this outcome.
+export function isVerdict({ data }, outcome) {
+  return String(data?.["text/html"]).match(/class="lk-card[^"]*" data-outcome="([^"]*)"/)?.[1] === outcome;
+}
+
+const loadedStyles = new Map(); // a second copy of a sheet would override those that were loaded in between
+
 function loadStyle(name) {
   const { href } = new URL(`../style/${name}.css`, import.meta.url);
-  return new Promise((resolve, reject) => {
-    const error = () => reject(new Error(`cannot load ${href}`));
-    document.head.append(element("link", { rel: "stylesheet", href, load: resolve, error }));
-  });
+  const load = () =>
+    new Promise((resolve, reject) => {
+      const error = () => reject(new Error(`cannot load ${href}`));
+      document.head.append(element("link", { rel: "stylesheet", href, load: resolve, error }));
+    });
+  if (!loadedStyles.has(name)) loadedStyles.set(name, load());
+  return loadedStyles.get(name);
 }
 
 // A plugin waits for its style sheets, because Lumino reads a widget's minimum size when it is attached.

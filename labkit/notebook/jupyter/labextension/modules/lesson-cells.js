@@ -1,12 +1,14 @@
 // The cells of a lesson in a learner's copy: text stays rendered, questions need no run, and deleted cells return.
 
 import { DeletedCells } from "./deleted.js";
-import { loadStyles } from "./elements.js";
+import { isVerdict, loadStyles } from "./elements.js";
 import { connect } from "./requests.js";
 import { chooseByNumber, foldQuestion, isPlainKey, showQuestion } from "./question.js";
+import { foldStep } from "./view_steps.js";
 
 const BLANK = "____";
 const QUESTION = /^%%(ask|why)/;
+const SIGNPOST = "labkit-skip-"; // as in outline/navigation.py
 const RESTORE = "labkit:restore-cell";
 
 function protectText(cell) {
@@ -55,8 +57,7 @@ function onEditorClick({ activeCell }, { target }) {
 
 // A gap that is unfilled or wrong has shown no evidence yet, and neither has a cell that was held back.
 function hasRun({ executionCount, outputs }) {
-  const isRefusal = ({ data, metadata }) =>
-    metadata?.labkit?.held || String(data?.["text/html"]).includes('data-outcome="unmet"');
+  const isRefusal = (output) => output.metadata?.labkit?.held || isVerdict(output, "unmet");
   return Boolean(executionCount) && !outputs.toJSON().some(isRefusal);
 }
 
@@ -109,6 +110,9 @@ function presentCells(panel, lesson, request) {
       const isLocked = cell.model.getMetadata("nbgrader")?.locked && cell.model.getMetadata("editable") === false;
       // A text that the learner has changed holds their notes.
       if (isLocked || chapterTexts.get(id) === sharedModel.source) protectText(cell);
+      if (id.startsWith(SIGNPOST)) cell.addClass("lk-signpost");
+    } else if (lesson?.view_steps.includes(id) && chapterTexts.get(id) === sharedModel.source) {
+      foldStep(cell);
     } else if (type === "code" && question && QUESTION.test(sharedModel.source) && !cell.hasClass("lk-asks")) {
       showQuestion(cell, question, (choice) => request("cells/prediction", panel.context.path, { id, choice }));
       if (!question.chosen) (question.verdicts ? foldUntilEvidence : foldUntilReached)(cell, notebook);
@@ -136,7 +140,7 @@ async function chooseAndRestore({ Dialog, InputDialog, showDialog }, deletedCell
 }
 
 export async function makePlugin(loadShared) {
-  await loadStyles("question");
+  await loadStyles("cards", "buttons", "question", "lesson");
   const { INotebookTracker } = await loadShared("@jupyterlab/notebook");
   const utilities = await loadShared("@jupyterlab/apputils");
   const { ICommandPalette, Notification, ToolbarButton } = utilities;

@@ -18,7 +18,10 @@ export async function goToCell({ content }, index, align = "start") {
 
 export const indexOfCell = (panel, id) => panel.content.widgets.findIndex((cell) => cell.model.id === id);
 
-// Returns the part of a chapter that has the cell at `index`. A part's heading is in the cell above its first code.
+// A part's heading is in the cell above its first code.
+export const indexOfHeading = (panel, part) => Math.max(0, indexOfCell(panel, part.cell) - 1);
+
+// Returns the part of a chapter that has the cell at `index`.
 export const partAt = (panel, parts, index) =>
   parts.findLast(({ cell }) => indexOfCell(panel, cell) <= index + 1) ?? parts[0];
 
@@ -230,9 +233,10 @@ export function keepPlace(panel, course) {
   const flush = () => timer && save();
 
   const parts = course.lessonAt(panel.context.path)?.parts ?? [];
-  const routeStart = parts[0]?.is_skipped ? parts.find((part) => !part.is_skipped)?.cell : undefined;
-  const place = course.outline.places[lessonPath()] ?? routeStart;
-  if (panel.content.activeCellIndex <= 0) goToCell(panel, indexOfCell(panel, place));
+  const routeStart = parts[0]?.is_skipped && parts.find((part) => !part.is_skipped);
+  const place = course.outline.places[lessonPath()];
+  const index = routeStart && !place ? indexOfHeading(panel, routeStart) : indexOfCell(panel, place);
+  if (panel.content.activeCellIndex <= 0) goToCell(panel, index);
   keepInSightOnResize(panel);
   holdActiveCell(panel, opening.signal);
   for (const type of ["wheel", "pointerdown", "keydown"])

@@ -1,30 +1,7 @@
-// A multiple-choice question, for a chapter's `%%ask` and `%%why` cells and for the review.
+// A question in place of a chapter's `%%ask` or `%%why` cell, and the keys that answer it.
 
 import { element } from "./elements.js";
-
-let groups = 0;
-
-// Renders `code` and *emphasis*, which is all the markup that a question has.
-export function inline(text) {
-  return text.split(/(`[^`]+`|\*(?:\S|\S[^*]*\S)\*)/).map((part, index) => {
-    return index % 2 ? element(part[0] === "`" ? "code" : "em", {}, part.slice(1, -1)) : part;
-  });
-}
-
-export function questionBox({ text, choices, chosen }, onChoice) {
-  const name = `lk-question-${groups++}`;
-  const labels = choices.map((choice, index) => {
-    const input = element("input", {
-      type: "radio",
-      name,
-      checked: choice === chosen,
-      change: () => onChoice(choice),
-    });
-    return element("label", {}, input, element("kbd", { "aria-hidden": true }, index + 1), ...inline(choice));
-  });
-  const legend = element("legend", {}, ...inline(text));
-  return element("div.lk-question", {}, element("fieldset", {}, legend, ...labels));
-}
+import { questionBox, showFeedback } from "./question_box.js";
 
 export const isPlainKey = (event) => !(event.shiftKey || event.ctrlKey || event.altKey || event.metaKey);
 
@@ -39,11 +16,11 @@ export function chooseByNumber(box, event) {
 // Shows the question in place of its cell. The notebook is unchanged, so other front ends still run the cell.
 export function showQuestion(cell, question, save) {
   const { verdicts } = question; // only a why question has them
-  const task = verdicts ? "Choose the cause" : "Predict before you run the next cell";
-  const status = element("div", { role: "status" }, `${task}: click an answer, or press its number.`);
+  const task = verdicts ? "Click the cause" : "Before you go on, click an answer";
+  const status = element("div", { role: "status" }, `${task}, or press its number.`);
   function showSaved(predictionNote) {
-    status.classList.toggle("lk-feedback", Boolean(verdicts));
-    status.replaceChildren(...inline(verdicts?.[question.chosen] ?? predictionNote));
+    if (verdicts) showFeedback(status, verdicts[question.chosen]);
+    else status.textContent = predictionNote;
   }
   if (question.choices.includes(question.chosen)) showSaved("Your prediction is saved.");
   let saving = Promise.resolve();
@@ -55,10 +32,11 @@ export function showQuestion(cell, question, save) {
       status.scrollIntoView({ block: "nearest" });
     } catch (error) {
       for (const input of box.querySelectorAll("input")) input.checked = false;
+      status.className = "";
       status.textContent = `Your answer was not saved: ${error.message}. Choose it again.`;
     }
   }
-  const box = questionBox(question, (choice) => {
+  const box = questionBox(verdicts ? "why" : "prediction", question, (choice) => {
     box.scrollIntoView({ block: "nearest" });
     saving = saving.then(() => store(choice)); // in order, so that the last choice counts
   });
@@ -98,7 +76,7 @@ export function foldQuestion({ node }, text) {
     box.hidden = false;
     node.ariaDescription = description;
   }
-  const button = element("button.lk-folded-question", { click: unfold, title: "Open it now" }, text);
+  const button = element("button.lk-box.lk-folded-question", { click: unfold, title: "Open it now" }, text);
   box.hidden = true;
   node.ariaDescription = text;
   node.append(button);

@@ -2,11 +2,12 @@
 
 import { loadStyles, element } from "./elements.js";
 import { connect } from "./requests.js";
-import { chooseByNumber, inline, isPlainKey, questionBox } from "./question.js";
+import { chooseByNumber, isPlainKey } from "./question.js";
+import { inline, questionBox } from "./question_box.js";
 
 const COMMAND = "labkit:review";
 
-const button = (text, click) => element("button.lk-review-button", { click }, text);
+const button = (text, click) => element("button.lkp-button.lkp-primary", { click }, text);
 const code = (source) => element("pre.lk-review-code", {}, source);
 
 class Deck {
@@ -51,7 +52,7 @@ class Deck {
     context.append(...render(card.context));
     const check = Object.assign(button("Check"), { disabled: true });
     const result = element("div", { role: "status" }, check);
-    const box = questionBox(card, (choice) => {
+    const box = questionBox(card.is_why ? "why" : "prediction", card, (choice) => {
       check.disabled = false;
       check.onclick = async () => {
         this.node.focus();
@@ -90,7 +91,7 @@ class Deck {
 }
 
 export async function makePlugin(loadShared) {
-  await loadStyles("question", "review");
+  await loadStyles("cards", "buttons", "question", "review");
   const { IRenderMimeRegistry, MimeModel, RenderMimeRegistry } = await loadShared("@jupyterlab/rendermime");
   const { ICommandPalette } = await loadShared("@jupyterlab/apputils");
   const { Widget } = await loadShared("@lumino/widgets");

@@ -16,7 +16,7 @@ const OPENING = "opening the terminal…";
 const GONE = "This terminal has ended together with its Jupyter server. Run the cell again for a new one.";
 const ENDINGS = { left: "detached; the container goes on", ended: "ended", gone: "over" };
 
-const button = (label, title, click) => element("button", { type: "button", title, click }, label);
+const button = (label, title, click) => element("button.lkp-button", { type: "button", title, click }, label);
 
 // Returns the end of the output as coloured text, without cursor movements or title sequences.
 export function readableOutput(text) {
