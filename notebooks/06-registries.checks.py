@@ -18,6 +18,12 @@ MANIFEST_TYPES = (
     "application/vnd.oci.image.manifest.v1+json, "
     "application/vnd.docker.distribution.manifest.v2+json"
 )
+FOR_REGISTRY = Wait(
+    "the registry to answer",
+    "curl -s {registry}/v2/_catalog",
+    until="repositories",
+    container="registry",
+)
 
 
 def bundled_tags() -> list[str] | None:
@@ -145,17 +151,7 @@ def publishes_port(world: Attempt) -> Verdict:
 
 
 # !curl -sS {registry}/v2/_catalog
-chapter.step(
-    "catalog",
-    waits=[
-        Wait(
-            "the registry to answer",
-            "curl -s {registry}/v2/_catalog",
-            until="repositories",
-            container="registry",
-        )
-    ],
-)
+chapter.step("catalog", waits=[FOR_REGISTRY])
 
 
 # Version 2 also has three layers. How many does `docker push` upload?
@@ -263,7 +259,7 @@ def _(world: Attempt) -> str | None:
 
 
 # A new server asks for the pinned reference. What does it get?
-step = chapter.step("moved repository")
+step = chapter.step("moved repository", waits=[FOR_REGISTRY.before_line("%docker run")])
 
 
 @step.outcome
