@@ -12,7 +12,7 @@ MAKE_APP = {
     "alpine": "addgroup -S app && adduser -S -G app app",
     "busybox": "addgroup -g 2000 app && adduser -D -u 2000 -G app -h /var/app app",
     "debian": "groupadd -r app && useradd -r -m -g app app",
-    "ubuntu": "addgroup --system app && adduser --system --ingroup app --home /home/app app",
+    "ubuntu:22.04": "addgroup --system app && adduser --system --ingroup app --home /home/app app",
 }
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import subprocess
 from collections.abc import Iterator
 
 import pytest
@@ -65,13 +66,23 @@ def test_a_stand_in_matches_the_facts_of_the_official_image(facts_lab: Lab, imag
         assert config["WorkingDir"] == expected.folder
 
 
-@pytest.mark.parametrize("target", ["/var/lib/postgresql", "/var/lib/postgresql/data"])
-def test_postgres_18_keeps_its_database_in_the_volume(facts_lab: Lab, target: str) -> None:
-    pull(facts_lab, "postgres:18")
-    volume = facts_lab.ok("volume", "create").strip()
-    run = ("run", "--rm", "-e", "POSTGRES_PASSWORD=x", "-v", f"{volume}:{target}", "postgres:18")
+def start_postgres(lab: Lab, volume: str, image: str) -> subprocess.CompletedProcess[str]:
+    pull(lab, image)
     # With -C, the server prints a setting and exits.
-    assert "init process complete" in facts_lab.ok(*run, "-C", "port", timeout_s=120)
-    again = facts_lab.docker(*run, "-C", "port")
-    assert "Skipping initialization" in again.stdout
-    assert ("official image refuses" in again.stderr) == target.endswith("/data")
+    run = ("run", "--rm", "-e", "POSTGRES_PASSWORD=x", "-v", volume, image, "-C", "port")
+    return lab.docker(*run, timeout_s=120)
+
+
+@pytest.mark.parametrize(
+    ("image", "volume"),
+    [("postgres:18", "new:/var/lib/postgresql"), ("postgres:17", "old:/var/lib/postgresql/data")],
+)
+def test_postgres_keeps_its_database_in_the_volume(facts_lab: Lab, image: str, volume: str) -> None:
+    assert "init process complete" in start_postgres(facts_lab, volume, image).stdout
+    assert "Skipping initialization" in start_postgres(facts_lab, volume, image).stdout
+
+
+def test_postgres_18_refuses_a_volume_at_the_earlier_path(facts_lab: Lab) -> None:
+    refused = start_postgres(facts_lab, "rows:/var/lib/postgresql/data", "postgres:18")
+    assert refused.returncode == 1
+    assert "use postgres:17" in refused.stderr

@@ -122,7 +122,7 @@ _ENTRIES = (
         "this machine's GNU userland",
         "debian",
         "build_debian",
-        ("wheezy", "jessie", "stretch"),
+        ("wheezy", "jessie", "stretch", "buster", "bullseye", "bookworm", "12.99"),
     ),
     CatalogEntry("docker", "the docker client", "tools", "build_docker"),
     CatalogEntry("gcc", "Debian's compilers", "buildpack", "build_gcc"),
@@ -131,7 +131,13 @@ _ENTRIES = (
     CatalogEntry("mariadb", "Debian's MariaDB", "databases", "build_mariadb"),
     CatalogEntry("mysql", "Debian's MariaDB, compatible with MySQL", "databases", "build_mysql"),
     CatalogEntry("nginx", "Debian's nginx", "servers", "build_nginx", _ALPINE),
-    CatalogEntry("node", "this machine's or Debian's Node.js", "node", "build_node", _LANGUAGE),
+    CatalogEntry(
+        "node",
+        "this machine's or Debian's Node.js",
+        "node",
+        "build_node",
+        ("24.99+alpine", "24.99+slim", "24.99", *_LANGUAGE),
+    ),
     CatalogEntry("perl", "Debian's Perl", "tutorials", "build_perl"),
     CatalogEntry("php", "Debian's PHP, with Apache or alone", "php", "build_php", ("apache",)),
     CatalogEntry(
@@ -150,7 +156,13 @@ _ENTRIES = (
         "build_registry",
         ("2.99",),
     ),
-    CatalogEntry("ubuntu", "this machine's GNU userland", "debian", "build_ubuntu"),
+    CatalogEntry(
+        "ubuntu",
+        "this machine's GNU userland",
+        "debian",
+        "build_ubuntu",
+        ("xenial", "bionic", "focal", "jammy", "22.99"),
+    ),
     CatalogEntry("wordpress", "Debian's WordPress with Apache", "php", "build_wordpress"),
 )
 

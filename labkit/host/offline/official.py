@@ -43,6 +43,14 @@ _FULL = "gcc git make wget"
 """Programs that `slim` images omit. A stand-in copies them from the host or fetches them with apt;
 if both fail, its label lists them as missing.
 """
+_NOT_IN_DEBIAN = "curl ip less ping ps"
+_DEBIAN = OfficialImage(
+    "bash apt-get dpkg useradd perl",
+    "/run/lock /usr/share/zoneinfo/UTC",
+    "www-data:33:33 nobody:65534:65534",
+    command="/bin/bash",
+    without=f"adduser {_NOT_IN_DEBIAN}",
+)
 _POSTGRES = OfficialImage(
     "postgres psql pg_dump pg_restore pg_isready createdb initdb",
     "/docker-entrypoint-initdb.d /var/run/postgresql /usr/share/zoneinfo/UTC",
@@ -82,7 +90,7 @@ _PYTHON = OfficialImage(
     command="python3",
 )
 _NODE = OfficialImage(
-    "node nodejs npm npx yarn yarnpkg",
+    "node nodejs npm npx",
     "/usr/local/bin/node /usr/local/lib/node_modules/npm /home/node",
     "node:1000:1000",
     "NODE_VERSION",
@@ -126,8 +134,8 @@ FACTS: Mapping[str, OfficialImage] = {
     ),
     "busybox": OfficialImage("sh adduser wget nc ping", "/bin/busybox",
                         "operator:37:37 www-data:33:33", command="sh"),
-    "debian": OfficialImage("bash apt-get dpkg adduser perl", "/run/lock /usr/share/zoneinfo/UTC",
-                       "www-data:33:33 nobody:65534:65534", command="/bin/bash"),
+    "debian": _DEBIAN,
+    "debian:12": replace(_DEBIAN, programs=f"{_DEBIAN.programs} adduser", without=_NOT_IN_DEBIAN),
     "gcc": OfficialImage("gcc g++ cc make git", "/usr/include/stdio.h", command="bash"),
     "httpd": _HTTPD,
     "httpd:alpine": OfficialImage(
@@ -140,7 +148,8 @@ FACTS: Mapping[str, OfficialImage] = {
     "node": OfficialImage(
         f"{_NODE.programs} {_FULL}", _NODE.places, _NODE.accounts, _NODE.variables, _NODE.command,
     ),
-    "node:slim": replace(_NODE, without=_FULL),
+    "node:slim": replace(_NODE, without=f"{_FULL} {_NOT_IN_DEBIAN} corepack yarn"),
+    "node:24-slim": replace(_NODE, programs=f"{_NODE.programs} adduser corepack yarn yarnpkg"),
     "node:alpine": _NODE,
     "php:apache": OfficialImage(
         "php a2enmod apache2-foreground docker-php-ext-install gcc make",
@@ -157,11 +166,12 @@ FACTS: Mapping[str, OfficialImage] = {
         lacks={"gosu": "setpriv is there"},
     ),
     "python": replace(_PYTHON, programs=f"{_PYTHON.programs} {_FULL}"),
-    "python:slim": replace(_PYTHON, without=_FULL),
+    "python:slim": replace(_PYTHON, programs=f"{_PYTHON.programs} adduser",
+                           without=f"{_FULL} {_NOT_IN_DEBIAN}"),
     "python:alpine": _PYTHON,
     "redis": _REDIS,
     "redis:alpine": _REDIS,
-    "ubuntu": OfficialImage("bash apt-get dpkg adduser perl", "/run/lock", "www-data:33:33",
-                       command="/bin/bash"),
+    "ubuntu": OfficialImage("bash apt-get dpkg useradd perl", "/run/lock", "www-data:33:33",
+                       command="/bin/bash", without="adduser curl ip ping"),
 }  # fmt: skip
 """The properties by image and variant. Unlisted images contain little more than one program."""

@@ -13,7 +13,7 @@ import os
 import re
 import stat
 from collections.abc import Container, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from pathlib import Path
 
@@ -220,7 +220,8 @@ def add_records(
     for package in records:
         paragraphs.append(add_files(root, package, left_out, all_names))
         for kind, data, mode in control_files(package):
-            root.data(f"var/lib/dpkg/info/{package.stem}.{kind}", data, mode)
+            content = _without_paths(data, left_out) if kind in ("list", "md5sums") else data
+            root.data(f"var/lib/dpkg/info/{package.stem}.{kind}", content, mode)
     # Format 1 tells dpkg that the names in `info` may have an architecture, as in `libc6:amd64`.
     root.text("var/lib/dpkg/info/format", "1\n")
     root.text("var/lib/dpkg/status", "".join(f"{text}\n\n" for text in paragraphs))
@@ -231,6 +232,16 @@ def add_records(
     _add_triggers(root, (*base, *records))
     for state in sorted((_DPKG / "alternatives").glob("*")):
         _add_alternative(root, state, below)
+
+
+def _without_paths(table: bytes, left_out: str) -> bytes:
+    """Return a package's list of files, or of their checksums, without the matching paths."""
+    excluded, lines = re.compile(left_out), []
+    for line in table.splitlines(keepends=True):
+        path = os.fsdecode(line).rstrip("\n").split("  ", 1)[-1].removeprefix("/")
+        if not excluded.match(f"/{path}"):
+            lines.append(line)
+    return b"".join(lines)
 
 
 def _add(root: RootBuilder, host_path: str, path: str, inodes: dict[tuple[int, int], str]) -> None:
@@ -356,19 +367,20 @@ BASE_PACKAGES = (
     "mount",
     "ncurses-bin",
     "passwd",
-    "procps",
     "sed",
     "sysvinit-utils",
     "tar",
     "tzdata",
     "util-linux",
-    # Not in the official images, but often needed in lessons.
-    "iproute2",
-    "iputils-ping",
-    "less",
 )
+_DROPPED_IN_13 = ("adduser", "e2fsprogs", "sensible-utils")
 
 
 def base_records() -> list[DpkgRecord]:
-    """Return the packages that the debian and ubuntu stand-ins contain."""
-    return installed_closure((*required(), *BASE_PACKAGES, "apt", "adduser"))
+    """Return the host's packages that the official image of Debian 13 has."""
+    records = []
+    for package in installed_closure((*required(), *BASE_PACKAGES, "apt"), _DROPPED_IN_13):
+        # This is what apt depends on since Debian 13.
+        text = package.text.replace("\nDepends: adduser, ", "\nDepends: base-passwd | adduser, ")
+        records.append(replace(package, text=text))
+    return records

@@ -57,7 +57,10 @@ _RETRY_DELAY_S = 30.0
 _SERVED_MAX = 8
 """Older lists are retained, because a client requests the one that its Release file named."""
 _CACHE = Path("/var/cache/apt/archives")
-_ALWAYS = ("ca-certificates", "curl", "gcc", "iputils-ping", "libc6-dev", "make", "nano", "wget")
+_ALWAYS = (
+    "adduser", "ca-certificates", "curl", "gcc", "iproute2", "iputils-ping", "less", "libc6-dev",
+    "make", "nano", "procps", "wget",
+)  # fmt: skip
 """Packages that Dockerfiles commonly install, offered offline if the host has them installed."""
 _SHA256 = re.compile(r"[0-9a-f]{64}\Z")
 _PACKAGE = re.compile(r"[a-z0-9][a-z0-9+.-]{1,120}\Z")

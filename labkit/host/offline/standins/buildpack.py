@@ -26,9 +26,10 @@ __all__ = ["add_certificates", "build_buildpack", "build_gcc"]
 _TOOLS = ("gcc", "g++", "make", "git", "wget", "curl")
 """Tools that Dockerfiles call by name. `_OTHERS` is what they and C extensions need."""
 _OTHERS = (
-    "bzip2", "ca-certificates", "file", "libbz2-dev", "libc6-dev", "libffi-dev", "libjpeg-dev",
-    "liblzma-dev", "libpng-dev", "libpq-dev", "libreadline-dev", "libsqlite3-dev", "libssl-dev",
-    "openssh-client", "patch", "pkg-config", "unzip", "xz-utils", "zlib1g-dev",
+    "adduser", "bzip2", "ca-certificates", "file", "libbz2-dev", "libc6-dev", "libffi-dev",
+    "libjpeg-dev", "liblzma-dev", "libpng-dev", "libpq-dev", "libreadline-dev", "libsqlite3-dev",
+    "libssl-dev", "openssh-client", "patch", "pkg-config", "procps", "unzip", "xz-utils",
+    "zlib1g-dev",
 )  # fmt: skip
 _LEFT_OUT = r".*/(gprofng|lto1|lto-dump|[^/]*-lto-dump(-\d+)?)(/|\Z)|.*\.pod\Z"
 """Omitted files, mainly gcc's link-time optimiser: a tenth of the size, for one option."""

@@ -85,8 +85,9 @@ def build_postgres(variant: str = "") -> StandIn:
         versions={"PG_VERSION": f"postgresql-{major}"},
         accounts=(("postgres", 999, "/var/lib/postgresql", "/bin/bash"),),
         # The JIT compiler would pull in 100 MB of LLVM.
-        left_out=r".*/llvmjit|.*/bitcode/|/usr/share/zoneinfo/(right|posix)/",
+        left_out=r".*/llvmjit|.*/bitcode/|.*/postmaster\Z|/usr/share/zoneinfo/(right|posix)/",
         main=f"{programs}/postgres",
+        installed=("adduser", "less"),
         finish=finish,
     )
     if "alpine" in variant:
@@ -136,6 +137,7 @@ def _mariadb(image: str, command: str) -> StandIn:
             left_out=_MARIADB_LEFT_OUT,
             main="/usr/sbin/mariadbd",
             extras=("mariadb-client",),
+            installed=("adduser", "iproute2", "procps") if image == "mariadb" else (),
             finish=finish,
         )
     )

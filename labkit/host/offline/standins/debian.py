@@ -5,12 +5,19 @@ from __future__ import annotations
 import contextlib
 import os
 import platform
+from collections.abc import Container, Sequence
 from dataclasses import replace
 from importlib.resources import files
 from pathlib import Path
 
 from labkit.base.errors import Unsupported
-from labkit.host.offline.host_files.dpkg import BASE_PACKAGES, add_records, base_records, record
+from labkit.host.offline.host_files.dpkg import (
+    BASE_PACKAGES,
+    add_records,
+    base_records,
+    installed_closure,
+    record,
+)
 from labkit.host.offline.host_files.elf import library_closure
 from labkit.host.offline.host_files.programs import (
     PackageSource,
@@ -31,7 +38,7 @@ from labkit.host.offline.standins.debian_config import (
 )
 from labkit.host.offline.standins.index_settings import add_index_settings
 
-__all__ = ["build_debian", "build_ubuntu"]
+__all__ = ["add_installed", "build_debian", "build_ubuntu"]
 
 _TERMINALS = ("l/linux", "s/screen", "v/vt100", "x/xterm", "x/xterm-256color", "x/xterm-color")
 _PAM = """# Root may be anybody; others say their password.
@@ -42,6 +49,15 @@ password required pam_unix.so yescrypt
 session required pam_unix.so
 """
 _PAM_MODULES = ("pam_rootok.so", "pam_unix.so")
+_ONLY_IN_BUSYBOX = (
+    "free hexdump ip killall less nslookup pgrep ping pkill ps ss sysctl top uptime vi wget"
+)
+_GONE_IN_13 = (
+    r"(/usr)?/s?bin/(addpart|cpgr|cppw|ctrlaltdel|delpart|dpkg-fsys-usrunmess|faillog|fincore"
+    r"|groupmems|hwclock|last|lastb|lastlog|lsfd|lsirq|md5sum.textutils|mesg|resizepart|utmpdump"
+    r"|(fsck|mkfs)\.(bfs|cramfs|minix))\Z"
+)
+"""Programs of Debian 12's base packages that the official image no longer has."""
 _ZONES = Path("/usr/share/zoneinfo")
 # 100 is apt's exit status for an error.
 _APT = """#!/bin/sh
@@ -60,8 +76,7 @@ def _add_adduser(root: RootBuilder) -> None:
 
 
 def _add_accounts_tools(root: RootBuilder) -> None:
-    """Add the scripts and PAM files that `su`, `passwd` and `adduser` need."""
-    _add_adduser(root)
+    """Add the PAM files that `su` and `passwd` need."""
     root.folder("etc/skel")
     modules = [path for directory in ("/lib", "/usr/lib") for name in _PAM_MODULES
                for path in sorted(Path(directory).glob(f"*-linux-*/security/{name}"))]  # fmt: skip
@@ -86,13 +101,29 @@ def _add_time_zones(root: RootBuilder) -> None:
                 root.symlink(str(path), os.readlink(path))
 
 
+def _has_dpkg() -> bool:
+    return record("apt") is not None and record("base-passwd") is not None
+
+
+def add_installed(root: RootBuilder, names: Sequence[str], below: Container[str] = ()) -> None:
+    """Add the packages among `names` that the host has to the Debian base, or a layer above it.
+
+    `below` has the paths of the lower layers. A script takes the place of a missing adduser.
+    """
+    if _has_dpkg():
+        merge_usr(root)
+        base = base_records()
+        present = {package.name for package in base}
+        add_records(root, installed_closure(names, without=present), base, below)
+    if "adduser" in names and "usr/sbin/adduser" not in root:
+        _add_adduser(root)
+
+
 def _add_packages(root: RootBuilder) -> list[PackageSource]:
     """Add complete packages with their dpkg records, so that apt can build on them."""
     records = base_records()
     add_debian_accounts(root)
-    add_records(root, records)
-    if "usr/sbin/adduser" not in root:  # since Debian 13, apt does not depend on it
-        _add_adduser(root)
+    add_records(root, records, left_out=_GONE_IN_13)
     add_pam_settings(root)
     add_apt_settings(root)
     return [package.source for package in records if package.name in BASE_PACKAGES]
@@ -102,7 +133,7 @@ def _add_tools(root: RootBuilder) -> list[PackageSource]:
     """Add individual programs and their libraries, on a host without dpkg."""
     programs, sources = package_programs(BASE_PACKAGES)
     if not programs:
-        names = ("bash", "dash", "sh", *TOOLS)
+        names = ["bash", "dash", "sh", *sorted(set(TOOLS) - set(_ONLY_IN_BUSYBOX.split()))]
         programs = [path for name in names if (path := find_program(name)) is not None]
         sources = [PackageSource(os_name(), "")]
     add_accounts(root, DEBIAN)
@@ -135,7 +166,7 @@ def _build(release: dict[str, str], release_files: dict[str, str]) -> StandIn:
     add_skeleton(root)
     add_postinst_files(root)
     add_index_settings(root)
-    if record("apt") is not None and record("base-passwd") is not None:
+    if _has_dpkg():
         sources = _add_packages(root)
         summary = f"{len(sources)} packages of {os_name()} and what they need"
     else:
@@ -166,7 +197,7 @@ def _debian_release() -> tuple[str, str]:
 def build_debian(variant: str = "") -> StandIn:
     """Build the debian stand-in. Raises Unsupported if the host has no bash.
 
-    `variant` names an old release, whose image still had ping.
+    `variant` names a release before 13, whose image had adduser, and up to stretch also ping.
     """
     version, codename = _debian_release()
     stand_in = _build(
@@ -183,8 +214,10 @@ def build_debian(variant: str = "") -> StandIn:
             "etc/issue": "labkit's stand-in for Debian \\n \\l\n",
         },
     )
-    ping = (find_program("ping") or find_busybox()) if variant else None
-    if ping is None:
+    if variant:
+        add_installed(stand_in.root, ["adduser"])
+    ping = find_program("ping") or find_busybox()
+    if ping is None or variant not in ("wheezy", "jessie", "stretch"):
         return stand_in
     root = RootBuilder()
     root.copy(Path(os.path.realpath(ping)), "usr/bin/ping", 0o755)
@@ -195,9 +228,12 @@ def build_debian(variant: str = "") -> StandIn:
     return replace(stand_in, root=root, base=stand_in, summary=f"{stand_in.summary}, and ping")
 
 
-def build_ubuntu() -> StandIn:
-    """Build the ubuntu stand-in. Raises Unsupported if the host has no bash."""
-    return _build(
+def build_ubuntu(variant: str = "") -> StandIn:
+    """Build the ubuntu stand-in. Raises Unsupported if the host has no bash.
+
+    `variant` names a release up to 22.04, whose image had adduser.
+    """
+    stand_in = _build(
         {
             "PRETTY_NAME": "Ubuntu 24.04 LTS (labkit stand-in)",
             "NAME": "Ubuntu",
@@ -214,3 +250,5 @@ def build_ubuntu() -> StandIn:
             'DISTRIB_CODENAME=noble\nDISTRIB_DESCRIPTION="Ubuntu 24.04 LTS (labkit stand-in)"\n',
         },
     )
+    add_installed(stand_in.root, ["adduser", "procps"] if variant else ["procps"])
+    return stand_in

@@ -1,4 +1,4 @@
-"""The node stand-in, in the official image's layout, with npm, yarn and corepack."""
+"""The node stand-in, in the official image's layout, with npm, and up to 24 yarn and corepack."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import re
 import tarfile
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
@@ -93,16 +94,17 @@ def _unpack(root: RootBuilder, tarball: Path, directory: str) -> None:
                 root.data(f"{directory}/{relative}", file.read(), member.mode & 0o755 | 0o644)
 
 
-def _finish(root: RootBuilder, packages: Sequence[DebianPackage]) -> None:
-    top = next(package.root for package in packages if package.name == "nodejs")
-    _add_builtins(root, packages)
-    for name, version in (("npm", "10.9.2"), ("corepack", "0.32.0")):
-        _add_modules(root, top, name)
-        if f"{_MODULES}/{name}/package.json" not in root:
-            # Debian's nodejs has neither, and Debian's npm needs 400 packages.
-            tarball = _from_registry(name, version)
-            if tarball is not None:
-                _unpack(root, tarball, f"{_MODULES}/{name}")
+def _add_bundled(root: RootBuilder, top: Path, name: str, version: str) -> None:
+    _add_modules(root, top, name)
+    if f"{_MODULES}/{name}/package.json" not in root:
+        # Debian's nodejs has neither npm nor corepack, and Debian's npm needs 400 packages.
+        tarball = _from_registry(name, version)
+        if tarball is not None:
+            _unpack(root, tarball, f"{_MODULES}/{name}")
+
+
+def _add_yarn_and_corepack(root: RootBuilder, top: Path) -> None:
+    _add_bundled(root, top, "corepack", "0.32.0")
     if f"{_MODULES}/corepack/dist/lib/corepack.cjs" in root:
         root.text(f"{_MODULES}/corepack/dist/corepack.js", _COREPACK % "", 0o755)
         for name in _MANAGERS:
@@ -119,6 +121,14 @@ def _finish(root: RootBuilder, packages: Sequence[DebianPackage]) -> None:
         standalone = f"/opt/yarn-v{_YARN}/bin/{name}"
         via_corepack = f"../lib/node_modules/corepack/dist/{name}.js"
         root.symlink(f"usr/local/bin/{name}", via_corepack if tarball is None else standalone)
+
+
+def _finish(root: RootBuilder, packages: Sequence[DebianPackage], *, has_yarn: bool) -> None:
+    top = next(package.root for package in packages if package.name == "nodejs")
+    _add_builtins(root, packages)
+    _add_bundled(root, top, "npm", "10.9.2")
+    if has_yarn:
+        _add_yarn_and_corepack(root, top)
     for name in ("npm", "npx"):
         root.symlink(f"usr/local/bin/{name}", f"../lib/node_modules/npm/bin/{name}-cli.js")
     root.symlink("usr/local/bin/nodejs", "node")
@@ -143,12 +153,12 @@ def build_node(variant: str = "") -> StandIn:
         accounts=(("node", 1000, "/home/node", "/bin/bash"),),
         left_out=r"/usr/include/|/usr/lib/node_modules/|/usr/bin/(npm|npx|corepack|nodejs)\Z",
         main="/usr/local/bin/node",
-        extras=("curl",),  # used by health checks
+        installed=("adduser",),
         moved={"/usr/bin/node": "/usr/local/bin/node"},
-        finish=_finish,
+        finish=partial(_finish, has_yarn=variant.startswith("24.")),
     )
-    if not variant:
-        recipe = replace(recipe, base="buildpack")
-    if variant == "alpine":
+    if "alpine" in variant:
         recipe = on_alpine(recipe, ("node", 1000, "/home/node", "/bin/sh"))
+    elif "slim" not in variant:
+        recipe = replace(recipe, base="buildpack")
     return build_from_recipe(recipe)

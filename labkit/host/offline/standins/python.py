@@ -153,15 +153,15 @@ def build_python(variant: str = "") -> StandIn:
         # official image lacks it. Bytecode is regenerated anyway. Headers are kept, but the static
         # library is large and rarely needed.
         left_out=r".*/EXTERNALLY-MANAGED|.*/__pycache__/|/usr/share/(applications|pixmaps)/"
-        r"|.*\.a\Z|/usr/src/",
+        r"|.*\.a\Z|/usr/src/|/usr/bin/(pygettext|.*-linux-gnu-)",
         main=f"/usr/local/bin/python{minor}",
-        # For TLS, health checks and building C extensions, and modules that Debian splits off.
+        # For TLS and for building C extensions, and modules that Debian splits off.
         extras=(
             "ca-certificates",
-            "curl",
             f"libpython{minor}-dev",
             *(("python3-distutils",) if _has_distutils(minor) else ()),
         ),
+        installed=("adduser",),
         moved={
             f"/usr/bin/python{minor}": f"/usr/local/bin/python{minor}",
             f"/usr/lib/python{minor}/": f"/usr/local/lib/python{minor}/",

@@ -30,7 +30,7 @@ from labkit.host.offline.standins.accounts import ALPINE, Account, add_accounts
 from labkit.host.offline.standins.alpine import build_alpine
 from labkit.host.offline.standins.buildpack import build_buildpack
 from labkit.host.offline.standins.common import StandIn
-from labkit.host.offline.standins.debian import build_debian
+from labkit.host.offline.standins.debian import add_installed, build_debian
 from labkit.host.offline.standins.debian_config import add_debian_accounts
 
 __all__ = ["Recipe", "add_packages", "build_from_recipe", "on_alpine", "script"]
@@ -74,6 +74,8 @@ class Recipe:
     """The main program, without which the build fails."""
     extras: tuple[str, ...] = ()
     """Optional packages that the official image also has."""
+    installed: tuple[str, ...] = ()
+    """Tools that the official image adds to the `debian` base, to be taken from the host."""
     moved: Mapping[str, str] = field(default_factory=dict)
     """Paths of Debian's packages, mapped to those of the official image. Directories end in `/`."""
     finish: Callable[[RootBuilder, Sequence[DebianPackage]], None] = field(
@@ -137,6 +139,8 @@ def build_from_recipe(recipe: Recipe) -> StandIn:
             add_debian_accounts(root, recipe.accounts)
         else:
             add_accounts(root, ALPINE, recipe.accounts)
+    if recipe.installed and recipe.base == "debian":
+        add_installed(root, recipe.installed, base_paths)
     add_packages(recipe, root, packages, base_paths)
     recipe.finish(root, packages)
     versions = {package.name: _upstream(package.version) for package in packages}

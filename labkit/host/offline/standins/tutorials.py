@@ -29,6 +29,7 @@ def build_perl() -> StandIn:
             "the real Perl",
             {"Env": [PATH], "Cmd": ["perl", "-de0"]},
             ('CMD ["perl" "-de0"]',),
+            installed=("adduser", "procps"),
             finish=_patch_bpi,
         )
     )
@@ -73,6 +74,7 @@ def build_toolbox() -> StandIn:
             ('CMD ["bash"]',),
             main="/usr/bin/dig",
             extras=("iputils-ping", "netcat-openbsd", "tcpdump", "wget"),
+            installed=("procps",),
             finish=finish,
         )
     )

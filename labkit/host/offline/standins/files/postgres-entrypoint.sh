@@ -25,9 +25,9 @@ old_data=/var/lib/postgresql/data
 if [ "$1" = postgres ] && [ "$PGDATA" = "/var/lib/postgresql/$PG_MAJOR/docker" ] &&
     [ ! -s "$PGDATA/PG_VERSION" ] &&
     { [ -s "$old_data/PG_VERSION" ] || grep -q " $old_data " /proc/self/mountinfo; }; then
-    echo >&2 "warning: this stand-in uses $old_data, which the official image refuses from version"
-    echo >&2 "18 on: mount the volume at /var/lib/postgresql, or use postgres:17"
-    export PGDATA="$old_data"
+    echo >&2 "Error: from version 18 on, the image refuses a mount or a database at $old_data."
+    echo >&2 "       Mount a new volume at /var/lib/postgresql, or use postgres:17."
+    exit 1
 fi
 
 if [ "$1" = postgres ] && [ "$(id -u)" = 0 ]; then

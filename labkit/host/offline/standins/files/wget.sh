@@ -1,6 +1,7 @@
 #!/bin/sh
 # Part of labkit's stand-in images: Debian's busybox crashes when wget is given a limit (-T), which
-# health checks do. Here timeout(1) keeps it.
+# health checks do. Here this script keeps it. As with the official one, it limits each wait for the
+# server, and neither the whole download nor the lookup of the name.
 left=$# limit=
 while [ "$left" -gt 0 ]; do
     word=$1 left=$((left - 1))
@@ -12,8 +13,34 @@ while [ "$left" -gt 0 ]; do
     *) set -- "$@" "$word" ;;
     esac
 done
-${limit:+timeout "$limit"} /bin/busybox wget "$@"
-status=$?
-# The timeout of coreutils exits with 124, and that of busybox with 143.
-case $status in 124 | 143) echo "wget: download timed out" >&2; exit 1 ;; esac
-exit $status
+[ "${limit:-0}" != 0 ] || exec /bin/busybox wget "$@"
+case "$limit" in *[!0-9]*) echo "wget: invalid number '$limit'" >&2; exit 1 ;; esac
+
+is_resolving() {
+    for inode in $(ls -l "/proc/$pid/fd" | sed -n 's/.*socket:\[\(.*\)]/\1/p'); do
+        grep -q " $inode " /proc/net/udp /proc/net/udp6 && return
+    done
+    return 1
+}
+
+# The pipe carries wget's PID, and later its exit status.
+exec 3>&1 4>&2
+{
+    /bin/sh -c 'echo $$; exec /bin/busybox wget "$@" >&3 2>&4 3>&- 4>&-' wget "$@"
+    echo $?
+} 2>/dev/null | {
+    read -r pid
+    ticks=0 before=
+    until read -r -t 0.25 status; do
+        # This counts the bytes read. Where the kernel lacks it, the whole download is limited.
+        read -r progress <"/proc/$pid/io"
+        if [ "$progress" != "${before:=$progress}" ] || is_resolving; then ticks=0; fi
+        ticks=$((ticks + 1)) before=$progress
+        if [ $ticks -ge $((4 * limit)) ]; then
+            kill "$pid"
+            echo "wget: download timed out" >&4
+            exit 1
+        fi
+    done
+    exit "$status"
+} 2>/dev/null
