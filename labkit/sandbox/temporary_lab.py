@@ -62,6 +62,13 @@ class TemporaryLab:
         self._finalizer = weakref.finalize(self, _request_deletion, watcher)
         self._finalizer.atexit = waits_at_exit
 
+    def copy_settings(self, own: LabPaths) -> None:
+        """Give the lab the mirrors, certificates and other daemon settings of the user's own."""
+        if os.path.isdir(own.home / "etc"):
+            shutil.copytree(
+                own.home / "etc", self.paths.home / "etc", ignore_dangling_symlinks=True
+            )
+
     def close(self) -> None:
         """Delete the lab, and wait until it is gone."""
         self._finalizer()

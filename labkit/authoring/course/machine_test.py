@@ -7,7 +7,6 @@ environment and the current directory. This process therefore moves both into a 
 from __future__ import annotations
 
 import os
-import shutil
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
@@ -202,7 +201,7 @@ def select_items(course: Course, names: Sequence[str]) -> list[Item]:
 @contextmanager
 def _inside_temporary_lab() -> Iterator[TemporaryLab]:
     """Make a new lab this process's own. It has the user's mirrors, proxies and certificates."""
-    settings, original = LabPaths.from_environment().own.home / "etc", dict(os.environ)
+    own, original = LabPaths.from_environment().own, dict(os.environ)
     with closing(TemporaryLab()) as lab, chdir(lab.directory):
         environment = lab_environment(lab.paths)
         for name in _USERS_VARIABLES:
@@ -213,8 +212,7 @@ def _inside_temporary_lab() -> Iterator[TemporaryLab]:
         try:
             os.environ.clear()
             os.environ.update(environment)
-            if os.path.isdir(settings):
-                shutil.copytree(settings, lab.paths.home / "etc", ignore_dangling_symlinks=True)
+            lab.copy_settings(own)
             yield lab
         finally:
             os.environ.clear()

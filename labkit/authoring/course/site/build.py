@@ -6,17 +6,19 @@ import json
 import shlex
 import tempfile
 import time
-from collections.abc import Callable, Container, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Container, Iterator, Sequence
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 from labkit.authoring.course.publish import write_preview
 from labkit.authoring.course.site.course_pages import CoursePages
 from labkit.authoring.course.site.home import home_page
+from labkit.authoring.course.site.images import fetch_with_login, link_downloads
 from labkit.authoring.course.site.pages import HOME, Menu, Pages
 from labkit.authoring.course.site.recorder import record_notebook
-from labkit.authoring.course.site.run import keep_run
+from labkit.authoring.course.site.run import Run, keep_run
 from labkit.base.errors import CommandError, Conflict, LabkitError
+from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 from labkit.base.text_files import read_settings
 from labkit.base.written_files import WrittenFiles, content_hash
@@ -25,6 +27,7 @@ from labkit.coursefiles.course_directory import SOURCE
 from labkit.coursefiles.notebook_file import read_document
 from labkit.kubeapi.programs import installed_programs
 from labkit.outline.index import Chapter, chapters_of, lesson_of
+from labkit.sandbox.temporary_lab import TemporaryLab
 
 __all__ = ["SiteBuild", "build_course_site", "site_build"]
 
@@ -41,6 +44,7 @@ class SiteBuild:
         self._say = say
         self._copy = write_preview(course, scratch / "course").folder
         self.course = load_course(self._copy / SOURCE)
+        self._image_cache = scratch / "image-cache"
         self.runs = runs
         self.pages = Pages(scratch / "pages")
         self.problems: list[str] = []
@@ -55,19 +59,33 @@ class SiteBuild:
                     f"{chapter.notebook.stem}: not run; it needs `labkit tools install kubernetes`"
                 )
             else:
-                self.run(chapter.notebook)
+                parts = lesson_of(chapter).parts
+                self.run(chapter.notebook, [name for part in parts for name in part.pulls])
 
-    def run(self, notebook: Path) -> None:
-        """Run a notebook, and keep its run."""
+    def run(self, notebook: Path, images: Sequence[str] = ()) -> None:
+        """Run a notebook that needs these images, and keep its run."""
         started = time.monotonic()
         try:
-            run = record_notebook(read_document(notebook), self._copy / "notebooks")
+            run = self._record(notebook, images)
         except LabkitError as error:
             self.problems.append(f"cannot run {notebook.name}: {error}")
             self._say(f"{notebook.stem}: failed; the reason follows at the end")
             return
         keep_run(run, notebook, self.runs)
         self._say(f"{notebook.stem}: ran in {time.monotonic() - started:.0f} s")
+
+    def _record(self, notebook: Path, images: Sequence[str]) -> Run:
+        """Run a notebook in a new lab, which has the images that this build has downloaded."""
+        folder = self._copy / "notebooks"
+        with closing(TemporaryLab()) as lab:
+            lab.paths.prepare()
+            lab.copy_settings(LabPaths.from_environment().own)
+            link_downloads(self._image_cache, lab.paths.image_cache)
+            try:
+                fetch_with_login(lab.paths, images, folder)
+                return record_notebook(read_document(notebook), folder, lab)
+            finally:
+                link_downloads(lab.paths.image_cache, self._image_cache)
 
     def write(self, title: str, menu: Menu, out: Path) -> None:
         """Convert the pages, and bring `out` up to date. Raises Conflict for a user's file."""

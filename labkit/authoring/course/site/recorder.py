@@ -20,7 +20,7 @@ from labkit.base.cell_phase import DISPLAY_PREFIX
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
 from labkit.coursefiles.markup import source_of
-from labkit.sandbox.temporary_lab import temporary_lab
+from labkit.sandbox.temporary_lab import TemporaryLab
 
 __all__ = ["WIDGET", "record_notebook", "without_colours"]
 
@@ -41,25 +41,26 @@ def without_colours(text: str) -> str:
     return re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", text)
 
 
-def record_notebook(document: Mapping[str, Any], folder: Path) -> Run:
-    """Run a notebook in `folder`, in a lab of its own. Raises CommandError if a cell fails."""
-    with temporary_lab() as environment:
-        # The chapter must not run on an engine or a cluster that the author has selected.
-        environment.pop("KUBECONFIG", None)
-        environment.pop("DOCKER_CONTEXT", None)
-        environment["DOCKER_CONFIG"] = str(Path(environment["LABKIT_HOME"]).with_name("docker"))
-        chapter = "\n".join(map(source_of, document["cells"]))
-        mask = MachineMask(chapter, [folder.parents[1], Path(environment["LABKIT_HOME"]).parent])
-        try:
-            kernel = Kernel(folder, environment)
-        except RuntimeError as error:  # jupyter_client's report of a kernel that died or is silent
-            raise CommandError(f"its Jupyter kernel did not start: {error}") from None
-        with closing(kernel):
-            recorder = _Recorder(kernel)
-            for cell in document["cells"]:
-                if cell["cell_type"] == "code":
-                    recorder.record_cell(cell)
-            recorder.finish()
+def record_notebook(document: Mapping[str, Any], folder: Path, lab: TemporaryLab) -> Run:
+    """Run a notebook in `folder` and in `lab`. Raises CommandError if a cell fails."""
+    # The chapter must not run on an engine or a cluster that the author has selected.
+    environment = dict(lab.environment)
+    environment.pop("KUBECONFIG", None)
+    environment.pop("DOCKER_CONTEXT", None)
+    environment["DOCKER_CONFIG"] = str(lab.directory / "docker")
+    environment["LABKIT_PREFETCH"] = "off"  # it would pull the next chapter's without the login
+    chapter = "\n".join(map(source_of, document["cells"]))
+    mask = MachineMask(chapter, [folder.parents[1], lab.directory])
+    try:
+        kernel = Kernel(folder, environment)
+    except RuntimeError as error:  # jupyter_client's report of a kernel that died or is silent
+        raise CommandError(f"its Jupyter kernel did not start: {error}") from None
+    with closing(kernel):
+        recorder = _Recorder(kernel)
+        for cell in document["cells"]:
+            if cell["cell_type"] == "code":
+                recorder.record_cell(cell)
+        recorder.finish()
     return mask.run(recorder.run)
 
 
