@@ -45,7 +45,7 @@ IS_CONFINED := $(PYTHON) -B -c 'import sys; from labkit.base.uml_installation im
 
 .DEFAULT_GOAL := help
 .PHONY: coverage setup test-online test-readme test-rootless test-rootless-uml dist site screenshots test-platforms packages-platforms
-.PHONY: test-long-tier test-every-part test-in-one-run
+.PHONY: online-images test-long-tier test-every-part test-in-one-run
 .PHONY: help lab test test-long test-full test-release test-all diff-docker test-unit test-host test-browser test-vm sim check format bench lock packages packages-test packages-long packages-browser packages-vm packages-kernel modules kernel kernel-wheel clean
 
 help: # list the main targets, whose comments start with two number signs
@@ -130,7 +130,10 @@ test: packages-test $(VENV)/.dev ## a few minutes: most unit tests, and each mai
 	echo 'every lesson (make test-release), the real Docker and other platforms (make test-every-part). See docs/testing.md.'; \
 	exit $$status
 
-test-long-tier: packages-long $(VENV)/.dev # what CI runs after the quick tier, apart from the browser
+online-images: packages-long $(VENV)/.dev # as root: build the mock Docker Hub's images now, and not during a test
+	$(ONLINE) true
+
+test-long-tier: online-images # what CI runs after the quick tier, apart from the browser
 	$(PARALLEL) --cache-clear --tier long -m "not online" --ignore=tests/browser $(RETRY)
 	$(ONLINE) sh -c '$(PARALLEL) --cache-clear --tier long -m online tests/notebooks $(RETRY)'
 

@@ -39,9 +39,13 @@ jobs:
     with:
       selection: release
 
+  docker-hub:
+    needs: files
+    uses: ./.github/workflows/docker-hub.yml
+
   publish:
     if: github.event_name == 'push'
-    needs: parts
+    needs: [parts, docker-hub]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

@@ -1,14 +1,16 @@
-"""Imitations of the official images: their published configuration on this machine's programs.
+"""Imitations of the official images: their published configuration on the closest programs.
 
-The files are those of a stand-in, without its label, its settings for the lab's package index and
-the tools that the official image lacks. An official root file system replaces them if one is given.
-Nor do they forgive a missing range of user IDs, as the stand-ins' apt and Redis do.
+Where Debian or conda-forge has the locked major version, `build-layer` builds the image from their
+packages. The others have the files of a stand-in, without its label and its settings for the lab's
+package index. An official root file system replaces either if one is given.
 Images with a package manager trust the mock's keys, as the official ones trust the public CAs.
 """
 
 import gzip
 import io
 import re
+import subprocess
+import sys
 import tarfile
 import tomllib
 from functools import partial
@@ -17,6 +19,7 @@ from pathlib import Path
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from labkit.base.image_reference import parse
+from labkit.coursefiles.image_lock import LOCK_NAME, read_lock
 from labkit.dockerapi.digests import digest_of
 from labkit.host.image.platforms import architecture
 from labkit.host.image.tar.writer import TarWriter
@@ -24,22 +27,35 @@ from labkit.host.offline.catalog import Catalog
 from labkit.host.offline.standins.common import PATH
 from tests.online.cache import APK_KEY_NAME
 
-HERE = Path(__file__).parent
+HERE = Path(__file__).resolve().parent
+ROOT = HERE.parents[1]
+LOCK = ROOT / "notebooks" / LOCK_NAME
 PUBLISHED = tomllib.loads((HERE / "published.toml").read_text())
 OCI = "application/vnd.oci.image."
 CREATED = "2026-01-01T00:00:00Z"
 CA_FILE = "etc/ssl/certs/ca-certificates.crt"
+CA_BUNDLES = r".*/(ca-certificates\.crt|cacert\.pem)"
 LAB_SETTINGS = r"run/labkit|etc/xdg/pip/pip.conf|etc/uv/uv.toml|.*(etc/|/\.)(npmrc|yarnrc.yml)"
-NOT_IN_DEBIAN = r"usr/s?bin/(curl|wget|ps|top|free|ip|ss|ping|nc|nslookup|busybox)"
-APT_SETTINGS = "etc/apt/apt.conf.d/90labkit"
-ONLY_IN_THE_LAB = rb"(?m)^(APT::Sandbox|Acquire::http|//).*\n"
 APT_SOURCES = b"""Types: deb
 URIs: http://deb.debian.org/debian
 Suites: trixie
 Components: main
 Trusted: yes
 """
-RECIPE = [(HERE / name).read_bytes() for name in ("images.py", "apk.sh", "redis.sh")]
+BUILD_LAYER = HERE / "build-layer"
+STAND_IN_FILES = ROOT / "labkit/host/offline/standins/files"
+RECIPE = [(HERE / name).read_bytes() for name in ("images.py", "apk.sh")]
+DEBIAN = "debian:latest"
+FROM_PACKAGES = {
+    DEBIAN: 1,
+    "nginx:latest": 2,
+    "node:slim": 1,
+    "postgres:17": 1,
+    "python:slim": 2,
+    "redis:7": 1,
+    "redis:latest": 1,
+}
+"""The images of `build-layer`, and how many numbers of a version make up the major version."""
 
 
 def tar_of(files):
@@ -77,51 +93,79 @@ def _store_layer(cache, layer, compressed=None):
     return [digest_of(layer), {"mediaType": OCI + "layer.v1.tar+gzip", **blob}]
 
 
-def _imitate_layer(cache, root, has_curl):
-    paths, files, removed = root.paths(), {}, LAB_SETTINGS
-    if "bin/busybox" not in paths and not has_curl:
-        removed += "|" + NOT_IN_DEBIAN
-    if "etc/apt/sources.list.d/debian.sources" in paths:
-        files["etc/apt/sources.list.d/debian.sources"] = APT_SOURCES
-        files[CA_FILE] = cache.authority.certificate
-    if APT_SETTINGS in paths:
-        files[APT_SETTINGS] = re.sub(ONLY_IN_THE_LAB, b"", root.read(APT_SETTINGS))
-    if "usr/bin/redis-sentinel" in paths:
-        files["usr/local/bin/docker-entrypoint.sh"] = (HERE / "redis.sh").read_bytes()
+def _imitate_layer(cache, root):
+    paths, files = root.paths(), {}
     if "sbin/apk" in paths:
         files["sbin/apk"] = (HERE / "apk.sh").read_bytes()
         files["etc/apk/repositories"] = b"http://dl-cdn.alpinelinux.org/alpine/v3.24/main\n"
-    if "bin/nc" in paths:  # the official nc reports a refused connection only with -vv
-        silence = b'\ncase "$*" in *-vv*) ;; *) exec 2>/dev/null ;; esac\n'
-        files["bin/nc"] = root.read("bin/nc").replace(b"\n", silence, 1)
-    if "usr/local/bin/npm" in paths:  # Node.js has its CAs compiled in
-        files["root/.npmrc"] = f"cafile=/{CA_FILE}\n".encode()
-    for path in paths:
-        if path.endswith((CA_FILE, "certifi/cacert.pem")):
-            files[path] = cache.authority.certificate
     buffer = io.BytesIO()
     root.write(TarWriter(buffer.write))
-    return _store_layer(cache, _edit_layer(buffer.getvalue(), files, removed))
+    return _store_layer(cache, _edit_layer(buffer.getvalue(), files, LAB_SETTINGS))
 
 
 def _imitate(cache, name):
-    stand_in = Catalog().resolve(parse(name)).stand_in()
     layers = []
-    for ancestor in stand_in.chain():
-        has_curl = name.startswith("nginx:") and ancestor is stand_in
-        build = partial(_imitate_layer, cache, ancestor.root, has_curl)
+    for ancestor in Catalog().resolve(parse(name)).stand_in().chain():
+        build = partial(_imitate_layer, cache, ancestor.root)
         layers.append(cache.memoize([RECIPE, ancestor.root.content()], build))
-    env = [entry for entry in stand_in.defaults["Env"] if entry.startswith(("PATH=", "LANG="))]
-    return layers, env
+    return layers
+
+
+def major_version(name, version):
+    """Return the part of a version in which an image of FROM_PACKAGES agrees with the lock."""
+    return ".".join(version.split(".")[: FROM_PACKAGES[name]])
+
+
+def _run_build_layer(cache, name, base=None):
+    """Return the digest of a tar archive with the layer of `name`, which lies on that of `base`."""
+    program, version = name.partition(":")[0], major_version(name, read_lock(LOCK)[name].version)
+
+    def build():
+        print(f"Building {program} {version} for the mock Docker Hub.", file=sys.stderr)
+        given = cache.path(base).read_bytes() if base else b""
+        process = subprocess.run(
+            [BUILD_LAYER, program, version], input=given, capture_output=True, check=False
+        )
+        assert process.returncode == 0, process.stderr.decode(errors="replace")[-4000:]
+        return cache.put(process.stdout)["digest"]
+
+    sources = [BUILD_LAYER, *HERE.glob(f"{program}.sh"), *STAND_IN_FILES.glob(f"{program}*")]
+    contents = sorted(path.read_bytes() for path in sources)
+    return cache.memoize([contents, program, version, base], build)
+
+
+def _point_at_mock(cache, digest):
+    """Store a layer of `build-layer` in which the package managers use the mock's servers."""
+    layer, files = cache.path(digest).read_bytes(), {}
+    with tarfile.open(fileobj=io.BytesIO(layer)) as archive:
+        paths = [name.removeprefix("./") for name in archive.getnames()]
+    for path in paths:
+        if re.fullmatch(CA_BUNDLES, path):
+            files[path] = cache.authority.certificate
+    if "etc/apt/sources.list" in paths:
+        files["etc/apt/sources.list.d/debian.sources"] = APT_SOURCES
+    if "usr/local/bin/npm" in paths:  # Node.js has its CAs compiled in
+        files["root/.npmrc"] = b"cafile=/usr/local/ssl/cacert.pem\n"
+    return _store_layer(cache, _edit_layer(layer, files, "etc/apt/sources.list"))
+
+
+def _from_packages(cache, name):
+    archives = [_run_build_layer(cache, DEBIAN)]
+    if name != DEBIAN:
+        archives.append(_run_build_layer(cache, name, base=archives[0]))
+    return [
+        cache.memoize([RECIPE, digest], partial(_point_at_mock, cache, digest))
+        for digest in archives
+    ]
 
 
 def _from_official(cache, name, compressed):
     layer = gzip.decompress(compressed)
     if not name.startswith("alpine:"):
-        return [_store_layer(cache, layer, compressed)], [PATH]
+        return [_store_layer(cache, layer, compressed)]
     key = cache.apk_key.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
     files = {CA_FILE: cache.authority.certificate, f"etc/apk/keys/{APK_KEY_NAME}": key}
-    return [_store_layer(cache, _edit_layer(layer, files, LAB_SETTINGS))], [PATH]
+    return [_store_layer(cache, _edit_layer(layer, files, LAB_SETTINGS))]
 
 
 def _store_manifest(cache, platform, config, layers, comment):
@@ -158,10 +202,15 @@ def build_image(cache, name, rootfs_directory=None):
     if rootfs_directory and rootfs.exists():
         data = rootfs.read_bytes()
         build = partial(_from_official, cache, name, data)
-        layers, env = cache.memoize([RECIPE, digest_of(data)], build)
+        layers = cache.memoize([RECIPE, digest_of(data)], build)
+    elif name in FROM_PACKAGES:
+        layers = _from_packages(cache, name)
     else:
-        layers, env = cache.memoize([RECIPE, name], partial(_imitate, cache, name))
-    config = {**PUBLISHED[name], "Env": env + PUBLISHED[name].get("Env", [])}
+        layers = cache.memoize([RECIPE, name], partial(_imitate, cache, name))
+    env = PUBLISHED[name].get("Env", [])
+    if not any(entry.startswith("PATH=") for entry in env):
+        env = [PATH, *env]
+    config = {**PUBLISHED[name], "Env": env}
     manifests = []
     for machine in ("amd64", "arm64", "s390x"):
         own_layers = layers

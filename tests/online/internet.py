@@ -27,12 +27,10 @@ from labkit.daemon.http.certificates import Subject
 from labkit.daemon.http.tls import tls_context
 from tests.online.cache import Cache
 from tests.online.control import SOCKET_VARIABLE
-from tests.online.images import PUBLISHED, build_image
+from tests.online.images import LOCK, PUBLISHED, ROOT, build_image
 from tests.online.packages import DEBIAN, build_packages, debian_archive
 from tests.online.servers import HOSTS, SERVER_ADDRESS, DNSHandler, Hub, WebServer
 
-ROOT = Path(__file__).resolve().parents[2]
-LOCK = ROOT / "notebooks" / LOCK_NAME
 GATEWAY, MACHINE_ADDRESS = "192.0.2.1", "192.0.2.2"
 NETWORK_SETTINGS = re.compile(
     r"(?i)(pip|uv|npm|ssl)_.*|.*_proxy|.*_CA_BUNDLE|LABKIT_(OFFLINE|REGISTRY_MIRRORS)|DOCKER_HOST"

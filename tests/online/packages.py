@@ -23,23 +23,24 @@ from pathlib import Path
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import padding
 
+from labkit.coursefiles.image_lock import read_lock
 from labkit.host.image.platforms import architecture
 from labkit.host.offline.package_index.node import NodeIndex
 from labkit.host.offline.standins.apk_packages import pack
-from labkit.host.offline.standins.python import python_packages
 from labkit.toolbox.samples import SAMPLES
 from tests.online.cache import APK_KEY_NAME
-from tests.online.images import tar_of
+from tests.online.images import LOCK, major_version, tar_of
 
 PYPI, PYPI_FILES = "pypi.org", "files.pythonhosted.org"
 ALPINE, DEBIAN, NPM = "dl-cdn.alpinelinux.org", "deb.debian.org", "registry.npmjs.org"
 HOSTS = (PYPI, PYPI_FILES, ALPINE, DEBIAN, NPM)
 ALPINE_BRANCHES = [f"v3.{minor}" for minor in range(20, 30)]
+PYTHON = "python:slim"
 NPM_LOCK = SAMPLES / "bookings/package-lock.json"
 
 
 def _pypi(_cache):
-    version = python_packages()[0].removeprefix("python").removesuffix("-minimal")
+    version = major_version(PYTHON, read_lock(LOCK)[PYTHON].version)
     files = {}
     with tempfile.TemporaryDirectory() as directory:
         pip = [sys.executable, "-m", "pip", "download", "--quiet", "--only-binary=:all:"]
@@ -162,7 +163,7 @@ def _store(cache, build):
 def build_packages(cache, images):
     """Store the packages that `images` can install, and return each file's digest by URL."""
     builders = [_npm]
-    if "python:slim" in images:
+    if PYTHON in images:
         builders.append(_pypi)
     if "node:slim" in images:
         builders.append(_locked_npm)
@@ -170,6 +171,11 @@ def build_packages(cache, images):
         builders.append(_alpine)
     digests = {}
     for build in builders:
-        inputs = [Path(__file__).read_bytes(), NPM_LOCK.read_bytes(), build.__name__]
+        inputs = [
+            Path(__file__).read_bytes(),
+            NPM_LOCK.read_bytes(),
+            LOCK.read_bytes(),
+            build.__name__,
+        ]
         digests |= cache.memoize(inputs, partial(_store, cache, build))
     return digests

@@ -104,6 +104,7 @@ DOCUMENTED = "notebooks/test_documented_commands.py"
 UPGRADE = "notebooks/test_upgrade.py"
 # What guards a mark: each variant in a lab, each variant in the grader, and the recorded answers.
 VARIANTS = "wire/test_incidents.py wire/test_lazy_repairs.py"
+VARIANTS_ONLINE = f"{BEHIND_MOCK_HUB} {pytest('wire/test_incidents.py')}"
 VARIANT_MARKS = "notebooks/test_incident_levels.py"
 ANSWERS = "notebooks/test_exercise_answers.py"
 NOT_WIRE = f"{DRILLS} {PROJECT} {OWN_KERNEL} {VARIANTS}"
@@ -129,6 +130,9 @@ RELEASE = [
     Part("recorded", pytest(RECORDED)),
     *shards(4, Part("upgrade", pytest(UPGRADE), unread=PROSE + OTHER_TESTS)),
     *shards(3, Part("variants", pytest(VARIANTS), unread=NOT_FOR_LABS)),
+    *shards(2, Part("variants-online", VARIANTS_ONLINE, unread=NOT_FOR_LABS)),
+    Part("milestones", course("--downloads", "milestone"), unread=PROSE + OTHER_TESTS),
+    Part("milestones-online", course("--online", "milestone"), unread=PROSE + OTHER_TESTS),
     *shards(4, Part("variant-marks", pytest(VARIANT_MARKS), unread=PROSE + OTHER_TESTS)),
     *shards(2, Part("answers", pytest(ANSWERS), unread=PROSE + OTHER_TESTS)),
 ]
@@ -144,7 +148,7 @@ PARTS = [
     Part("dist", "make dist", programs=(), unread=()),
     Part("hub", pytest(HUB, workers=0), programs=("hub",), targets=("packages-browser",)),
     *shards(2, Part("real-tools", pytest(REAL_TOOLS), programs=REAL_PROGRAMS)),
-    *shards(5, Part("rootless", course("--online", "chapter rehearsal milestone"))),
+    *shards(5, Part("rootless", course("--online", "chapter rehearsal"))),
     *shards(
         2,
         Part("rootless-offline", course("--downloads", "chapter:03 solution drill:in_a_terminal")),

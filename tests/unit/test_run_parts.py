@@ -81,6 +81,20 @@ def test_the_release_workflow_runs_every_variant_and_every_recorded_answer():
     }
 
 
+def test_a_release_runs_everything_behind_the_mock_hub_and_on_stand_ins():
+    for lesson in LESSONS:
+        assert {SETTINGS[name].images for name in settings_of(lesson)} == {"hub", "stand-ins"}
+    for subject in ("tests/wire/test_incidents.py", "milestone"):
+        commands = [part.command for part in RELEASE if subject in shlex.split(part.command)]
+        assert {"online" in command for command in commands} == {True, False}, subject
+
+
+def test_a_release_waits_for_the_course_on_the_real_docker_hub():
+    jobs = yaml.safe_load((WORKFLOWS / "release.yml").read_text())["jobs"]
+    assert "docker-hub" in jobs["publish"]["needs"]
+    assert "--internet" in (ROOT / jobs["docker-hub"]["uses"]).read_text()
+
+
 @pytest.mark.parametrize(("status", "state", "runs"), [(0, "passed", 2), (1, "FAILED", 4)])
 def test_a_part_runs_again_after_a_failure_or_a_change_of_its_inputs(tmp_path, status, state, runs):
     part = Part("sample", f"sh -c 'echo >>{tmp_path}/runs; exit {status}'", programs=())

@@ -33,6 +33,8 @@ from labkit.practice.drills.model import Goal
 from labkit.practice.drills.runner import Runner
 from labkit.progress.review import cards
 from labkit.progress.store import TOPICS
+from tests.online.control import is_behind_mock
+from tests.rootless.course import assert_no_stand_ins
 from tests.support.seed import SEED
 
 from .conftest import Lab, private_lab
@@ -54,12 +56,14 @@ TIERS = {"loopback-bind": pytest.mark.long, "volume-name": pytest.mark.long}
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
-    with private_lab(LABKIT_OFFLINE="images") as lab:
+    with private_lab() as lab:
         assert labkit(lab, Path("/"), "docker pull -q busybox").returncode == 0
         probe = labkit(lab, Path("/"), "docker run --rm --network none busybox chown 1999 /tmp")
         if probe.returncode:
             pytest.skip("the lab has no range of user IDs, which the shop's user needs")
         yield lab
+        if is_behind_mock():
+            assert_no_stand_ins(lab.paths)
 
 
 @pytest.fixture(autouse=True)
