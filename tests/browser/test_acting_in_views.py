@@ -75,7 +75,7 @@ def test_raft_is_broken_in_the_view_and_each_step_is_judged_once(browser, lab):
         predict(learner, "The leader of three", "in a higher term")
         power.click()
         see_in_lesson(learner, "as you predicted")
-        dock.get_by_text("$ labkit chaos kill leader").wait_for()
+        dock.locator(".lka-command", has_text="$ labkit chaos kill leader").wait_for()
         dock.get_by_text("Its heartbeats have stopped").wait_for()  # the election, slowed down
         dock.locator(".lkv-say", has_text="won term").wait_for()  # and the present again
         assert_fits(learner, "raft-leader-off")

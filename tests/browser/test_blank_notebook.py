@@ -53,6 +53,7 @@ def test_raft_opens_on_the_last_election_until_the_next_fault(notebook):
         page.run_all()
         view = page.page.locator(".lkr")
         sentence = view.locator(".lkv-say")
+        sentence.scroll_into_view_if_needed()
         view.get_by_text("2 of 6").wait_for()  # it plays by itself
         buttons = view.locator("button:visible").all_inner_texts()
         replay = ["◀ Back", "Pause", "Next ▶", "Go to now"]

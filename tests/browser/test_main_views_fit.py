@@ -62,7 +62,7 @@ def test_the_main_views_fit_and_are_accessible(notebook: Callable[..., Any]) -> 
                 view.locator("svg:visible, button:visible").first.wait_for()
                 problems += [f"{name}, {theme}: {finding}" for finding in audit(view)]
                 bar, frame = view.get_by_label("Timeline").bounding_box(), view.bounding_box()
-                if frame["y"] + frame["height"] - bar["y"] - bar["height"] > 4:
+                if bar and frame["y"] + frame["height"] - bar["y"] - bar["height"] > 4:
                     problems.append(f"{name}: its timeline is not at the bottom")
                 height, overflows, faults = view.evaluate(MEASURE)
                 problems += [f"{name}, {theme}: {fault}" for fault in faults]

@@ -26,7 +26,7 @@ class Operator(Learner):
         self.pictures = 0
 
     def expect(self, in_view, in_notebook=""):
-        self.view.get_by_text(in_view).first.wait_for(timeout=40_000)
+        self.view.get_by_text(in_view).locator("visible=true").first.wait_for(timeout=40_000)
         if in_notebook:
             self.page.locator(".jp-Notebook").get_by_text(in_notebook).first.wait_for(
                 timeout=40_000

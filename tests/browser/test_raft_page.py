@@ -135,7 +135,8 @@ def test_the_live_view_is_readable_on_half_a_laptop_screen(notebook: Callable[..
         assert dock.evaluate(
             "d => [d.scrollWidth - d.clientWidth, d.scrollHeight - d.clientHeight]"
         ) == [0, 0]
-        dock.get_by_label("Picture").press("End")  # it may open on an election
+        # It may open on an election. A real key would make the dock the current tab.
+        dock.get_by_label("Picture").dispatch_event("keydown", {"key": "End"})
         # An idle swarm is not redrawn, and a failure ends the rest.
         dock.get_by_text("No server has changed for a while").wait_for()
         picture = dock.locator("svg").first.inner_html()

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.browser.views import show_details
+from tests.browser.views import show_details, show_more
 
 QUOTES = """%docker run -d --name quotes busybox \\
     sh -c 'i=0; while :; do i=$((i+1)); echo quote $i; sleep 0.3; done'"""
@@ -219,7 +219,7 @@ def test_the_events_view_and_the_stats_chart_are_live(notebook: Callable[..., An
     view.locator("g[role=button][aria-label*='story: die']").first.focus()
     page.page.keyboard.press("Enter")
     assert "exit code 137" in view.locator(".lkv-say").inner_text()
-    view.locator("summary").click()
+    show_more(view)
     assert "destroy" in view.locator("table").inner_text()
     page.shoot(".lke", "events.png")
     assert page.problems == []

@@ -16,7 +16,7 @@ const describeEvent = (row) =>
 function dot(row, x, y, { selected, select }) {
   const choose = () => select(keyOf(row));
   const ink = row.colour === "#0072B2" ? "#fff" : "#111";
-  return s(
+  const button = s(
     "g",
     {
       role: "button",
@@ -33,12 +33,11 @@ function dot(row, x, y, { selected, select }) {
     },
     s("title", {}, describeEvent(row)),
     s("circle", { cx: x, cy: y, r: 8, fill: row.colour }),
-    s(
-      "text",
-      { x, y: y + 3.5, "text-anchor": "middle", "font-size": 10.5, "font-weight": 650, style: `fill:${ink}` },
-      row.action.slice(0, 1),
-    ),
   );
+  // The letter is no part of the button's name.
+  const style = `fill:${ink};pointer-events:none`;
+  const look = { "text-anchor": "middle", "font-size": 10.5, "font-weight": 650, style, "aria-hidden": "true" };
+  return [button, s("text", { x, y: y + 3.5, ...look }, row.action.slice(0, 1))];
 }
 
 function lanes(state, selection) {

@@ -29,7 +29,7 @@ export class NamespaceMap {
     this.plumbing.checked = Boolean(model.get("state").scene?.shows_plumbing);
     this.pictures = h(
       "select",
-      { "aria-label": "Picture", onchange: () => this.choosePicture() },
+      { "aria-label": "What to draw", onchange: () => this.choosePicture() },
       h("option", { value: "walls" }, "Walls of one process"),
       h("option", { value: "map" }, "Map of the host"),
     );

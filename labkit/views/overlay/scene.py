@@ -279,7 +279,7 @@ def marker(step: Mapping[str, Any], *, is_wrapped: bool, has_arrow: bool = True)
         shapes.rect(-15, -9, 8, 18, fill=NET, radius=2)
     shapes.rect(-5 if is_wrapped else -half, -9, 34, 18, fill=WORK, radius=4)
     if step["lost"]:
-        shapes.text(half + 5, 6, "✗ lost", size=15, classes="b", fill=BAD)
+        shapes.text(half + 5, 6, "✗ lost", size=15, classes="b")
     elif has_arrow:
         sign = -1 if step["way"] == "back" else 1
         shapes.raw(

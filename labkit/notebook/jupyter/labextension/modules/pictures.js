@@ -31,7 +31,8 @@ function frozenCopy(view) {
     if (element.style?.opacity === "0") twin.style.opacity = "1"; // it is about to fade in
     if (element.scrollTop) for (const child of twin.children) child.style.translate = `0 ${-element.scrollTop}px`;
   });
-  for (const folded of copy.querySelectorAll("details:not([open]) > :not(summary)")) folded.remove();
+  const unseen = "details:not([open]) > :not(summary), .lkv:not(.lkv-open) .lkv-more";
+  for (const folded of copy.querySelectorAll(unseen)) folded.remove();
   return copy;
 }
 
