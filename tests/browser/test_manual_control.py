@@ -87,10 +87,10 @@ def test_the_learner_makes_each_move_in_the_view(browser):
 
         learner.run("control churn")
         learner.expect("s left")
-        learner.expect("all ready 0 % of the day")
+        learner.expect(re.compile("all Pods ready 0 % of the time$"))
         learner.act("Switch the controllers on")
-        results = learner.view.get_by_text(re.compile(r"all ready \d+ % of the day"))
-        assert results.nth(1).text_content() != "all ready 0 % of the day"
+        results = learner.view.get_by_text(re.compile(r"all Pods ready \d+ % of the time$"))
+        assert results.nth(1).text_content() != "all Pods ready 0 % of the time"
         learner.expect("wants 3, counts 3, 3 ready", "within milliseconds")
 
         learner.select("%kubectl delete pods -l app=shop")

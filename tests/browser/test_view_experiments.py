@@ -107,7 +107,7 @@ def test_the_root_moves_walls_appear_and_a_guest_shares_what_is_chosen(browser, 
         learner.look("walls-pid", 'called unshare("pid")')
         expect(learner.view.locator(".lk-changed")).to_contain_text("1: labkit-box")
         learner.run_through("pivot_root(tree)")
-        learner.look("walls-pivot", "no path leads")
+        learner.look("walls-pivot", "at the top of its own mounts")
         learner.run_through("ip link")
         learner.look("walls-net", 'called unshare("net")')
         learner.start_part(3)

@@ -76,7 +76,8 @@ def judge_bind(view: View, pod: Json, node: str) -> Judgement:
         return Judgement(False, f"The cluster has no node {node}.")
     if rejecting := results[node]["filter"]:
         reasons = ", ".join(results[node]["reasons"]).replace("node(s)", "it")
-        return Judgement(False, f"The scheduler's filter {rejecting} rejects {node}: {reasons}.")
+        why = f"The scheduler's filter {rejecting} rejects {node}: {reasons}."
+        return Judgement(False, f"{node} cannot take it, so choose another node. {why}")
     return Judgement(True, f"{node} passes all of the scheduler's filters.")
 
 

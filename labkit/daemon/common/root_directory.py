@@ -16,7 +16,7 @@ def describe_root(pid: int, host_pid: int) -> JsonDict | None:
     """Return the first `names` in a process's root directory and its `place`, if it can be read.
 
     The place is `host` for the host's own root, `below` for a directory that the host has too, as
-    after chroot, and `apart` for one that no path of the host leads to, as after pivot_root.
+    after chroot, and `apart` for the top of other mounts than the host's, as after pivot_root.
     """
     root, host_root = f"/proc/{pid}/root", f"/proc/{host_pid}/root"
     try:

@@ -170,7 +170,9 @@ export class Actions {
   #showCommand({ command = "", output = "", status = 0 }, isRunning) {
     this.root.classList.toggle("lka-running", isRunning);
     const note = isRunning ? "running…" : status ? `exit code ${status}` : "";
-    this.command.replaceChildren(...(command ? [h("code", { title: command }, `$ ${command}`), note] : []));
+    this.command.replaceChildren(
+      ...(command ? ["Your last action:", h("code", { title: command }, `$ ${command}`), note] : []),
+    );
     this.output.textContent = `$ ${command}\n${output}`;
     this.output.hidden = !output;
   }

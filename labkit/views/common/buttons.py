@@ -13,8 +13,7 @@ from labkit.views.common.svg import Shapes
 __all__ = ["icon_button", "text_button"]
 
 _ICONS = {
-    "cross": "M-4 -4l8 8m0 -8l-8 8",
-    "plus": "M-5 0h10M0 -5v10",
+    "bin": "M-5.5 -3.5h11M-2 -3.5v-2h4v2M-4 -3.5l.7 9h6.6l.7 -9",
     "power": "M0 -6v5m3 -3.6a4.6 4.6 0 1 1 -6 0",
     "scissors": "M-3 2.5L4 -6M3 2.5L-4 -6M-2 4.5a2.2 2.2 0 1 0 0 .1M6.4 4.5a2.2 2.2 0 1 0 0 .1",
 }

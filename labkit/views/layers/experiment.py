@@ -213,6 +213,10 @@ class _Column:
             note = f"{size_of(original['bytes'])} · covered"
             middle = self._middles[original["layer"]]
             self._card(shapes, middle, original["bytes"], (self._name, note), diagram.PLAIN)
+            if is_own and entry["layer"]:
+                below = middle - self._card_height(original["bytes"]) / 2
+                above = self._middles[holder] + self._card_height(entry["bytes"]) / 2
+                diagram.arrow(shapes, (x, below), (x, above + 3), colour=diagram.WORK, weight=2.4)
         version = Shapes() if is_own else shapes
         self._version(version, is_own=is_own)
         yield "file", shapes
@@ -235,11 +239,14 @@ class _Column:
             self._card(shapes, middle, 0, ("✕ whiteout", "0B"), diagram.BAD)
         shapes.raw("</g>")
 
+    def _card_height(self, size: int) -> float:
+        return _CARD_H + extra_height(size, self._layers)
+
     def _card(
         self, shapes: Shapes, middle: float, size: int, lines: tuple[str, str], colour: str
     ) -> None:
         """Draw a card whose height grows with `size`. A grey one is covered by another version."""
-        height = _CARD_H + extra_height(size, self._layers)
+        height = self._card_height(size)
         top, x = middle - height / 2, self.width / 2
         shapes.rect(0, top, self.width, height, fill="var(--back)")
         is_covered = colour == diagram.PLAIN

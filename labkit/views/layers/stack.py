@@ -129,7 +129,7 @@ def _band(
     shapes.text(10, y + 20, f"Layer {layer['number']} · {role}", size=13.5, classes="b")
     shapes.text(10, y + 38, layer["size"], size=13.5, classes="b")
     is_code, left = layer["kind"] == "image", 20 + 9 * len(layer["size"])
-    if is_code or width >= WIDTH:
+    if width >= WIDTH:  # a narrow drawing has room only for a stub of it
         instruction = fit(instruction, right - left, mono=is_code)
         shapes.text(left, y + 38, instruction, classes="m s" if is_code else "s")
 

@@ -17,7 +17,7 @@ _CONTENT_SENTENCES = {
 }
 _ROOT_SENTENCES = {
     "below": "{} has another root directory: one of the host’s directories. No wall was built.",
-    "apart": "{} has another root directory, and no path leads from there to the host’s files.",
+    "apart": "{} has another root directory, at the top of its own mounts.",
     "host": "{} has the host’s root directory again, and so it can reach all of the host’s files.",
 }
 _SAME_STEP_S = 2.0

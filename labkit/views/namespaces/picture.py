@@ -44,7 +44,7 @@ __all__ = ["describe", "draw", "picture", "plans", "scene"]
 _ROOT_PLACES = {
     "host": "the host’s",
     "below": "one of the host’s directories",
-    "apart": "apart from the host’s files",
+    "apart": "the top of its own mounts",
 }
 
 # -- text ---------------------------------------------------------------------------------------
@@ -183,7 +183,7 @@ def plans(
         by_key[key] = [
             {
                 "id": group["id"],
-                "title": f"The walls around {group['name']}",
+                "title": f"The walls around the {group['kind']} {group['name']}",
                 "say": describe_walls(group),
                 **draw_walls(
                     state, group, groups, pool, size, has_guest_slot=has_guest_slot

@@ -23,7 +23,7 @@ __all__ = ["ROOT_KEY", "WORDS", "describe_walls", "draw_walls", "room_key"]
 ROOT_KEY = "root directory"
 _SIDES = {"uts": (-1, -1), "pid": (-1, 1), "net": (1, -1), "mnt": (1, 1)}
 """Where the types with visible contents are: left or right, and up or down."""
-_ROOF = ("ipc", "cgroup", "user")
+_ROOF = {"ipc": "messages", "cgroup": "tree", "user": "IDs"}
 _HEIGHT, _HEIGHT_MAX, _WIDTH_MIN = 390, 520, 590
 _CHOICES_H, _CHOICE_W, _ROOT_H, _CARD_H = 40, 150, 58, 72
 _WALL, _RADIUS, _EDGE = 9, 31, 4
@@ -100,7 +100,7 @@ def _choices(
         yield f"show {group['id']}", tab, _EDGE + number * pitch, _EDGE
         if group is guest:
             button = Shapes()
-            icon_button(button, 0, 0, REMOVAL, "cross", "Remove guest, to choose again")
+            icon_button(button, 0, 0, REMOVAL, "bin", "Remove guest, to choose again")
             yield REMOVAL, button, _EDGE + (number + 1) * pitch - 24, _EDGE + 14
     if has_guest_slot:
         slot = Shapes()
@@ -173,8 +173,9 @@ class _Room:
         wall.text(-side * 14, label_y, kind, classes="m b" if is_own else "m s", anchor=anchor)
         yield f"wall {kind}", wall, wall_x, y
         if is_own:
-            title = f"Also {tile['with'][0]}’s" if tile["with"] else f"Own {WORDS[kind]}"
-            lines = contents_of(self._state, kind, self._group, [])
+            title, lines = f"Own {WORDS[kind]}", contents_of(self._state, kind, self._group, [])
+            if tile["with"]:
+                title, lines = "Shared with", [tile["with"][0], *lines[:2]]
             colour = diagram.NET if tile["with"] else diagram.WORK
             card = _card(title, lines, colour, (self._inner_w, _CARD_H))
             yield room_key(kind, tile["inode"]), card, inner_x, y
@@ -183,7 +184,8 @@ class _Room:
         tile, wall, length = self._tiles[kind], Shapes(), (2 * self._half + _WALL) / len(_ROOF)
         is_own = tile["state"] != "host"
         _wall(wall, (-length / 2 + 2, -_WALL - 2, length - 4, _WALL), is_built=is_own)
-        wall.text(0, -_WALL - 8, kind, classes="m b" if is_own else "m s", anchor="middle")
+        label = f"{kind}: {_ROOF[kind]}"
+        wall.text(0, -_WALL - 8, label, classes="b" if is_own else "s", anchor="middle")
         key = room_key(kind, tile["inode"]) if is_own else f"wall {kind}"
         yield key, wall, self._x + (number - 1) * length, self._top + 2
 
@@ -201,16 +203,19 @@ class _Room:
             diagram.arrow(way, (own_x - width / 2, y), (host_x + width / 2 + 2, y), dashed=True)
             way.text(self._x, y - 10, "lies within", anchor="middle")
         elif not is_hosts:
-            way.text(self._x, y - 10, "no path", anchor="middle")
-            way.text(self._x, y + 12, "✕", size=18, classes="b", anchor="middle")
+            left, floor_y = self._x - self._half - _WALL / 2, self._bottom + 1
+            right = self._x - 22
+            _wall(way, (left, floor_y, right - left, _WALL), is_built=True)
+            _wall(way, (right - _WALL, floor_y, _WALL, self._height - floor_y - 2), is_built=True)
         yield "way", way, 0, 0
         size = (width, _ROOT_H)
         title = "Its root directory: the host’s" if is_hosts else "Host’s root directory"
-        card = _card(title, root_lines(host_root, width), diagram.DATA if is_hosts else "", size)
+        card = _card(title, root_lines(host_root, width), diagram.PLAIN if is_hosts else "", size)
         yield ROOT_KEY if is_hosts else "host root", card, host_x, y
         if not is_hosts:
-            title = "a directory of the host" if root["place"] == "below" else "apart from the host"
-            card = _card(f"Its root: {title}", root_lines(root, width), diagram.DATA, size)
+            is_below = root["place"] == "below"
+            title = "Its root: a directory of the host" if is_below else "Own root directory"
+            card = _card(title, root_lines(root, width), diagram.WORK, size)
             yield ROOT_KEY, card, own_x, y
 
 

@@ -142,7 +142,7 @@ def verdict_card(verdict: str, width: float) -> Shapes:
 
 def scores_card(days: Sequence[Day], width: float) -> Shapes:
     """Draw the learner's last busy day above the controllers'."""
-    shapes, left, right = Shapes(), 128, 250
+    shapes, left, right = Shapes(), 128, 316
     for number, player in enumerate(("You", "The controllers")):
         day = next((day for day in reversed(days) if day.player == player), None)
         y, bar = 17 + 22 * number, max(20, width - left - right)
@@ -152,12 +152,9 @@ def scores_card(days: Sequence[Day], width: float) -> Shapes:
         if day:
             colour = diagram.CONTROL if day.is_manual else diagram.WORK
             shapes.rect(left, y - 11, bar * day.percent / 100, 13, fill=colour, radius=4)
-            text = f"all ready {day.percent} % of the day"
-            if day.is_running:
-                text = (
-                    f"all ready {day.percent} % so far, {day.start + DAY_S - day.until:.0f} s left"
-                )
-        shapes.text(left + bar + 10, y, text, size=13, classes="b" if day else "s")
+            text = f"all Pods ready {day.percent} % of the time"
+            text += f" · {day.start + DAY_S - day.until:.0f} s left" if day.is_running else ""
+        shapes.text(left + bar + 10, y, text, size=13, classes="" if day else "s")
     return shapes
 
 

@@ -176,7 +176,7 @@ class Layout:
             self._place(pod["uid"], shapes, x, y)
             if moment.is_manual and not self._is_small:
                 button = Shapes()
-                icon_button(button, 0, 0, f"delete {pod['uid']}", "cross", "Delete this Pod")
+                icon_button(button, 0, 0, f"delete {pod['uid']}", "bin", "Delete this Pod")
                 self._place(f"delete {pod['uid']}", button, x + width - 11, y + 10)
             bottom = max(bottom, y + height + _GAP - 2)
         return bottom

@@ -272,12 +272,16 @@ def inner_title(journey: Mapping[str, Any], station: JsonDict) -> str:
 
 
 def marker(step: Mapping[str, Any], *, is_wrapped: bool, has_arrow: bool = True) -> Shapes:
-    """Draw the packet in miniature, in the colours of the large one."""
-    shapes, half = Shapes(), 32 if is_wrapped else 18
+    """Draw the packet as an envelope, in the colours of the large one."""
+    shapes, half = Shapes(), 27 if is_wrapped else 14
     if is_wrapped:
-        shapes.rect(-half, -12, 2 * half, 24, fill=CONTROL, radius=5)
-        shapes.rect(-15, -9, 8, 18, fill=NET, radius=2)
-    shapes.rect(-5 if is_wrapped else -half, -9, 34, 18, fill=WORK, radius=4)
+        shapes.rect(-half, -12, 2 * half, 24, fill=CONTROL, radius=3)
+        shapes.rect(-20, -9, 8, 18, fill=NET, radius=2)
+    left = -5 if is_wrapped else -half
+    shapes.rect(left, -9, 28, 18, fill=BAD if step["lost"] else WORK, radius=2)
+    shapes.raw(
+        f'<path d="M{left + 2} -7l12 9l12 -9" fill="none" stroke="#fff" stroke-width="1.6"/>'
+    )
     if step["lost"]:
         shapes.text(half + 5, 6, "✗ lost", size=15, classes="b")
     elif has_arrow:

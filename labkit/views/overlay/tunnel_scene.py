@@ -37,11 +37,16 @@ def tunnel_scene(path: TunnelPath, journey: Journey, width: float, height: float
         return [Placed(key, pool.add(shapes), x, y) for key, shapes, x, y in parts]
 
     ground, pieces = placed(tunnel.ground()), placed(tunnel.pieces(journey["stations"]))
-    # The trail is all that the capture has seen, so that no step looks like the packet's end.
+    # A faint trail is all that the capture has seen, so that no step looks like the packet's end.
     reached = max((step["at"] for step in journey["steps"]), default=0)
     steps = []
     for step in journey["steps"]:
-        trail = Placed("trail", pool.add(tunnel.trail(reached)), 0, 0)
+        trail = Placed(
+            "trail",
+            pool.add(tunnel.trail(reached, step["at"] if step["way"] == "there" else reached)),
+            0,
+            0,
+        )
         packet = packet_parts(journey, step, width, tunnel.height + 6, pool)
         steps.append([*ground, trail, *pieces, *placed(tunnel.position(step)), *packet])
     box = f"0 0 {width} {tunnel.height + below:g}"
@@ -127,33 +132,41 @@ class _Tunnel:
         title = f"VTEP {fit_name(end['device'], 72)} · {state}"
         shapes.text(8, -7, fit(title, width - 20), size=12.5, classes="b")
         entry = f"default entry: to {station['destinations']}"
-        shapes.text(8, 16, fit(entry if default_hosts(end) else "✕ no default entry", width - 30))
+        shapes.text(8, 16, fit(entry if default_hosts(end) else "✕ no default entry", 186))
         return shapes
 
     def _buttons(self, end: JsonDict) -> Shapes:
         shapes, node, right = Shapes(), end["node"], self._node_w - 26
-        verb = "off" if end["is_up"] else "on"
-        icon_button(
-            shapes, right, self._vtep_y - 13, piece_control(node, 0), "power", f"Switch {verb}"
-        )
+        power, cable, entry = (piece_control(node, number) for number in range(3))
+        cable_x = 10 + _CONTAINER_W / 2
         cable_y = (self._bridge_y + _BOX_H / 2 + self._vtep_y - _VTEP_H / 2) / 2
-        icon, title = ("scissors", "Detach") if end["is_attached"] else ("plus", "Attach")
-        icon_button(shapes, 10 + _CONTAINER_W / 2, cable_y, piece_control(node, 1), icon, title)
-        icon, verb = ("cross", "Delete") if default_hosts(end) else ("plus", "Add")
-        title = f"{verb} the default entry"
-        icon_button(shapes, right, self._vtep_y + 13, piece_control(node, 2), icon, title)
+        # What breaks a piece has an icon, and what mends it says so.
+        if end["is_up"]:
+            icon_button(shapes, right, self._vtep_y, power, "power", "Switch the VTEP off")
+        else:
+            text_button(shapes, right - 76, self._vtep_y + 10, power, "Switch on")
+        if end["is_attached"]:
+            icon_button(shapes, cable_x, cable_y, cable, "scissors", "Detach the VTEP")
+        else:
+            text_button(shapes, cable_x - 32, cable_y, cable, "Attach")
+        if default_hosts(end):
+            icon_button(shapes, 202, self._vtep_y + 11, entry, "bin", "Delete the default entry")
+        else:
+            text_button(shapes, 150, self._vtep_y + 10, entry, "Add it")
         if end is self._path.near:
             x = 10 + min(len(end["containers"]), _CONTAINERS_MAX) * (_CONTAINER_W + 8)
             label = f"Ping {self._path.receiver}" if len(end["containers"]) == 1 else "Ping"
             text_button(shapes, x, self._container_y, PING, fit(label, self._node_w - x - 30))
         return shapes
 
-    def trail(self, reached: int) -> Shapes:
-        shapes, points = Shapes(), "L".join(f"{x:g} {y:g}" for x, y in self._spots[: reached + 1])
-        shapes.raw(
-            f'<path d="M{points}" fill="none" stroke="{diagram.WORK}" stroke-opacity=".6" '
-            'stroke-width="9" stroke-linejoin="round"/>'
-        )
+    def trail(self, reached: int, passed: int) -> Shapes:
+        shapes = Shapes()
+        for last, opacity in ((reached, 0.15), (passed, 0.55)):
+            points = "L".join(f"{x:g} {y:g}" for x, y in self._spots[: last + 1])
+            shapes.raw(
+                f'<path d="M{points}" fill="none" stroke="{diagram.WORK}" stroke-width="9" '
+                f'stroke-opacity="{opacity}" stroke-linejoin="round"/>'
+            )
         return shapes
 
     def position(self, step: JsonDict) -> Iterator[Part]:

@@ -114,7 +114,8 @@ class PacketsView {
     if (!this.isOverlay) return `${owner}, ${name}: ${now.say}`;
     if (this.step !== route.start) return now.say;
     if (route.lost) return `✕ Lost. ${route.outcome}`;
-    return [now.say, state.note, route.has_caveat || state.change ? route.outcome : ""].filter(Boolean).join(" ");
+    if (state.change) return `${route.outcome} At this step: ${now.say}`;
+    return [now.say, state.note, route.has_caveat ? route.outcome : ""].filter(Boolean).join(" ");
   }
 
   // Updates only the elements that change between steps.

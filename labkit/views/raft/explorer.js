@@ -19,8 +19,6 @@ import { ScenarioChoice } from "./scenarios.js";
 import { codeGroups } from "./source.js";
 
 const RESTING = "No server has changed for a while. Point at the view to watch the messages.";
-const LIVE_KEY =
-  "Blue arrows are the leader’s heartbeats. A follower’s ring is the time left until its election timeout.";
 const COLOUR_KEY = { leader: "leader", candidate: "candidate", follower: "follower", down: "failed" };
 const LAMPORT_INTERVAL_MS = 80;
 
@@ -237,7 +235,7 @@ export class Explorer {
     const isLive = isPresent && !state.error && !state.is_recording;
     frame.showHead({ title: `Raft: ${title}`, error: state.error, isLive });
     if (step) frame.say(step.say);
-    else if (isPresent) frame.say(state.change?.say || `${trace.summary(at)} ${leader ? LIVE_KEY : ""}`);
+    else if (isPresent) frame.say(state.change?.say || trace.summary(at));
     else frame.say(`${this.isLive && !trace.replay ? "" : trace.caption(at)} ${this.controls.caption}`.trim());
   }
 

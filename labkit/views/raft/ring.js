@@ -7,6 +7,10 @@ import { describeServer, serverMarkup, serverRadius } from "./server.js";
 
 const POWER = "M0 -6v5m3 -3.6a4.6 4.6 0 1 1 -6 0";
 const SCISSORS = "M-3 2.5L4 -6M3 2.5L-4 -6M-2 4.5a2.2 2.2 0 1 0 0 .1M6.4 4.5a2.2 2.2 0 1 0 0 .1";
+const KEY =
+  '<path d="M16 12L3 19V5z" fill="#2b8fd0"/><text x="24" y="16" font-size="12" class="s">heartbeat</text>' +
+  '<circle cx="9" cy="33" r="6" fill="none" stroke="var(--fg)" stroke-width="3" stroke-dasharray="28 99"/>' +
+  '<text x="24" y="37" font-size="12" class="s">time until a timeout</text>';
 const BUTTON_LOOK = 'fill="var(--back)" stroke="var(--focus)" stroke-width="1.5"';
 
 export class Ring {
@@ -20,7 +24,9 @@ export class Ring {
     this.flights = s("g", { class: "fly" });
     this.element = emptyPicture(`0 0 ${this.width} ${RING_HEIGHT}`, "Servers");
     this.buttons = s("g");
-    this.element.append(this.links, this.servers, this.flights, this.buttons);
+    this.key = s("g", { class: "lkr-key" });
+    this.key.innerHTML = KEY;
+    this.element.append(this.key, this.links, this.servers, this.flights, this.buttons);
   }
 
   resize(width, height) {

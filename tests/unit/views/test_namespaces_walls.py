@@ -49,7 +49,8 @@ def test_a_box_has_a_wall_only_where_it_has_its_own_namespace() -> None:
 
 def test_a_namespace_of_two_containers_names_the_other() -> None:
     picture = drawn(namespaces_state(namespaces_example()), "sidecar")
-    assert (picture["room:net"][0], picture["room:pid"][0]) == ("Also web’s", "Own processes")
+    assert picture["room:net"][:2] == ["Shared with", "web"]
+    assert picture["room:pid"][0] == "Own processes"
 
 
 @pytest.mark.parametrize(
@@ -57,7 +58,7 @@ def test_a_namespace_of_two_containers_names_the_other() -> None:
     [
         ("host", "boot srv", []),
         ("below", "bin <b>", ["lies within"]),
-        ("apart", "bin <b>", ["no path", "✕"]),
+        ("apart", "bin <b>", []),
     ],
 )
 def test_the_root_directory_shows_its_way_to_the_hosts(
