@@ -138,7 +138,7 @@ def test_the_live_view_is_readable_on_half_a_laptop_screen(notebook: Callable[..
         # It may open on an election. A real key would make the dock the current tab.
         dock.get_by_label("Picture").dispatch_event("keydown", {"key": "End"})
         # An idle swarm is not redrawn, and a failure ends the rest.
-        dock.get_by_text("No server has changed for a while").wait_for()
+        dock.get_by_text("to watch the messages again").wait_for()
         picture = dock.locator("svg").first.inner_html()
         page.page.wait_for_timeout(1000)
         assert dock.locator("svg").first.inner_html() == picture

@@ -177,12 +177,12 @@ def test_a_ping_shows_how_far_the_tunnel_leads_so_far(browser, course):
         learner.look("tunnel-whole", "The request reached bob")
         table = learner.page.locator(".lk-scroll", has_text="LENGTH").first
         assert table.evaluate("node => node.scrollWidth - node.clientWidth") == 0
-        learner.act("Switch tunnel0 off: worker-2", is_asked=True)
+        learner.act("Switch off tunnel0: worker-2", is_asked=True)
         learner.look("tunnel-broken", "A command on worker-2 has switched tunnel0 off")
         learner.act("Ping bob")
         learner.see_output("on worker-2, still encapsulated")
         learner.look("tunnel-lost", "last seen at eth0 on worker-2")
-        learner.act("Switch tunnel0 on")
+        learner.act("Switch on tunnel0")
         learner.see_output("The tunnel works again")
         learner.act("Ping bob")
         learner.look("tunnel-mended", "The request reached bob")

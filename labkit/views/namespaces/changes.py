@@ -71,7 +71,7 @@ def _root_change(before: Mapping[str, Group], after: Mapping[str, Group]) -> Jso
     places = {group["name"]: group["root"]["place"] for group in before.values() if group["root"]}
     for group in after.values():
         place = group["root"] and group["root"]["place"]
-        if group["kind"] == "box" and place and places.get(group["name"], place) != place:
+        if group["kind"] == "box" and place and places.get(group["name"], "host") != place:
             is_new = group["id"] not in before or before[group["id"]]["main"] != group["main"]
             if place != "host" or not is_new:
                 say = _ROOT_SENTENCES[place].format(f"The box {group['name']}")

@@ -81,8 +81,8 @@ def _pieces(end: JsonDict, peer: JsonDict) -> Iterator[_Piece]:
     link = ["ip", "link", "set", device]
     yield _Piece(
         end["is_up"],
-        _Switch(f"Switch {device} off", f"switched {device} off", [*link, "down"]),
-        _Switch(f"Switch {device} on", f"switched {device} on", [*link, "up"]),
+        _Switch(f"Switch off {device}", f"switched {device} off", [*link, "down"]),
+        _Switch(f"Switch on {device}", f"switched {device} on", [*link, "up"]),
     )
     yield _Piece(
         end["is_attached"],

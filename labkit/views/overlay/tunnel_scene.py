@@ -152,7 +152,7 @@ class _Tunnel:
         if default_hosts(end):
             icon_button(shapes, 202, self._vtep_y + 11, entry, "bin", "Delete the default entry")
         else:
-            text_button(shapes, 150, self._vtep_y + 10, entry, "Add it")
+            text_button(shapes, 150, self._vtep_y + 10, entry, "Add")
         if end is self._path.near:
             x = 10 + min(len(end["containers"]), _CONTAINERS_MAX) * (_CONTAINER_W + 8)
             label = f"Ping {self._path.receiver}" if len(end["containers"]) == 1 else "Ping"

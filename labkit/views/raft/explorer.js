@@ -18,7 +18,7 @@ import { Ring } from "./ring.js";
 import { ScenarioChoice } from "./scenarios.js";
 import { codeGroups } from "./source.js";
 
-const RESTING = "No server has changed for a while. Point at the view to watch the messages.";
+const RESTING = "Point at the view to watch the messages again.";
 const COLOUR_KEY = { leader: "leader", candidate: "candidate", follower: "follower", down: "failed" };
 const LAMPORT_INTERVAL_MS = 80;
 
@@ -177,7 +177,8 @@ export class Explorer {
 
   showResting() {
     this.ring.clearFlights();
-    if (!this.state.error && !this.state.change?.say) this.frame.say(RESTING);
+    const news = this.state.change?.say || this.trace.summary(this.trace.last);
+    if (!this.state.error) this.frame.say(`${news} ${RESTING}`);
   }
 
   // The pictures are drawn for the pane's size, so that their text stays legible in a narrow one.
