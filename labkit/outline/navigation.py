@@ -195,7 +195,7 @@ class Navigation:
         order = route.chapters if number in route.chapters else tuple(self.chapters)
         for later in order[order.index(number) + 1 :]:
             if later in route.chapters and later in self.chapters:
-                part = f"part {route.parts[later][0]} of " if route.skips(later, 1) else ""
+                part = f"part {route.parts[later][0]} of chapter " if route.skips(later, 1) else ""
                 return f"Continue with {part}{self.link(later)}"
         if self._way_on:  # the course panel changes the route for this fragment
             target = f"../start.md#route={quote(self._way_on.name)}"

@@ -71,6 +71,7 @@ def test_raft_is_broken_in_the_view_and_each_step_is_judged_once(browser, lab):
         predict(learner, "The leader of three", "in a higher term")
         leader.locator(".lkr-off").click()
         see_in_lesson(learner, "as you predicted")
+        learner.page.locator(".lk-in-view").get_by_text("Done in the view.").wait_for()
         dock.get_by_text("$ labkit chaos kill leader").wait_for()
         dock.locator(".lk-change", has_text="won term").wait_for()
         assert_fits(learner, "raft-leader-off")

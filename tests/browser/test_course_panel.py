@@ -256,4 +256,4 @@ def test_a_chapter_first_opens_where_the_route_enters_it(course, browser):
         student.panel.get_by_role("button", name="Workshop", pressed=True).wait_for()
         student.open_file("notebooks/12-swarm.ipynb")
         student.wait_for_notebook("notebooks/12-swarm.ipynb")
-        student.page.locator(".jp-Cell.jp-mod-active", has_text='learn("12.2")').wait_for()
+        student.page.locator(".jp-Cell.jp-mod-active", has_text="2. Self-healing").wait_for()

@@ -179,5 +179,9 @@ def test_a_why_question_and_a_repair_appear_only_after_their_evidence(notebook, 
     assert steps[-1].id in page.evaluate(blurred)
     page.evaluate(f"source => {SOURCE} = source", deciding.source)
     page.keyboard.press("Control+Enter")
+    page.locator(".jp-mod-active").get_by_text("You skipped").first.wait_for(timeout=120_000)
+    assert steps[-1].id in page.evaluate(blurred)
+    page.wait_for_function(f"{CONTENT}.activeCell.model.executionState !== 'running'")
+    page.keyboard.press("Control+Enter")
     page.wait_for_function(f"!{blurred}.length", timeout=120_000)
     assert opened.problems == []

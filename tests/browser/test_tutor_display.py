@@ -36,6 +36,8 @@ def test_a_question_is_visible_and_a_solution_leaves_the_answer_alone(notebook, 
     page.page.evaluate(RUN, [1, ""])
     page.page.get_by_role("radio").first.check()
     answer = task.shown.replace(BLANK, "%docker create --name prepared alpine")
+    page.page.evaluate(RUN, [2, answer])
+    page.page.get_by_text("You skipped").first.wait_for()  # that is no attempt yet
     for _ in range(3):
         assert page.page.evaluate(RUN, [2, answer]) == answer
     page.page.get_by_text("observed: not set").wait_for()

@@ -45,7 +45,7 @@ _KEPT_CHARACTERS = 32_000_000
 _REDRAW_EVERY_S = 0.1
 _FOREGROUND_NOTICE_DELAY_S = 2.0
 _STOP_BUTTON = (
-    "<button class='jp-mod-styled jp-mod-warn' "
+    "<button class='lkp-button' "
     "data-commandlinker-command='notebook:interrupt-kernel'>Stop the container</button>"
 )
 _LONGEST_VARIABLE = 100_000  # Linux limits a variable to 128 KiB

@@ -21,14 +21,18 @@ export function foldStep(cell) {
   }
   const comment = model.sharedModel.source.match(/^# (.+)/)?.[1];
   const button = element("button.lkp-button", { click: unfold }, "Show code");
-  const label = comment ? text("span", comment) : text("small", "Shift+Enter here does it for you.");
+  const label = comment ? text("span", comment) : text("small", "Do it in the view, or press Shift+Enter here.");
   const line = text("div.lk-step-in-view", label, button);
   // Enter is also JupyterLab's shortcut for editing the cell.
   button.addEventListener("keydown", (event) => event.key === "Enter" && !event.shiftKey && event.stopPropagation());
   inputArea.node.append(line);
   cell.addClass("lk-in-view");
   node.addEventListener("keydown", (event) => event.key === "Enter" && !event.shiftKey && unfold());
-  model.stateChanged.connect(() => model.executionState === "running" && !takenInView.has(cell) && unfold(), cell);
+  model.stateChanged.connect(() => {
+    if (model.executionState !== "running") return;
+    if (takenInView.has(cell)) label.replaceWith(text("small", "Done in the view."));
+    else unfold();
+  }, cell);
 }
 
 /** @param {HTMLElement} node has the views: the notebook itself, or its dock */
