@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 __all__ = ["ROUTES"]
 
 _START_TIMEOUT_S = 4
+_VXLAN_PORT = 4789
 
 
 def _hosts(call: Call[Lab]) -> dict[str, Captures]:
@@ -94,14 +95,18 @@ async def _start(
     """Start a capture that knows the users' tunnels. Nothing in a packet says that it is VXLAN."""
     devices = await custom_tables(lab)
     ends = _describe_ends(lab, devices)
-    capture = await host.start(body, everywhere, lab.cables, [table["port"] for table in devices])
+    ports = [table["port"] for table in devices]
+    # With a port, the capture listens on the bridges, also of a tunnel that is still to be built.
+    if any(body.get("target") in end["containers"].values() for end in ends):
+        ports = ports or [_VXLAN_PORT]
+    capture = await host.start(body, everywhere, lab.cables, ports)
     capture.tunnel_ends = ends
     return capture
 
 
 def _describe_ends(lab: Lab, devices: Sequence[JsonDict]) -> list[JsonDict]:
     """Return the tunnels' ends. `node` is a host name, and `context` its name in commands."""
-    ends = tunnel_ends(lab, devices)
+    ends = tunnel_ends(lab, devices, with_unbuilt=True)
     return [end | {"node": host_name(end["node"]), "context": end["node"]} for end in ends]
 
 
