@@ -39,7 +39,7 @@ def faults(lab, name):
 
 def predict(learner, question, choice):
     learner.select(question)
-    learner.page.locator(".jp-mod-active .lk-question label").get_by_text(choice).first.click()
+    learner.page.locator(".jp-mod-active .lk-question label", has_text=choice).first.click()
     learner.page.locator(".jp-mod-active").get_by_text("Saved.").wait_for()
 
 

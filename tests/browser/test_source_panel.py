@@ -60,6 +60,8 @@ def test_the_views_open_the_code(notebook):
                 view.get_by_role("option").filter(has_text="pivot_root").click()
             elif theme == "Light":
                 show_more(view)
+            if name == "overlay":  # it opens in the middle of the path
+                view.get_by_label("Picture").press("Home")
             panel = view.locator(".lksrc:visible")
             panel.get_by_role("button", name=step, exact=True).press("Enter")
             if step in ("child", "veth") and theme == "Light":
