@@ -75,7 +75,8 @@ class Experimenter(Learner):
         wait_for_action(self.view)
 
     def see_output(self, text):
-        self.page.locator(".jp-Notebook .jp-OutputArea").get_by_text(text).first.wait_for()
+        outputs = self.page.locator(".jp-Notebook .jp-OutputArea")
+        outputs.get_by_text(text).locator("visible=true").first.wait_for()
 
     def look(self, name, change):
         """Wait for the sentence about a change, and check that the picture is legible."""
@@ -115,7 +116,7 @@ def test_the_root_moves_walls_appear_and_a_guest_shares_what_is_chosen(browser, 
         learner.act("sleeper: ")
         learner.look("walls-before-guest", "Walls separate sleeper")
         learner.act("the network of sleeper", on="Start a guest", is_asked=True)
-        learner.see_output("only its own")
+        learner.see_output("Result: only its own")
         learner.look("walls-guest-network", "share the network with sleeper")
         learner.act("Remove guest")
         learner.act("the processes of sleeper", on="Start a guest")
@@ -180,7 +181,7 @@ def test_a_ping_shows_how_far_the_tunnel_leads_so_far(browser, course):
         learner.act("Switch off tunnel0: worker-2", is_asked=True)
         learner.look("tunnel-broken", "A command on worker-2 has switched tunnel0 off")
         learner.act("Ping bob")
-        learner.see_output("on worker-2, still encapsulated")
+        learner.see_output("Result: on worker-2, still encapsulated")
         learner.look("tunnel-lost", "last seen at eth0 on worker-2")
         learner.act("Switch on tunnel0")
         learner.see_output("The tunnel works again")

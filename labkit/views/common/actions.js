@@ -37,7 +37,8 @@ export class Actions {
     const options = { capture: true, passive: true, signal: this.#disposal.signal };
     for (const type of ["pointerdown", "pointermove", "keydown"])
       window.addEventListener(type, (event) => this.#presses.note(/** @type {any} */ (event)), options);
-    const noteFocus = ({ target }) => {
+    const noteFocus = ({ type, target }) => {
+      if (type === "focusin" && target === picture) return;
       this.#focused =
         this.#presses.isByKeyboard && target.matches?.(PRESSABLE) && root.contains(target) ? target : null;
     };
@@ -95,16 +96,15 @@ export class Actions {
     this.#restoreFocus();
   }
 
-  // A drawn button that is replaced or hidden passes the focus to the one in its place, or else to the picture.
+  // A drawn button that is replaced or hidden passes the focus to the picture, and gets it back when it returns.
   #restoreFocus() {
     const lost = this.#focused;
-    if (!lost || (lost.isConnected && lost.hasAttribute("tabindex"))) return;
-    this.#focused = null;
+    if (!lost || (lost === document.activeElement && lost.hasAttribute("tabindex"))) return;
+    if (![lost, this.picture, document.body].includes(document.activeElement)) return;
     const controls = [...this.picture.querySelectorAll(".lka-control")];
     const same = controls.find((node) => node.getAttribute("data-control") === lost.getAttribute("data-control"));
-    const { activeElement } = document;
-    if (activeElement === lost || activeElement === document.body)
-      (same ?? this.picture).focus({ preventScroll: true });
+    (same ?? this.picture).focus({ preventScroll: true });
+    this.#focused = same ?? lost;
   }
 
   #things = () => [...this.picture.querySelectorAll("[data-id], [data-key]")];
@@ -213,7 +213,7 @@ export class Actions {
     const floor = this.#boxOf(this.picture).bottom;
     const { offsetWidth: width, offsetHeight: height } = bubble;
     let top = box.bottom + 6 + height <= floor ? box.bottom + 6 : box.top - 6 - height;
-    if (box.height > height + (kind === "lka-menu" ? 60 : 0)) top = box.top + (box.height - height) / 2;
+    if (box.height > Math.max(height, 100)) top = box.top + 30; // below its name
     const left = Math.min(box.left + (box.width - width) / 2, root.clientWidth - width - 4);
     Object.assign(bubble.style, { left: `${Math.max(4, left)}px`, top: `${Math.max(4, top)}px` });
   }

@@ -210,7 +210,7 @@ class Layout:
         labels = facts.get("labels", {}) if is_released else facts.get("stray_labels")
         if labels is not None:
             note = ",".join(map("=".join, labels.items())) or "no labels"
-            note = f"no owner, {note}" if is_released else note
+            note = f"orphan, {note}" if is_released else note
         elif self._node_of(pod) == _ANY_NODE:
             note = facts["node"]
         else:

@@ -114,7 +114,7 @@ class PacketsView {
     if (!this.isOverlay) return `${owner}, ${name}: ${now.say}`;
     if (this.step !== route.start) return now.say;
     if (route.lost) return `✕ Lost. ${route.outcome}`;
-    if (state.change) return `${route.outcome} At this step: ${now.say}`;
+    if (state.change) return `${route.outcome} Step ${this.step + 1} · ${now.say}`;
     return [now.say, state.note, route.has_caveat ? route.outcome : ""].filter(Boolean).join(" ");
   }
 

@@ -152,6 +152,6 @@ async def test_a_relabelled_replacement_is_released_and_replaced_again(plane):
     assert len(plane.pods()) == 4
     state = objects_state(timeline(plane))
     picture = "".join(state["parts"][thing.part] for thing in state["frames"][-1].things)
-    for text in ("wants 3, counts 3", replacement.split("/")[2], "no owner, app=debug"):
+    for text in ("wants 3, counts 3", replacement.split("/")[2], "orphan, app=debug"):
         assert text in picture
     assert any("controller released Pod" in frame.say for frame in state["frames"])
