@@ -1,17 +1,8 @@
 // DOM helpers. Strings become text nodes, never markup.
 
-// `selector` is a tag with classes, as in "p.note". An attribute whose value is a function listens to that event.
-export function element(selector, attributes = {}, ...children) {
-  const [tag, ...classes] = selector.split(".");
-  const node = document.createElement(tag);
-  node.classList.add(...classes);
-  for (const [name, value] of Object.entries(attributes)) {
-    if (typeof value === "function") node.addEventListener(name, value);
-    else if (value !== undefined && value !== false) node.setAttribute(name, value);
-  }
-  node.append(...children.flat().filter(Boolean));
-  return node;
-}
+import { element } from "./dom.js";
+
+export { element };
 
 export const text = (selector, ...children) => element(selector, {}, ...children);
 

@@ -1,6 +1,6 @@
 // The card of a multiple-choice question. views/prediction draws the same one in other front ends.
 
-import { element } from "./elements.js";
+import { element } from "./dom.js";
 
 // Renders `code` and *emphasis*, which is all the markup that a question has.
 export function inline(text) {
