@@ -41,3 +41,11 @@ def test_a_name_server_that_does_not_answer_is_a_bad_address(lab):
     unused = ipaddress.ip_network(subnet.strip())[-2]
     options = (f"--dns={unused}", "--dns-search=.", "--dns-option=attempts:1")
     assert wget(lab, "-T 1 web", *options) == (1, "", "wget: bad address 'web'\n")
+
+
+def test_it_works_in_an_image_with_another_shell(lab, tmp_path):
+    dockerfile = "FROM debian\nCOPY --from=busybox:musl /bin/busybox /bin/wget /bin/\n"
+    (tmp_path / "Dockerfile").write_text(dockerfile)
+    lab.ok("build", "-q", "-t", "copied", str(tmp_path), timeout_s=300)
+    script = "echo page > index.html && busybox httpd && wget -T 30 -qO- 127.0.0.1"
+    assert lab.ok("run", "--rm", "-w", "/tmp", "copied", "sh", "-c", script) == "page\n"

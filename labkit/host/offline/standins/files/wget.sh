@@ -1,7 +1,8 @@
-#!/bin/sh
+#!/bin/busybox sh
 # Part of labkit's stand-in images: Debian's busybox crashes when wget is given a limit (-T), which
 # health checks do. Here this script keeps it. As with the official one, it limits each wait for the
 # server, and neither the whole download nor the lookup of the name.
+# Dockerfiles copy it into images whose own shell has no `read -t`.
 left=$# limit=
 while [ "$left" -gt 0 ]; do
     word=$1 left=$((left - 1))
@@ -26,7 +27,7 @@ is_resolving() {
 # The pipe carries wget's PID, and later its exit status.
 exec 3>&1 4>&2
 {
-    /bin/sh -c 'echo $$; exec /bin/busybox wget "$@" >&3 2>&4 3>&- 4>&-' wget "$@"
+    /bin/busybox sh -c 'echo $$; exec /bin/busybox wget "$@" >&3 2>&4 3>&- 4>&-' wget "$@"
     echo $?
 } 2>/dev/null | {
     read -r pid
