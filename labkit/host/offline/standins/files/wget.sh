@@ -24,15 +24,18 @@ is_resolving() {
     return 1
 }
 
-# The pipe carries wget's PID, and later its exit status.
+# The pipe carries wget's PID, and an empty line at its end: a timeout could split a longer one.
+set -o pipefail
 exec 3>&1 4>&2
 {
     /bin/busybox sh -c 'echo $$; exec /bin/busybox wget "$@" >&3 2>&4 3>&- 4>&-' wget "$@"
-    echo $?
+    status=$?
+    echo
+    exit $status
 } 2>/dev/null | {
     read -r pid
     ticks=0 before=
-    until read -r -t 0.25 status; do
+    until read -r -t 0.25 _; do
         # This counts the bytes read. Where the kernel lacks it, the whole download is limited.
         read -r progress <"/proc/$pid/io"
         if [ "$progress" != "${before:=$progress}" ] || is_resolving; then ticks=0; fi
@@ -43,5 +46,5 @@ exec 3>&1 4>&2
             exit 1
         fi
     done
-    exit "$status"
+    exit 0
 } 2>/dev/null
