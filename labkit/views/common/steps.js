@@ -114,7 +114,8 @@ export class StepControls {
 }
 
 // The released way to get these controls for a view without a frame. `tell` shows a sentence beside them.
-export function stepFrame({ say = h("div", { "aria-live": "polite" }), ...view }) {
+export function stepFrame(view) {
+  const say = view.say ?? h("div", { "aria-live": "polite" });
   const controls = new StepControls(view);
   controls.bar.append(say);
   const tell = (sentence) => {
