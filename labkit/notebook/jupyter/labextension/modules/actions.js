@@ -687,8 +687,9 @@ export class Actions {
   async goOnWithRoute(name) {
     await this.chooseRoute(name);
     const chapter = this.course.chapters.find(({ parts }) => parts.some((part) => part.is_next));
-    const index = chapter?.parts.findIndex((part) => part.is_next);
-    await this.open(chapter ?? { path: "start.md" }, index ? chapter?.parts[index] : undefined);
+    if (!chapter) return; // that route is finished too, which the panel shows
+    const index = chapter.parts.findIndex((part) => part.is_next);
+    await this.open(chapter, index ? chapter.parts[index] : undefined);
   }
 
   // A route changes the links in the chapters' files, so open ones are saved before and reloaded after.
