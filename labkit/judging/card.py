@@ -12,7 +12,7 @@ from urllib.parse import quote
 from labkit.base.sanitize import for_terminal
 from labkit.judging.checks import Outcome
 from labkit.judging.error_excerpt import error_excerpt
-from labkit.views.common.style import OKABE_ITO, as_code, read_css, with_style
+from labkit.views.common.style import CARDS_CSS, OKABE_ITO, as_code, read_css, with_style
 
 EVIDENCE_INDENT = " " * 6
 NOT_MET = ": not met"
@@ -29,7 +29,7 @@ _OPEN_LINES = 4
 _OPEN_CHARACTERS = 400
 _OPEN_ROWS = 1
 _LONG_OUTPUT_LINES = 8
-_CSS = read_css(Path(__file__).with_suffix(".css"))
+_CSS = CARDS_CSS + read_css(Path(__file__).with_suffix(".css"))
 
 
 @dataclass(frozen=True)
@@ -210,9 +210,8 @@ class Card:
             if self.outcome != "met":  # a right answer's explanation may refer to any line
                 summary = f"<summary>Show all {count} lines of output</summary>"
                 parts.append(f'<details class="lk-log-switch">{summary}</details>')
-        colour = OKABE_ITO[{"met": "green", "unmet": "orange"}.get(self.outcome, "blue")]
         attributes = f'class="{classes}" data-outcome="{self.outcome}"'
-        card = f'<div {attributes} style="border-left-color:{colour}">{"".join(parts)}</div>'
+        card = f'<div {attributes}>{"".join(parts)}</div>'
         return f"<style>{_CSS}</style>{with_style(card)}"
 
     def __repr__(self) -> str:

@@ -127,22 +127,22 @@ def churn(call: Call) -> None:
     with contextlib.closing(_manual_client(call)) as api:
         moves = _moves(call, api)
         replica_set = moves.replica_set("".join(call.args))
-        name, original = replica_set.key, replica_set.value["spec"]["replicas"]
+        key, original = replica_set.key, replica_set.value["spec"]["replicas"]
         try:
-            _busy_day(call, api, name, original)
+            _busy_day(call, api, key, original)
             if _wait_for_switch(api, _PATIENCE_S, was_manual=True):
                 time.sleep(_CATCH_UP_S)  # they begin without the learner's unfinished work
-                _busy_day(call, api, name, original)
+                _busy_day(call, api, key, original)
         finally:
             moves.scale(replica_set, original)
 
 
-def _busy_day(call: Call, api: KubeApi, name: str, original: int) -> None:
+def _busy_day(call: Call, api: KubeApi, key: str, original: int) -> None:
     """Disturb a ReplicaSet, and print the result. The day ends early if its player changes."""
     was_manual = is_manual(api)
     for change in _DAY:
         due_at, moves = time.monotonic() + DAY_S / len(_DAY), _moves(call, api)
-        replica_set = moves.replica_set(name)
+        replica_set = moves.replica_set(key)
         if change is not None:
             replicas = original + change
             moves.scale(replica_set, replicas)
@@ -151,7 +151,7 @@ def _busy_day(call: Call, api: KubeApi, name: str, original: int) -> None:
             call.surface.out(f"deleted {pod}\n")
         if _wait_for_switch(api, due_at - time.monotonic(), was_manual=was_manual):
             break
-    past = call.client.json("GET", "/v1/kube/past", query={"key": replica_set.key})
+    past = call.client.json("GET", "/v1/kube/past", query={"key": key})
     for day in days_of(list(moments(past)), time.time())[-1:]:
         call.surface.out(f"{day.result()}\n")
 

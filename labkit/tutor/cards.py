@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Literal
 
-from labkit.views.common.style import read_css, with_style
+from labkit.views.common.style import CARDS_CSS, with_style
 
 __all__ = ["note_card", "verdict_card"]
-
-# It is among the extension's files, because JupyterLab loads nothing from elsewhere.
-_CSS = read_css(Path(__file__).parents[1] / "notebook/jupyter/labextension/style/cards.css")
 
 
 def note_card(html: str) -> str:
@@ -24,4 +20,4 @@ def verdict_card(html: str, outcome: Literal["met", "wrong", "not judged"], name
 
 
 def _styled(html: str) -> str:
-    return f"<style>{_CSS}</style>{with_style(html)}"
+    return f"<style>{CARDS_CSS}</style>{with_style(html)}"

@@ -30,7 +30,7 @@ class Learner(Page):
             )
         self.page.evaluate("window.jupyterapp.serviceManager.sessions.shutdownAll()")
         self.page.close()
-        assert error or self.problems == []
+        assert error or self.problems == [], self.problems
 
     def picture(self, name):
         path = ARTIFACTS / f"panel-{name}.png"

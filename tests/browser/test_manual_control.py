@@ -95,7 +95,10 @@ def test_the_learner_makes_each_move_in_the_view(browser):
 
         learner.select("%kubectl delete pods -l app=shop")
         learner.page.keyboard.press("Shift+Enter")
-        learner.view.get_by_text("It is Pending").wait_for()  # without stepping back
+        # It is shown without stepping back, but more briefly than a locator's retries take.
+        learner.page.wait_for_function(
+            "document.querySelector('.lk-dock .lkv-say').textContent.includes('It is Pending')"
+        )
         learner.expect("wants 3, counts 3, 3 ready", "None of them called another")
         caption = learner.view.locator(".lkv-say")
         for _ in range(20):

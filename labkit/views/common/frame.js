@@ -92,6 +92,8 @@ export class Frame {
     const [verdict = "", sign] = text.match(VERDICT) ?? [];
     const lead = h("b", { class: sign === "✓" ? "lkv-right" : "lkv-wrong" }, verdict);
     this.#sentence.replaceChildren(lead, text.slice(verdict.length));
+    // In a dock, a very long sentence scrolls, which the keyboard must be able to do too.
+    this.#sentence.tabIndex = this.#sentence.scrollHeight > this.#sentence.clientHeight + 1 ? 0 : -1;
   }
 
   dispose() {

@@ -12,7 +12,7 @@ import re
 from html import escape
 from pathlib import Path
 
-__all__ = ["CSS", "OKABE_ITO", "as_code", "note_html", "read_css", "with_style"]
+__all__ = ["CARDS_CSS", "CSS", "OKABE_ITO", "as_code", "note_html", "read_css", "with_style"]
 
 
 OKABE_ITO = {
@@ -33,6 +33,8 @@ def read_css(path: Path) -> str:
 
 
 CSS = read_css(Path(__file__).with_suffix(".css"))
+# It is among the extension's files, because JupyterLab loads nothing from elsewhere.
+CARDS_CSS = read_css(Path(__file__).parents[2] / "notebook/jupyter/labextension/style/cards.css")
 
 
 def with_style(body: str) -> str:
@@ -41,7 +43,7 @@ def with_style(body: str) -> str:
 
 
 def note_html(text: str, *, bad: bool = False) -> str:
-    """Return the HTML of a small framed note. `text` must be escaped already."""
+    """Return the HTML of a line of status. `text` must be escaped already."""
     return with_style(f"<span class='lk-note{' lk-bad' if bad else ''}'>{text}</span>")
 
 

@@ -10,6 +10,8 @@ import { headerLadder, headerTable } from "./headers.js";
 import { packetList } from "./list.js";
 import CSS from "./packets.css" with { type: "text" };
 
+const LINE_CHARACTERS = 80;
+
 class PacketsView {
   constructor(model) {
     this.model = model;
@@ -114,6 +116,7 @@ class PacketsView {
     if (!this.isOverlay) return `${owner}, ${name}: ${now.say}`;
     if (this.step !== route.start) return now.say;
     if (route.lost) return `✕ Lost. ${route.outcome}`;
+    if (state.change && route.outcome.length > LINE_CHARACTERS) return route.outcome;
     if (state.change) return `${route.outcome} Step ${this.step + 1} · ${now.say}`;
     return [now.say, state.note, route.has_caveat ? route.outcome : ""].filter(Boolean).join(" ");
   }
