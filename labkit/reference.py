@@ -142,15 +142,20 @@ def tutorial_page() -> str:
 
 
 def with_hours(page: str) -> str:
-    """Return a page with the current rows in its table of routes and in its term plan."""
-    for header, rows in (("route | hours", _route_rows()), ("week | chapters", _week_rows())):
+    """Return a page with the current rows in its table of routes and in its term plans."""
+    tables = {
+        "route | hours": _route_rows(),
+        "week | full route": _week_rows("full"),
+        "week | short route": _week_rows("short"),
+    }
+    for header, rows in tables.items():
         if table := re.search(rf"(?m)^\| {re.escape(header)} .*\n.*\n((?:\|.*\n)*)", page):
             page = page[: table.start(1)] + "".join(rows) + page[table.end(1) :]
     return page
 
 
 def _route_rows() -> Iterator[str]:
-    from labkit.coursecopy.start_page import entries, route_minutes
+    from labkit.coursecopy.start_page import entries, rounded_hours, route_minutes
     from labkit.coursefiles.course_config import load_course
     from labkit.coursefiles.course_directory import builtin_course
     from labkit.outline.navigation import Navigation
@@ -158,20 +163,23 @@ def _route_rows() -> Iterator[str]:
     course = load_course(builtin_course())
     navigation, contents = Navigation(course), entries(builtin_course())
     for route in course.routes.values():
-        hours = route_minutes(navigation, contents, route) / 60
-        yield f"| {route.title} | {hours:.0f} | {route.about} |\n"
+        hours = rounded_hours(route_minutes(navigation, contents, route))
+        yield f"| {route.title} | {hours:g} | {route.about} |\n"
 
 
-def _week_rows() -> Iterator[str]:
-    from labkit.authoring.course.term_plan import TERM_PLAN, week_minutes
+def _week_rows(route: str) -> Iterator[str]:
+    from labkit.authoring.course.term_plan import SHORT_TERM_PLAN, TERM_PLAN, week_minutes
+    from labkit.coursecopy.start_page import rounded_hours
     from labkit.coursefiles.course_config import load_course
     from labkit.coursefiles.course_directory import builtin_course
+    from labkit.outline.navigation import Navigation
 
-    course = load_course(builtin_course())
-    for number, week in enumerate(TERM_PLAN, 1):
-        hours = round(week_minutes(course, week) / 30) / 2
-        chapters, exercises = ", ".join(week.chapters), ", ".join(week.exercises)
-        yield f"| {number} | {chapters} | {exercises} | {hours:.1f} | {week.outcome} |\n"
+    navigation = Navigation(load_course(builtin_course()), route)
+    for number, week in enumerate(SHORT_TERM_PLAN if route == "short" else TERM_PLAN, 1):
+        hours = rounded_hours(week_minutes(navigation, week))
+        milestones = [str(step.number) for step in week.milestones(navigation)]
+        lessons = " | ".join(map(", ".join, (week.chapters, week.exercises, milestones)))
+        yield f"| {number} | {lessons} | {hours:.1f} | {week.outcome} |\n"
 
 
 def with_signatures(page: str) -> str:

@@ -1,5 +1,6 @@
 """The requirements, waits and outcomes of chapter 20, and the answers that test them."""
 
+import base64
 import re
 from collections.abc import Iterator
 from typing import Any
@@ -15,7 +16,10 @@ from labkit.checks import (
     eventually,
     expect,
     expect_equal,
+    expect_image,
     expect_object,
+    expect_output,
+    expect_pod_running,
 )
 
 chapter = Chapter()
@@ -284,6 +288,322 @@ chapter.step(
 # -- Part 20.3 ------------------------------------------------------------------------------------
 
 
+DEPLOYMENTS, STATEFUL_SETS = "deployments.apps", "statefulsets.apps"
+START_S, ANSWER_S = 60, 20
+
+
+def workload(kind: str, name: str, container: str, *, pod: str = "", spec: str = "") -> str:
+    """Return a manifest for an answer. `container`, `pod` and `spec` are fields in flow style."""
+    labels = f"{{app: {name}}}"
+    template = f"metadata: {{labels: {labels}}}, spec: {{containers: [{{{container}}}], {pod}}}"
+    return (
+        f"apiVersion: apps/v1\nkind: {kind}\nmetadata: {{name: {name}}}\n"
+        f"spec: {{selector: {{matchLabels: {labels}}}, template: {{{template}}}, {spec}}}"
+    )
+
+
+def service(name: str, port: int, target: int | str) -> str:
+    """Return the manifest of a Service, to follow that of its workload."""
+    return (
+        f"\n---\napiVersion: v1\nkind: Service\nmetadata: {{name: {name}}}\n"
+        f"spec: {{selector: {{app: {name}}}, ports: [{{port: {port}, targetPort: {target}}}]}}"
+    )
+
+
+def container_of(world: Attempt, name: str, resource: str = DEPLOYMENTS) -> dict[str, Any]:
+    return dict(world.object(resource, name)["spec"]["template"]["spec"]["containers"][0])
+
+
+def expect_label(world: Attempt, name: str) -> Verdict:
+    labels = world.object(DEPLOYMENTS, name)["spec"]["template"]["metadata"]["labels"]
+    hint = "The labels of the Pods are under `template`. Later cells find the Pods by this one."
+    return expect(labels.get("app") == name, expected=f"app: {name}", found=labels, hint=hint)
+
+
+def expect_started(world: Attempt, name: str, resource: str = DEPLOYMENTS) -> Verdict:
+    """Wait until the Pods of a workload run, or one of them plainly cannot."""
+    spec = world.object(resource, name)["spec"]
+    labels = spec["template"]["metadata"]["labels"]
+
+    def are_running() -> Verdict:
+        names = []
+        for pod in world.objects("pods"):
+            is_selected = labels.items() <= pod["metadata"].get("labels", {}).items()
+            if is_selected and "deletionTimestamp" not in pod["metadata"]:
+                names.append(pod["metadata"]["name"])
+        for pod_name in names:
+            verdict = expect_pod_running(world, pod_name)
+            if not verdict.passed:
+                return verdict
+        return expect(names, expected="a Pod", found="none", look=f"%kubectl describe {resource}")
+
+    return eventually(are_running, START_S)
+
+
+def expect_page(world: Attempt, url: str, text: str, hint: str) -> Verdict:
+    """Request a page from inside a Pod of `vote`, until it has the text."""
+    request = f"kubectl exec deployment/vote -- timeout 5 wget -qO- {url}"
+    return eventually(lambda: expect_output(world.run(request), text, hint=hint), ANSWER_S)
+
+
+def expect_service(world: Attempt, name: str, port: int, target: int) -> Iterator[Verdict]:
+    """Judge the ports of a Service. Only a request can tell whether a named port is right."""
+    yield expect_object(world, "services", name, hint="A name in DNS comes from a Service.")
+    ports = world.object("services", name)["spec"].get("ports", [])
+    targets = {entry["port"]: entry["targetPort"] for entry in ports}
+    yield expect(port in targets, expected=f"port: {port}", found=list(targets))
+    yield expect(
+        targets[port] == target or isinstance(targets[port], str),
+        expected=f"targetPort: {target}",
+        found=targets[port],
+        hint="`targetPort` is the port on which the container listens.",
+    )
+
+
+SELECTOR_HINT = "Does the Service's selector match the labels of the Pods?"
+VOTE = workload("Deployment", "vote", "name: web, image: 'voting:1'", spec="replicas: 2")
+NAMED_PORT = "name: web, ports: [{name: http, containerPort: 8080}]"
+step = chapter.step(
+    "Task 20.3a",
+    hint="The Deployment needs `replicas`, a `selector`, and a `template` with the same labels. "
+    "The Service selects those labels too.",
+    right=[VOTE.replace("name: web", NAMED_PORT) + service("vote", 80, "http")],
+    failing=[VOTE.replace("apps/v1", "v1")],
+)
+
+
+@step.check(
+    title="The Deployment vote runs two Pods of the application",
+    hint="`%kubectl create deployment vote --image voting:1 --replicas 2 --dry-run=client -o yaml` "
+    "prints all that it needs.",
+    wrong=[VOTE.replace("replicas: 2", ""), VOTE.replace("app: vote", "app: voting")],
+)
+def runs_vote(world: Attempt) -> Iterator[Verdict]:
+    yield expect_equal(world.object(DEPLOYMENTS, "vote")["spec"]["replicas"], 2)
+    yield expect_label(world, "vote")
+    yield expect_equal(container_of(world, "vote")["image"], "voting:1")
+    yield expect_started(world, "vote")
+
+
+@step.check(
+    title="Its page answers at http://vote",
+    hint="`%kubectl create service clusterip vote --tcp 80:8080 --dry-run=client -o yaml` prints "
+    "such a Service.",
+    wrong=[VOTE, VOTE + service("vote", 80, 80)],
+)
+def vote_answers(world: Attempt) -> Iterator[Verdict]:
+    yield from expect_service(world, "vote", 80, 8080)
+    yield expect_page(world, "http://vote", "Tea or coffee?", SELECTOR_HINT)
+
+
+chapter.step(
+    "no queue",
+    waits=[Wait("the log", "kubectl logs -l app=vote --tail 2", until="error").before_line("logs")],
+)
+
+CREATE_REDIS = "%kubectl create deployment redis --image redis:8"
+step = chapter.step(
+    "Task 20.3",
+    hint="`kubectl create deployment` sets that label. `kubectl expose` gives a Deployment a "
+    "Service.",
+    right=[
+        "%%writefile queue.yaml && kubectl apply -f queue.yaml\n"
+        + workload("Deployment", "redis", "name: queue, image: 'redis:8'")
+        + service("redis", 6379, 6379)
+    ],
+)
+
+
+@step.check(
+    title="The Deployment redis runs one Redis server",
+    wrong=[f"{CREATE_REDIS} --replicas 2"],
+)
+def runs_redis(world: Attempt) -> Iterator[Verdict]:
+    yield expect_equal(
+        world.object(DEPLOYMENTS, "redis")["spec"]["replicas"],
+        1,
+        hint="Each replica would have a queue of its own.",
+    )
+    yield expect_label(world, "redis")
+    yield expect_image(container_of(world, "redis")["image"], "redis")
+    yield expect_started(world, "redis")
+
+
+@step.check(
+    title="vote reaches the queue",
+    wrong=[
+        CREATE_REDIS,
+        f"{CREATE_REDIS}\n%kubectl expose deployment redis --name queue --port 6379",
+    ],
+)
+def reaches_queue(world: Attempt) -> Iterator[Verdict]:
+    yield from expect_service(world, "redis", 6379, 6379)
+    yield expect_page(world, "http://127.0.0.1:8080/queue", "PONG", SELECTOR_HINT)
+
+
+chapter.step("kubernetes vote", waits=[FOR_VOTE_TO_REACH_QUEUE_2])
+
+
+# -- Part 20.4 ------------------------------------------------------------------------------------
+
+
+PASSWORD = "open-sesame"
+step = chapter.step(
+    "secret",
+    hint="A Secret with keys of your own has the type `generic`. `--from-file` adds a file.",
+    right=[f"generic password --from-literal password={PASSWORD}"],
+)
+
+
+@step.check(
+    title="The Secret password has the password under the key password",
+    wrong=["generic password --from-literal password=password"],
+)
+def has_password(world: Attempt) -> Verdict:
+    data = world.object("secrets", "password").get("data", {})
+    return expect(
+        base64.b64decode(data.get("password", "")) == PASSWORD.encode(),
+        expected="the content of the file `password`",
+        found="another value" if "password" in data else f"the keys {list(data)}",
+    )
+
+
+def claimed_paths(world: Attempt, name: str) -> list[str]:
+    """Return where a StatefulSet's container mounts the claims from its templates."""
+    templates = world.object(STATEFUL_SETS, name)["spec"].get("volumeClaimTemplates", [])
+    claims = {template["metadata"]["name"] for template in templates}
+    mounts = container_of(world, name, STATEFUL_SETS).get("volumeMounts", [])
+    return [mount["mountPath"].rstrip("/") for mount in mounts if mount["name"] in claims]
+
+
+def remove_stateful_set(name: str) -> list[str]:
+    """Return the commands that undo an attempt. Its claim would keep the first settings."""
+    return [
+        f"kubectl delete statefulset {name} --cascade=foreground --ignore-not-found",
+        f"kubectl delete pvc data-{name}-0 --ignore-not-found",
+    ]
+
+
+DATA = "/var/lib/postgresql/data"
+CLAIM = (
+    "volumeClaimTemplates: [{metadata: {name: data}, spec: {accessModes: [ReadWriteOnce], "
+    "resources: {requests: {storage: 100Mi}}}}]"
+)
+FROM_SECRET = "valueFrom: {secretKeyRef: {name: password, key: password}}"
+DATABASE = workload(
+    "StatefulSet",
+    "db",
+    f"name: postgres, image: 'postgres:17', volumeMounts: [{{name: data, mountPath: {DATA}/}}], "
+    f"env: [{{name: POSTGRES_PASSWORD, {FROM_SECRET}}}]",
+    spec=f"serviceName: db, {CLAIM}",
+)
+step = chapter.step(
+    "Task 20.4",
+    hint="The Pod has two volumes. The Secret goes under `volumes`, the claim under "
+    "`volumeClaimTemplates`, and the container lists both under `volumeMounts`.",
+    undo=remove_stateful_set("db"),
+    right=[DATABASE + service("db", 5432, 5432)],
+)
+
+
+@step.check(
+    title="The StatefulSet db has its data directory on a claim",
+    hint="`volumeClaimTemplates` stands beside `template`. Its entry has `metadata` with a name, "
+    "and the `spec` of a claim.",
+    wrong=[DATABASE.replace(DATA, "/data")],
+)
+def has_claim(world: Attempt) -> Verdict:
+    paths = claimed_paths(world, "db")
+    return expect(
+        DATA in paths,
+        expected=f"a claim mounted at {DATA}",
+        found=", ".join(paths) or "no claim is mounted",
+        hint="`compose.yaml` has the path. The mount has the name of the claim's template.",
+    )
+
+
+@step.check(
+    title="It starts with a password that is not in its manifest",
+    hint="A volume of the type `secret` names its Secret in `secretName`. In the mount, "
+    "`subPath` is the key.",
+    wrong=[DATABASE.replace(FROM_SECRET, f"value: {PASSWORD}")],
+)
+def hides_password(world: Attempt) -> Iterator[Verdict]:
+    yield expect(
+        PASSWORD not in str(world.object(STATEFUL_SETS, "db")["spec"]),
+        expected="the name of the Secret",
+        found="the password itself",
+    )
+    yield expect_started(world, "db", STATEFUL_SETS)
+
+
+@step.check(title="The host db accepts that password", wrong=[DATABASE])
+def accepts_password(world: Attempt) -> Iterator[Verdict]:
+    yield from expect_service(world, "db", 5432, 5432)
+    login = ["env", f"PGPASSWORD={PASSWORD}", "PGCONNECT_TIMEOUT=5", "psql", "-hdb", "-Upostgres"]
+
+    def answers() -> Verdict:
+        running = expect_pod_running(world, "db-0", hint="`%kubectl logs db-0` says why it ended.")
+        if not running.passed:
+            return running
+        return expect_output(world.pod_exec("db-0", [*login, "-cSELECT 1"]), hint=SELECTOR_HINT)
+
+    yield eventually(answers, START_S)
+
+
+# -- Part 20.5 ------------------------------------------------------------------------------------
+
+
+def expect_program(world: Attempt, name: str, hint: str) -> Verdict:
+    """Judge which of the image's programs a Deployment selects."""
+    container = container_of(world, name)
+    command, args = container.get("command", []), container.get("args", [])
+    return expect(
+        [*command, *args][-1:] == [name] and command != [name],
+        expected=f"the argument {name}",
+        found=f"command: {command}" if command else " ".join(args) or "no argument",
+        hint=hint,
+    )
+
+
+MOUNT = "volumeMounts: [{name: key, mountPath: /run/secrets/password, subPath: password}]"
+RESULT = workload(
+    "Deployment",
+    "result",
+    f"name: page, image: 'voting:1', args: [result], {MOUNT}",
+    pod="volumes: [{name: key, secret: {secretName: password}}]",
+)
+RESULT_SERVICE = service("result", 80, 8080)
+step = chapter.step(
+    "Task 20.5a",
+    hint="Begin with a copy of `vote.yaml`. Add `args`, and the password's volume and mount from "
+    "`db.yaml`.",
+    right=[RESULT.replace("args: [", "command: [python, voting.py, ") + RESULT_SERVICE],
+)
+
+
+@step.check(
+    title="The Deployment result runs the program result",
+    wrong=[RESULT.replace("args: [result], ", ""), RESULT.replace("args:", "command:")],
+)
+def runs_result(world: Attempt) -> Iterator[Verdict]:
+    yield expect_program(world, "result", "Compose's `command` is called `args` in Kubernetes.")
+    yield expect_started(world, "result")
+
+
+@step.check(
+    title="http://result shows the database's totals",
+    wrong=[RESULT, RESULT.replace(MOUNT, "") + RESULT_SERVICE],
+)
+def shows_totals(world: Attempt) -> Iterator[Verdict]:
+    yield from expect_service(world, "result", 80, 8080)
+    hint = (
+        "After a 503, `%kubectl logs deployment/result` has the reason. Without any answer, "
+        "compare the Service's selector with the labels of the Pod."
+    )
+    yield expect_page(world, "http://result", "", hint)
+
+
 def has_kept_vote(world: Attempt) -> bool:
     def is_queued_or_counted() -> Verdict:
         queue = world.run("kubectl exec deployment/redis -- redis-cli llen votes").stdout
@@ -299,28 +619,7 @@ VOTE_IS_KEPT = Premise("the vote for coffee, which Redis had in memory", has_kep
 chapter.step("queued vote", premises=[VOTE_IS_KEPT])
 
 
-# %kubectl exec deployment/vote -- wget -qO- "http://127.0.0.1:8080/?tea"
-chapter.step(
-    "kubernetes vote",
-    waits=[
-        FOR_VOTE_TO_REACH_QUEUE_2,
-        Wait(
-            "the vote to be counted",
-            "kubectl exec deployment/vote -- timeout 5 wget -qO- http://result",
-            until="^tea",
-        ).before_line("http://result"),
-    ],
-)
-
-
-chapter.step(
-    "uncounted vote",
-    waits=[
-        Wait(
-            "the old worker to exit", "kubectl get pods -l app=worker", until="^worker", count=1
-        ).before_line("?coffee")
-    ],
-)
+chapter.step("uncounted vote", waits=[FOR_VOTE_TO_REACH_QUEUE_2])
 
 # The vote waits in the queue, and the worker's log is empty. What is the cause?
 WRONG_ARGUMENT = r"(?i)args\W+result|voting\.py\W*result|\[\W?result\W?\]"
@@ -350,11 +649,6 @@ def shows_arguments(world: Attempt) -> Verdict:
     )
 
 
-def container_of(world: Attempt, deployment: str) -> dict[str, Any]:
-    template = world.object("deployments.apps", deployment)["spec"]["template"]
-    return dict(template["spec"]["containers"][0])
-
-
 def patch_container(name: str, fields: str) -> str:
     """Return an answer that changes the container of a Deployment."""
     patch = "spec: {template: {spec: {containers: [{name: " + f"{name}, {fields}" + "}]}}}"
@@ -362,26 +656,19 @@ def patch_container(name: str, fields: str) -> str:
 
 
 step = chapter.step(
-    "Task 20.3",
+    "Task 20.5",
     premises=[VOTE_IS_KEPT],
-    hint="`args` selects one of the image's three programs. Compare it with `app.yaml`.",
+    hint="`args` selects one of the image's three programs. Compare it with `compose.yaml`.",
     right=[patch_container("worker", "args: [worker]")],
 )
 
 
 @step.check(
     title="The Deployment worker runs the worker's program",
-    wrong=["%kubectl apply -f services.yaml", patch_container("worker", "args: [vote]")],
+    wrong=["%kubectl apply -f vote.yaml", patch_container("worker", "args: [vote]")],
 )
 def runs_worker(world: Attempt) -> Verdict:
-    container = container_of(world, "worker")
-    words = [*container.get("command", ()), *container.get("args", ())]
-    return expect(
-        words[-1:] == ["worker"] and container.get("command") != ["worker"],
-        expected="the argument worker",
-        found=" ".join(words) or "no argument",
-        hint="Change `args`, and save the file before you apply it.",
-    )
+    return expect_program(world, "worker", "Change `args`, and save the file before you apply it.")
 
 
 chapter.step(
@@ -397,7 +684,7 @@ chapter.step(
 )
 
 
-# -- Part 20.4 ------------------------------------------------------------------------------------
+# -- Part 20.6 ------------------------------------------------------------------------------------
 
 
 # The worker runs again. How many of the votes for milk are counted?
@@ -428,6 +715,38 @@ def _(world: Attempt) -> str | None:
     if not counted:
         return "none"
     return "all" if counted >= int(load[1]) else "some"
+
+
+QUEUE = """args: [redis-server, --appendfsync, always, --appendonly, "yes"]
+          volumeMounts: [{name: data, mountPath: /data/}]
+  """
+step = chapter.step(
+    "Task 20.6a",
+    hint="The two options go into `args`. The mount and `volumeClaimTemplates` are like those in "
+    "your `db.yaml`.",
+    undo=remove_stateful_set("redis"),
+    right=[QUEUE + CLAIM],
+    failing=[QUEUE.replace('"yes"', "yes") + CLAIM],
+)
+
+
+@step.check(title="/data is on a claim", wrong=[QUEUE.replace("/data/", "/votes") + CLAIM])
+def queue_has_claim(world: Attempt) -> Verdict:
+    paths = claimed_paths(world, "redis")
+    found = ", ".join(paths) or "no claim is mounted"
+    return expect("/data" in paths, expected="a claim mounted at /data", found=found)
+
+
+@step.check(
+    title="Redis writes each change to the disk before it replies",
+    wrong=[QUEUE.replace("--appendfsync, always, ", "") + CLAIM],
+)
+def queue_is_durable(world: Attempt) -> Iterator[Verdict]:
+    yield expect_started(world, "redis", STATEFUL_SETS)
+    yield expect_page(world, "http://127.0.0.1:8080/queue", "PONG", SELECTOR_HINT)
+    for option, value in (("appendonly", "yes"), ("appendfsync", "always")):
+        setting = world.pod_exec("redis-0", ["redis-cli", "config", "get", option])
+        yield expect_output(setting, value, hint=f"Add `--{option}` and its value to `args`.")
 
 
 # Is every accepted vote counted?
@@ -462,7 +781,7 @@ def _(world: Attempt) -> str | None:
 
 
 step = chapter.step(
-    "Task 20.4",
+    "Task 20.6",
     hint="`%kubectl explain pdb` shows the API group and version, and `%kubectl explain "
     "pdb.spec` shows the fields.",
     mistakes={
@@ -623,7 +942,7 @@ def frees_one(world: Attempt) -> Verdict:
     )
 
 
-# -- Part 20.5 ------------------------------------------------------------------------------------
+# -- Part 20.7 ------------------------------------------------------------------------------------
 
 
 def current_results(world: Attempt) -> dict[str, dict[str, Any]]:
@@ -649,8 +968,8 @@ def expect_tested(world: Attempt, *names: str) -> Verdict:
 APPEND = "%%writefile -a kiosk.yaml && kubectl apply -f kiosk.yaml\n" + 10 * " "
 PROBE = "readinessProbe: {httpGet: {path: /health, port: 8080}, periodSeconds: 1}"
 step = chapter.step(
-    "Task 20.5a",
-    hint="The result names the field. Align it with `resources`; `vote` in part 3 has an example.",
+    "Task 20.7a",
+    hint="The result names the field. Align it with `resources`; `redis.yaml` has a probe too.",
     right=[APPEND + PROBE],
 )
 
@@ -682,7 +1001,7 @@ def has_repeated_test(world: Attempt) -> Verdict:
 
 HOOK = "lifecycle: {preStop: {sleep: {seconds: 4}}}"
 step = chapter.step(
-    "Task 20.5b",
+    "Task 20.7b",
     hint="A preStop hook runs before the container gets SIGTERM. Align `lifecycle` with the probe.",
     right=[APPEND + HOOK],
 )
@@ -719,7 +1038,7 @@ def _(world: Attempt) -> str | None:
 
 TEST = "%lab load deployment/kiosk --disturb drain,crash"
 step = chapter.step(
-    "Task 20.5",
+    "Task 20.7",
     hint="Two things are left: how many Pods there are, and where they may run.",
     right=[
         (

@@ -9,6 +9,7 @@ from typing import Any
 from labkit.checks import (
     Attempt,
     Chapter,
+    ExecResult,
     Verdict,
     Wait,
     dig,
@@ -21,6 +22,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("4e364d9d ac035e7c e9c0e1d9")
 
 
 def container_of(deployment: Any) -> Any:
@@ -352,32 +354,121 @@ def _(world: Attempt) -> str | None:
 
 
 chapter.step(
-    "release under load", waits=[Wait("the colleague's change", ROLLOUT, until="successfully")]
+    "release under load", waits=[Wait("the change by hand", ROLLOUT, until="successfully")]
 )
 
-RESTORE = "!cp release-1.yaml deploy/kustomization.yaml"
+
+@chapter.step("failed test").outcome
+def _(world: Attempt) -> str | None:
+    is_shared = "main -> main" in world.output and "rejected" not in world.output
+    is_stopped = "SyntaxError" in world.output and "Releasing" not in world.output
+    return "the commit is shared, but not released" if is_shared and is_stopped else None
+
+
+SERVER = "git --git-dir server.git"
+FAULTY_COMMIT = "':/^Run without /data'"
+ORDER = ["wget", "-qO-", "--post-data", "tea", "127.0.0.1:8080/orders"]
+
+
+def expect_released(world: Attempt) -> Iterator[Verdict]:
+    """Judge that the learner's commits are on the server, and that the Pods run the latest."""
+    for command in (f"{SERVER} rev-parse --verify main", "git rev-parse --verify main"):
+        yield expect_output(world.run(command), hint="Run the cells above, up to the first push.")
+    commit = world.read(f"{SERVER} rev-parse --short main")
+    yield expect(
+        world.read("git rev-parse main").startswith(commit),
+        expected="your latest commit on the server",
+        found="it is only in your repository",
+        look="!git status -sb",
+        hint="A commit is released when you push it.",
+    )
+
+    def runs_commit() -> Verdict:
+        versions = set()
+        for pod in world.ready_pods("shop"):
+            name = pod["metadata"]["name"]
+            versions.add(world.pod_exec(name, ["printenv", "VERSION"]).stdout.strip())
+        return expect(
+            versions == {commit},
+            expected=f"the commit {commit} in each Pod",
+            found=", ".join(sorted(versions)) or "no ready Pod",
+            hint="Only the hook releases. If it stopped, the push printed why, after `remote:`.",
+        )
+
+    yield eventually(runs_commit, 10)
+
+
+def in_shop(world: Attempt, argv: list[str]) -> ExecResult:
+    return world.pod_exec(world.ready_pods("shop")[0]["metadata"]["name"], argv)
+
+
+def expect_greeting(world: Attempt, hint: str) -> Verdict:
+    return expect_output(in_shop(world, ["wget", "-qO-", "127.0.0.1:8080"]), "Welcome", hint=hint)
+
+
+GREET = "!echo 'ENV MESSAGE=Welcome!' >> shop/Dockerfile"
+step = chapter.step(
+    "Task 26.3a",
+    hint="Save the file. Then commit and push, as in the experiment with the syntax error.",
+    right=[f"{GREET}\n!git add shop && git commit -m Greet && git push origin main"],
+    # The edit stays in the file, so that the next attempt has something to commit.
+    undo=[f"git reset -q {FAULTY_COMMIT}", f"{SERVER} update-ref refs/heads/main ':/^Revert'"],
+)
+
+
+@step.check(title="the cluster runs your latest commit", wrong=[f"{GREET}\n!git commit -am Greet"])
+def commit_is_released(world: Attempt) -> Iterator[Verdict]:
+    yield from expect_released(world)
+
+
+@step.check(title="the shop says Welcome", wrong=[f"{GREET}\n!git push"])
+def greets(world: Attempt) -> Verdict:
+    return expect_greeting(world, "A push sends only what you have saved and committed.")
+
+
+chapter.step(
+    "failed order",
+    waits=[Wait("the old Pods to go", "kubectl get pods -l app=shop", until="^shop", count=2)],
+)
+
+REVERT = "!git revert --no-edit"
 step = chapter.step(
     "Task 26.3",
-    hint="release-1.yaml is the earlier deploy/kustomization.yaml. Put it back, and apply it.",
-    right=[f"%kubectl rollout undo deployment/shop\n{RESTORE}"],
-    undo=["sh publish.sh {registry} 2", "kubectl apply -k deploy"],
+    hint="The log has the hash of the commit that moved the orders. Revert that one, and push.",
+    right=[f"%kubectl rollout undo deployment/shop\n!git revert {FAULTY_COMMIT} && git push"],
+    undo=["git revert --abort", "git reset --keep {released} && git push --force origin main"],
 )
 
 
-@step.check(title="the files name version 1", wrong=["%kubectl rollout undo deployment/shop"])
-def files_are_restored(world: Attempt) -> Verdict:
+@step.check(
+    title="the server has kept its history",
+    wrong=["!git reset --hard HEAD~2 && git push --force"],
+)
+def keeps_history(world: Attempt) -> Verdict:
     return expect_output(
-        world.run("kubectl kustomize deploy | grep image:"),
-        first_release(world),
-        hint="The next `apply` uses the digest in deploy/kustomization.yaml.",
+        world.run(f"{SERVER} log --oneline main"),
+        "Run without /data",
+        hint="Others may have that commit. Take it back with a new one.",
     )
 
 
-@step.check(title="the cluster runs version 1", wrong=[RESTORE])
-def cluster_is_restored(world: Attempt) -> Iterator[Verdict]:
-    image = container_of(world.object("deployments.apps", "shop"))["image"]
-    yield expect_equal(image, first_release(world), hint="Apply the files.")
-    yield expect_output(world.run("kubectl rollout status deployment/shop --timeout=60s"))
+@step.check(
+    title="the cluster runs your latest commit, and takes orders",
+    wrong=[
+        "%kubectl rollout undo deployment/shop",
+        f"{REVERT} HEAD~1",
+        f"{REVERT} HEAD && git push",
+    ],
+)
+def is_repaired(world: Attempt) -> Iterator[Verdict]:
+    yield from expect_released(world)
+    hint = "The latest commit need not be the faulty one. `!git show HASH` prints its change."
+    yield expect_output(in_shop(world, ORDER), "ordered", hint=hint)
+
+
+@step.check(title="the shop still says Welcome", wrong=[f"{REVERT} HEAD HEAD~1 && git push"])
+def keeps_greeting(world: Attempt) -> Verdict:
+    return expect_greeting(world, "Revert only the commit that has the fault.")
 
 
 # -- Part 26.4 ------------------------------------------------------------------------------------

@@ -284,7 +284,9 @@ def choose_route(name: str, folder: Path | None = None) -> str:
 
 def _leave_route(old: Route | None, new: Route) -> None:
     """Move the bookmark back after a route of parts, which has jumped over the basics."""
-    if old and old.parts and new.chapters and not new.parts and last_part()[:2] in old.chapters:
+    if old is None or not old.is_excerpt or new.is_excerpt:
+        return
+    if new.chapters and last_part()[:2] in old.chapters:
         record_last_part(new.chapters[0], 1)
 
 

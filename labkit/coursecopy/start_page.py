@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.text_files import read_text
-from labkit.coursefiles.course_config import Route, Section, load_course, number_of
+from labkit.coursefiles.course_config import PROJECT, Route, Section, load_course, number_of
 from labkit.coursefiles.course_directory import SOURCE, builtin_course
 from labkit.coursefiles.links import GLOSSARY
 from labkit.coursefiles.published_list import LIST_FILE, read_list
@@ -18,13 +18,21 @@ from labkit.coursefiles.schedule import week_dates
 from labkit.outline.index import Chapter, exercise_minutes, exercise_title, lesson_of
 from labkit.outline.lesson import Lesson
 from labkit.outline.navigation import LAST_PAGE, Navigation
+from labkit.outline.project import MilestoneStep
 from labkit.progress.review import cards, topic_results
 from labkit.progress.store import chosen_route, finished, last_part, milestones_done, steps_done
 
-__all__ = ["ContentsLine", "entries", "route_minutes", "start_page"]
+__all__ = [
+    "ContentsLine",
+    "entries",
+    "rounded_hours",
+    "route_minutes",
+    "start_page",
+    "upcoming_milestone",
+]
 
-PROJECT = "notebooks/project.md"
 _LAST_LINK = f"[Leaving the lab]({LAST_PAGE})"
+_DAY_MINUTES = 8 * 60
 _PICTURE = "notebooks/diagrams/start.svg"
 _ABOUT_PICTURE = "You type a command, real containers run, and labkit draws and checks them."
 _EXPLORE = (
@@ -58,6 +66,26 @@ def entries(course: Path) -> list[ContentsLine]:
     contents = _contents(navigation)
     upcoming = _upcoming(navigation, _on_route(contents, navigation.route))
     return [replace(entry, next=entry is upcoming) for entry in contents]
+
+
+def upcoming_milestone(
+    navigation: Navigation, contents: list[ContentsLine]
+) -> MilestoneStep | None:
+    """Return the milestone that comes before the learner's next part, if one does.
+
+    A milestone follows its finished chapter. One that the learner has passed over waits until the
+    route has no open part.
+    """
+    done = milestones_done()
+    steps = [step for step in navigation.milestones if step.number not in done]
+    route = _on_route(contents, navigation.route)
+    unfinished = {entry.chapter.number for entry in route if not (entry.done or entry.is_optional)}
+    finished_parts = [entry.chapter.number for entry in route if entry.done]
+    current = last_part()[:2] or "".join(finished_parts[-1:])
+    for step in steps:
+        if step.chapter == current and current not in unfinished:
+            return step
+    return steps[0] if steps and not unfinished else None
 
 
 def _contents(navigation: Navigation) -> list[ContentsLine]:
@@ -183,6 +211,9 @@ def _continue_lines(navigation: Navigation, contents: list[ContentsLine]) -> lis
     """Return where to go on: one line, or one for each route while they differ."""
     if not navigation.chapters:
         return ["This course has no chapter yet. Its exercises are listed below.", ""]
+    if step := upcoming_milestone(navigation, contents):
+        link = f"[Your project]({PROJECT})"
+        return [f"**Continue here:** {link}, milestone {step.number}: {step.title}.", ""]
     verb = "Continue" if last_part() or any(entry.done for entry in contents) else "Start"
     upcoming = {
         route.title: _upcoming(navigation, _on_route(contents, route))
@@ -197,7 +228,7 @@ def _continue_lines(navigation: Navigation, contents: list[ContentsLine]) -> lis
             lines += [f"**{verb} here:** {_link(entry.chapter)}, {entry.title}{route}.", ""]
     if not lines and navigation.ends_with_choice:
         return ["You have finished your route. **Choose what comes next:**", ""]
-    if not lines and navigation.route.parts:
+    if not lines and navigation.route.is_excerpt:
         return ["You have finished every part of your route.", ""]
     if not lines and navigation.has_last_page:
         return [f"You have finished every chapter of your route. **Last step:** {_LAST_LINK}.", ""]
@@ -209,19 +240,33 @@ def _required_minutes(contents: list[ContentsLine]) -> int:
 
 
 def route_minutes(navigation: Navigation, contents: list[ContentsLine], route: Route) -> int:
-    """Return the estimated time for a route's required parts and its exercises."""
+    """Return the estimated time for a route's required parts, milestones and exercises."""
     minutes = _required_minutes(_on_route(contents, route))
+    minutes += sum(step.minutes for step in navigation.milestones_on(route))
     return minutes + sum(map(exercise_minutes, _exercises_on(navigation, route)))
 
 
+def rounded_hours(minutes: int) -> float:
+    """Return whole hours, or half hours for what fits into a day's work."""
+    return round(minutes / 30) / 2 if minutes < _DAY_MINUTES else round(minutes / 60)
+
+
 def _format_minutes(minutes: int) -> str:
-    return f"{minutes / 60:.0f} hours" if minutes >= 90 else f"{minutes} minutes"
+    return f"{rounded_hours(minutes):g} hours" if minutes >= 90 else f"{minutes} minutes"
 
 
-def _duration(contents: list[ContentsLine], exercises: Sequence[Path]) -> str:
+def _duration(
+    contents: list[ContentsLine], exercises: Sequence[Path], milestones: Sequence[MilestoneStep]
+) -> str:
     practice = sum(map(exercise_minutes, exercises))
-    total = f"about {_format_minutes(_required_minutes(contents) + practice)}"
-    return f"{total}, including {_format_minutes(practice)} of exercises" if practice else total
+    project = sum(step.minutes for step in milestones)
+    total = f"about {_format_minutes(_required_minutes(contents) + practice + project)}"
+    shares = []
+    if practice:
+        shares.append(f"{_format_minutes(practice)} of exercises")
+    if project:
+        shares.append(f"{_format_minutes(project)} for your project")
+    return f"{total}, including {' and '.join(shares)}" if shares else total
 
 
 def _exercises_on(navigation: Navigation, route: Route) -> list[Path]:
@@ -256,13 +301,14 @@ def _routes_section(navigation: Navigation, contents: list[ContentsLine]) -> lis
         )
         if taken == contents:
             links = "all chapters, in order"
-        if navigation.has_last_page and not route.parts:
+        if navigation.has_last_page and not route.is_excerpt:
             links += f", then {_LAST_LINK}"
         title = route.title
         if route.about and len(routes) == 1:  # otherwise the table of routes says it
             title += f": {route.about}"
         chosen = " (yours)" if navigation.routes == [route] else ""
-        lines.append(f"- **{title}**{chosen}, {_duration(taken, exercises)}: {links}")
+        duration = _duration(taken, exercises, navigation.milestones_on(route))
+        lines.append(f"- **{title}**{chosen}, {duration}: {links}")
     if any(entry.is_optional for entry in contents):
         lines += ["", "The times are estimates, and leave out what is marked as optional."]
     if len(routes) > 1:
@@ -273,7 +319,7 @@ def _routes_section(navigation: Navigation, contents: list[ContentsLine]) -> lis
 
 def _section(navigation: Navigation, section: Section, contents: list[ContentsLine]) -> list[str]:
     course = navigation.course
-    if navigation.route.parts and not navigation.ends_with_choice:
+    if navigation.route.is_excerpt and not navigation.ends_with_choice:
         contents = _on_route(contents, navigation.route)
     dates = week_dates(course, section)
     date = f" ({dates.release_text})" if dates.release else ""
@@ -282,11 +328,13 @@ def _section(navigation: Navigation, section: Section, contents: list[ContentsLi
         lines += [f"**Due {dates.due_text}.**", ""]
     taken = _of_chapters(contents, [number_of(path) for path in section.chapters])
     if taken:
-        duration = _duration(taken, section.exercises)
+        numbers = {entry.chapter.number for entry in taken}
+        milestones = [step for step in navigation.milestones if step.chapter in numbers]
+        duration = _duration(taken, section.exercises, milestones)
         lines += [f"{duration.capitalize()}. {section.about}".strip(), ""]
         lines += ["| Chapter | Parts | Minutes | Practice |", "|:--|:--|--:|:--|"]
         for _, parts in groupby(taken, lambda entry: entry.chapter):
-            lines.append(_row(list(parts), section))
+            lines.append(_row(list(parts), section, milestones))
     elif section.about or not (section.exercises or section.files):
         lines.append(section.about or "Not released yet.")
     for exercise in section.exercises:
@@ -336,12 +384,16 @@ def _link(chapter: Chapter) -> str:
     return f"[{chapter.title}](notebooks/{chapter.notebook.name})"
 
 
-def _row(parts: list[ContentsLine], section: Section) -> str:
+def _row(parts: list[ContentsLine], section: Section, milestones: list[MilestoneStep]) -> str:
     chapter = parts[0].chapter
     name = chapter.notebook.stem
-    exercise = ""
+    practice = []
     if chapter.exercise and chapter.exercise in section.exercises:
         minutes = exercise_minutes(chapter.exercise)
-        exercise = f"[Exercise](exercises/{name}/{name}.ipynb), {minutes} min"
+        practice.append(f"[Exercise](exercises/{name}/{name}.ipynb), {minutes} min")
+    for step in milestones:
+        if step.chapter == chapter.number:
+            mark = "✓" if step.number in milestones_done() else "○"
+            practice.append(f"{mark} [Milestone {step.number}]({PROJECT}), {step.minutes} min")
     titles = "<br>".join(f"{'✓' if part.done else '○'} {part.title}" for part in parts)
-    return f"| {_link(chapter)} | {titles} | {_required_minutes(parts)} | {exercise} |"
+    return f"| {_link(chapter)} | {titles} | {_required_minutes(parts)} | {'<br>'.join(practice)} |"

@@ -20,7 +20,7 @@ from labkit.coursefiles.part_numbers import (
     THIS_VERSION,
     UNSTATED_VERSION,
     Version,
-    current_part,
+    current_parts,
     parse_version,
 )
 from labkit.coursefiles.precedence import replacements
@@ -28,6 +28,7 @@ from labkit.coursefiles.precedence import replacements
 __all__ = [
     "BUILTIN",
     "CHAPTER_NAME",
+    "PROJECT",
     "TOPIC_NAMES",
     "Course",
     "Route",
@@ -42,6 +43,9 @@ BUILTIN = "labkit:"
 CHAPTER_NAME = re.compile(r"\d\d-[a-z0-9-]+")
 TOPIC_NAMES = ("containers", "images", "volumes", "networks", "compose", "swarm", "kubernetes")
 """The topics of drills, under which a chapter's predictions are counted too."""
+PROJECT = "notebooks/project.md"
+_PROJECT_ROUTES = {("labkit-course", "short"), ("labkit-course", "full")}
+"""The routes of which the project's milestones are steps, each with the ID of its course."""
 RELEASED_IDS = "notebooks/released-ids.json"
 """In the course's directory: {chapter number: {kind: IDs, separated by spaces}}."""
 NO_OWN_EXERCISE = "no own exercise"
@@ -102,6 +106,15 @@ class Route:
     parts: Mapping[str, list[int]] = field(default_factory=dict, hash=False)
     """The parts that it takes of each chapter that it does not take whole."""
     has_exercises: bool = True
+    has_project: bool = False
+
+    @property
+    def is_excerpt(self) -> bool:
+        """Whether it picks parts without their prerequisites, as a workshop does.
+
+        A route with the project builds on each of its chapters, even if it skips a part.
+        """
+        return bool(self.parts) and not self.has_project
 
     def skips(self, number: str, part: int) -> bool:
         """Return whether it takes only other parts of this chapter."""
@@ -464,6 +477,7 @@ def _read_routes(top: _Table, chapters: Mapping[str, Path]) -> dict[str, Route]:
             name=name,
             parts={number: parts for number, parts in places.items() if parts},
             has_exercises=table.get("exercises", bool) is not False,
+            has_project=(top.get("id", str), name) in _PROJECT_ROUTES,
         )
     return routes
 
@@ -472,11 +486,11 @@ def _current_parts(route: _Table, number: str, parts: list[int], version: Versio
     """Return today's numbers of the parts that a route takes of one of labkit's chapters."""
     current = []
     for part in parts:
-        current_number = current_part(number, part, version)
-        if current_number is None:
+        successors = current_parts(number, part, version)
+        if not successors:
             cause = f"labkit {version[0]}.{version[1]} had no part {number}.{part}"
             raise route.error("chapters", cause, _TODAYS_NUMBERS)
-        current.append(current_number)
+        current += successors
     return current
 
 

@@ -10,16 +10,17 @@ import re
 
 from labkit.base.version import __version__
 
-__all__ = ["THIS_VERSION", "UNSTATED_VERSION", "Version", "current_part", "parse_version"]
+__all__ = ["THIS_VERSION", "UNSTATED_VERSION", "Version", "current_parts", "parse_version"]
 
 Version = tuple[int, int]
 THIS_VERSION = ".".join(__version__.split(".")[:2])
 UNSTATED_VERSION = "0.8"
 """The last release whose courses had no key `part_numbers`."""
-_RENUMBERED: dict[Version, dict[str, dict[int, int]]] = {
-    (0, 9): {"08": {1: 1, 2: 3, 3: 4}, "15": {1: 1, 2: 2, 3: 4}},
+_RENUMBERED: dict[Version, dict[str, dict[int, list[int]]]] = {
+    (0, 9): {"08": {1: [1], 2: [3], 3: [4]}, "15": {1: [1], 2: [2], 3: [4]}},
+    (0, 10): {"20": {1: [1], 2: [2], 3: [3, 4, 5], 4: [6], 5: [7]}},
 }
-"""By release and chapter, oldest first: the new number of each part that the chapter had before."""
+"""By release and chapter, oldest first: the parts that each earlier part has become."""
 
 
 def parse_version(text: str) -> Version | None:
@@ -28,11 +29,10 @@ def parse_version(text: str) -> Version | None:
     return (int(match[1]), int(match[2])) if match else None
 
 
-def current_part(chapter: str, part: int, version: Version) -> int | None:
-    """Return today's number of a part of that version, or None if it is known to have had none."""
+def current_parts(chapter: str, part: int, version: Version) -> list[int]:
+    """Return today's numbers of a part of that version: several if it was split, or none."""
+    parts = [part]
     for release, chapters in _RENUMBERED.items():
         if release > version and chapter in chapters:
-            if part not in chapters[chapter]:
-                return None
-            part = chapters[chapter][part]
-    return part
+            parts = [new for old in parts for new in chapters[chapter].get(old, ())]
+    return parts

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
+from functools import cached_property
 from itertools import zip_longest
 from pathlib import Path
 from typing import Any
 
-from labkit.coursefiles.course_config import Course, Route
+from labkit.coursefiles.course_config import PROJECT, Course, Route
 from labkit.coursefiles.markup import is_on_route, source_of
 from labkit.outline.index import Chapter, chapters_of, exercise_title, lesson_of
 from labkit.outline.lesson import Lesson, Part
+from labkit.outline.project import MilestoneStep, milestone_steps
 
 __all__ = ["LAST_PAGE", "Navigation", "part_link"]
 
@@ -24,6 +26,10 @@ _AFTER_OPENING = re.compile(r"^(?=\*\*You need|\*\*Other engines|!\[|## )|\Z", r
 def part_link(part: Part) -> str:
     """Return a Markdown link to a part of the open chapter."""
     return f"[{part.title}](#cell-id={part.id})"
+
+
+def _part_names(parts: Iterable[Part]) -> str:
+    return " and ".join(f"part {part.number}" for part in parts)
 
 
 def _text_cell(cell_id: str, lines: list[str]) -> dict[str, Any]:
@@ -45,7 +51,7 @@ class Navigation:
         self.course = course
         self.chapters = {chapter.number: chapter for chapter in chapters_of(course)}
         everything = Route("", tuple(self.chapters))
-        whole = [route for route in course.routes.values() if not route.parts]
+        whole = [route for route in course.routes.values() if not route.is_excerpt]
         self.routes = whole or list(course.routes.values()) or [everything]
         if chosen in course.routes:
             self.routes = [course.routes[chosen]]
@@ -58,16 +64,28 @@ class Navigation:
 
     @property
     def has_last_page(self) -> bool:
-        return self.course.root / LAST_PAGE in self.course.files and not self.route.parts
+        return self.course.root / LAST_PAGE in self.course.files and not self.route.is_excerpt
 
     @property
     def ends_with_choice(self) -> bool:
         """Whether the route is a selection of parts, after which another route can follow."""
-        return bool(self.route.parts) and len(self.course.routes) > 1
+        return self.route.is_excerpt and len(self.course.routes) > 1
+
+    def milestones_on(self, route: Route) -> list[MilestoneStep]:
+        """Return the milestones that are steps of a route."""
+        if not route.has_project:
+            return []
+        return [step for step in milestone_steps(self.course) if step.chapter in route.chapters]
+
+    @cached_property
+    def milestones(self) -> list[MilestoneStep]:
+        """The milestones that the learner takes, in order."""
+        steps = {step for route in self.routes for step in self.milestones_on(route)}
+        return sorted(steps, key=lambda step: step.number)
 
     def prerequisites(self, number: str) -> list[str]:
         """Return the chapters to take first. A route of parts explains what it needs itself."""
-        if self.route.parts and number in self.route.chapters:
+        if self.route.is_excerpt and number in self.route.chapters:
             return []
         return [n for n in self.course.prerequisites.get(number, ()) if n in self.chapters]
 
@@ -119,14 +137,19 @@ class Navigation:
             signpost = _text_cell(f"labkit-skip-{part.number}", [f"> {line}" for line in lines])
             cells.insert(_end_of_part(cells, following), signpost)
         if taken and cells[0]["cell_type"] == "markdown":
-            names = " and ".join(f"part {part.number}" for part in taken)
-            text = f"> **{self.route.title}:** take only {names} of this chapter."
-            if taken[0] == lesson.parts[0]:
-                text += " Its objectives also cover the other parts."
-            else:
-                text += f" Go straight to {part_link(taken[0])}."
+            text = f"> **{self.route.title}:** {self._parts_to_take(lesson)}"
             title, _, rest = source_of(cells[0]).partition("\n")
             cells[0] = {**cells[0], "source": f"{title}\n\n{text}\n\n{rest.lstrip()}"}
+
+    def _parts_to_take(self, lesson: Lesson) -> str:
+        taken = self.required_parts(lesson)
+        skipped = [part for part in lesson.parts if part not in taken]
+        if skipped and not self.route.is_excerpt:
+            return f"skip {_part_names(skipped)} of this chapter."
+        text = f"take only {_part_names(taken)} of this chapter."
+        if taken[0] == lesson.parts[0]:
+            return f"{text} Its objectives also cover the other parts."
+        return f"{text} Go straight to {part_link(taken[0])}."
 
     def exercises_after(self, chapter: Chapter) -> list[Path]:
         """Return the exercises that follow a chapter.
@@ -148,6 +171,10 @@ class Navigation:
         for exercise in self.exercises_after(chapter) if self.route.has_exercises else ():
             target = f"../exercises/{exercise.name}/{exercise.name}.ipynb"
             lines.append(f"- Practice with [{exercise_title(exercise)}]({target})")
+        for step in self.milestones:
+            if step.chapter == chapter.number:
+                link = f"[milestone {step.number}, {step.title}]({Path(PROJECT).name})"
+                lines.append(f"- Take your project to {link}, about {step.minutes} minutes")
         routes = [route for route in self.routes if chapter.number in route.chapters]
         steps = {r.title: self._continuation(r, chapter.number) for r in routes or self.routes}
         if len(set(steps.values())) == 1:

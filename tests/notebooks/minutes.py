@@ -1,10 +1,10 @@
-"""Estimate how long each part and exercise takes, from its reading, typing and waiting.
+"""Estimate how long each part, exercise and milestone takes, from its reading, typing and waiting.
 
     python -m tests.notebooks.minutes [NN...] [--write]
 
-`--write` states the estimates in the chapters and in exercise.toml. The rates are assumptions
-about a beginner who reads English as a second language; no learner was timed. Code is counted in
-words, so that a manifest takes equally long in block style and in flow style.
+`--write` states the estimates in the chapters, in exercise.toml and in project.md. The rates are
+assumptions about a beginner who reads English as a second language; no learner was timed. Code is
+counted in words, so that a manifest takes equally long in block style and in flow style.
 """
 
 import argparse
@@ -14,10 +14,13 @@ import re
 from collections import defaultdict
 from dataclasses import dataclass
 
+from labkit.coursefiles.course_config import PROJECT, load_course
 from labkit.coursefiles.files import chapter_document, chapter_path, course_files
 from labkit.coursefiles.markup import OPTIONAL, is_on_route, source_of
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.outline.index import exercise_minutes
+from labkit.outline.project import milestone_steps
+from labkit.practice.project.files import files_of
 from labkit.tutor.chapter_checks import load_lesson
 
 from . import incidents
@@ -37,6 +40,8 @@ EXERCISE_ANSWER_S = 120
 """The same in an exercise, which has no worked example above the answer."""
 INCIDENT_S = {"find_evidence": 420, "repair": 300}
 """To read an incident's report and find its cause, and to repair it."""
+MILESTONE_CHECK_S = 180
+"""To wait for a milestone's check, twice."""
 CELL_S = 2
 WAIT_S = 10
 """For a build, a rollout or the like. Downloads depend on the network, and are not counted."""
@@ -129,6 +134,38 @@ def minutes_to_state(folder):
     return 5 * math.ceil(exercise_estimate(folder).minutes / 5)
 
 
+def milestone_estimate(number):
+    """Return a milestone's estimate. Lines that an earlier solution has are copied, not typed."""
+    page = (course_files() / PROJECT).read_text(encoding="utf-8")
+    sections = re.split(r"(?m)^## ", page)
+    [text] = [section for section in sections if section.startswith(f"{number}. ")]
+    if number == 1:
+        text += sections[0] + sections[1]  # the introduction and the setup
+    estimate = Estimate(typing_s=EXERCISE_ANSWER_S, waiting_s=MILESTONE_CHECK_S)
+    for position, piece in enumerate(text.split("```")):
+        if position % 2:
+            estimate.add_code(piece, "")
+        else:
+            estimate.add_prose(piece)
+    known = {line for earlier in range(number) for line in solution_lines(earlier)}
+    typed = [line for line in solution_lines(number) if line not in known]
+    estimate.add_code("", "\n".join(line for line in typed if line not in text))
+    return estimate
+
+
+def solution_lines(number):
+    text = b"\n".join(files_of(number).values()).decode()
+    return [line.strip() for line in text.splitlines() if not line.lstrip().startswith("#")]
+
+
+def write_milestone(number):
+    path = course_files() / PROJECT
+    minutes = 5 * math.ceil(milestone_estimate(number).minutes / 5)
+    stated = rf"(?m)(^## {number}\. .*\n\n.* About )\d+"
+    text = re.sub(stated, rf"\g<1>{minutes}", path.read_text(encoding="utf-8"))
+    path.write_text(text, encoding="utf-8")
+
+
 def write_chapter(lesson):
     path = chapter_path(lesson.number)
     document = json.loads(path.read_bytes())
@@ -167,6 +204,11 @@ def main():
             print_row(f"exercise {number}", exercise_minutes(folder), exercise_estimate(folder))
             if args.write:
                 write_exercise(folder)
+        for step in milestone_steps(load_course(course_files())):
+            if step.chapter == number:
+                print_row(f"project {step.number}", step.minutes, milestone_estimate(step.number))
+                if args.write:
+                    write_milestone(step.number)
 
 
 if __name__ == "__main__":

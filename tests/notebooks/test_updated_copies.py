@@ -211,7 +211,7 @@ def test_own_answers_stay_in_their_gaps_or_become_notes(commit, tmp_path, monkey
                     "08.2",
                     "08.5",
                     "15.3",
-                    "20.5",
+                    "20.7",
                 )
                 assert progress.finished(lesson, part, step_ids) != is_new, part.title
         for step_id, answer in answers.items():

@@ -24,6 +24,7 @@ class Answer(NamedTuple):
 
 
 _GREETING = ("app.py", "Hello from a container", "Moin")
+_HOOK = "hooks/post-receive"
 _WEB, _REDIS = "k8s/web.yaml", "k8s/redis.yaml"
 _COPY_ALL = """FROM python:slim
 WORKDIR /srv
@@ -218,6 +219,11 @@ RIGHT = (
         (_VALUES, ".Values.replicas", ".Values.replicas | default 2"),
         (_VALUES, ".Values.greeting", '.Values.greeting | default "Hi"'),
     )),
+    Answer(13, "clone-and-no-wait", (
+        (_HOOK, "git archive main | tar -x -C build", "env -u GIT_DIR git clone -q . build"),
+        (_HOOK, '--rm "$image" python', '--rm --entrypoint python "$image"'),
+        (_HOOK, " --wait --timeout 2m", ""),
+    )),
 )  # fmt: skip
 
 WRONG = (
@@ -312,4 +318,15 @@ WRONG = (
         (_VALUES, "name: GREETING", "name: MESSAGE"),
     ), ("`replicas`", "`greeting`", "`image`")),
     Answer(12, "broken-template", ((_VALUES, "replicas }}", "replicas }"),), ("renders",)),
+    Answer(13, "no-hook", unmet=("A push",), base=12, shows="there is no hooks/post-receive"),
+    Answer(13, "no-namespace", ((_HOOK, " --namespace poll", ""),), ("A push",)),
+    Answer(13, "working-copy", (
+        (_HOOK, "\ncd build", '\ncd "$(dirname "$0")/.."'),
+    ), ("A push",), shows="uncommitted"),
+    Answer(13, "same-tag", (
+        (_HOOK, "$(git rev-parse --short main)", "1"),
+    ), ("The next push",), shows="it is as before"),
+    Answer(13, "ignores-the-test", (
+        (_HOOK, "set -eu\n", ""), (_HOOK, " --wait --timeout 2m", ""),
+    ), ("cannot start",)),
 )  # fmt: skip

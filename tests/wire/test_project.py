@@ -95,7 +95,7 @@ def case(answer: Answer) -> object:
 def test_an_answer_is_judged_and_the_lab_stays_as_it_was(
     lab: Lab, tmp_path: Path, answer: Answer
 ) -> None:
-    if answer.milestone == len(MILESTONES) and not find_program("helm"):
+    if answer.milestone >= 12 and not find_program("helm"):
         pytest.skip("helm is not installed")
     write_answer(answer, tmp_path)
     files, before = sorted(tmp_path.rglob("*")), inventory(lab)

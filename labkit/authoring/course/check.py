@@ -104,7 +104,7 @@ def _check_prerequisites(course: Course) -> Iterator[Problem]:
     """Yield each as its chapter's problem, so that it does not hold up an earlier week."""
     orders = {"the course": tuple(course.chapters)}
     for name, route in course.routes.items():
-        if not route.parts and route.chapters not in orders.values():
+        if not route.is_excerpt and route.chapters not in orders.values():
             orders[f"the route {name}"] = route.chapters
     for subject, order in orders.items():
         for position, number in enumerate(order):

@@ -1,4 +1,4 @@
-"""The plan for a term of 14 weeks, which `labkit course new` writes and the manual shows."""
+"""The manual's plans for a term. `labkit course new` writes that of the full route."""
 
 from __future__ import annotations
 
@@ -6,9 +6,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from labkit.coursefiles.course_config import Course
-from labkit.outline.index import chapters_of, exercise_minutes, lesson_of
+from labkit.outline.index import exercise_minutes, lesson_of
+from labkit.outline.navigation import Navigation
+from labkit.outline.project import MilestoneStep
 
-__all__ = ["TERM_PLAN", "Week", "week_minutes"]
+__all__ = ["SHORT_TERM_PLAN", "TERM_PLAN", "Week", "week_minutes"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,9 +30,12 @@ class Week:
         names = [path.stem for number, path in course.chapters.items() if number in self.exercises]
         return [course.exercises[name] for name in names if name in course.exercises]
 
+    def milestones(self, navigation: Navigation) -> list[MilestoneStep]:
+        """Return the milestones that follow the week's chapters on a route."""
+        return [step for step in navigation.milestones if step.chapter in self.chapters]
 
-# Chapters 09 and 10, and 15 to 17, are too long to share a week with all their exercises, so
-# exercises 10 and 16 come a week after their chapters.
+
+# Where a week's chapters are too long for all their exercises, the last one comes a week later.
 TERM_PLAN = (
     Week(("00", "01", "02"), ("01", "02"), "run containers, and explain namespaces and cgroups"),
     Week(("03", "04"), ("03", "04"), "confine a container, and explain its layers"),
@@ -43,16 +48,29 @@ TERM_PLAN = (
     Week(("15", "16"), ("15",), "deploy on Kubernetes"),
     Week(("17",), ("16", "17"), "expose an application"),
     Week(("18", "19"), ("18", "19"), "configure and troubleshoot it"),
-    Week(("20", "21"), ("20", "21"), "compare orchestrators, and control access"),
-    Week(("22", "23", "24"), ("22", "23", "24"), "scale, package, and explain the control plane"),
+    Week(("20", "21"), ("20",), "meet a service level, and control access"),
+    Week(("22", "23", "24"), ("21", "22", "23"), "scale, package, and explain the control plane"),
+    Week(("26", "27"), ("24", "26", "27"), "ship a change, and repair a cluster unaided"),
+)
+SHORT_TERM_PLAN = (
+    Week(("00", "02", "05"), ("02", "05"), "run containers, and build images"),
+    Week(("07", "08"), ("07", "08"), "keep data in volumes, and connect containers"),
+    Week(("09", "10"), ("09",), "compose and monitor an application"),
+    Week(("25",), ("10", "25"), "containerize an existing application"),
+    Week(("15", "16"), ("15",), "deploy on Kubernetes"),
+    Week(("17",), ("16", "17"), "expose an application"),
+    Week(("18", "19"), ("18", "19"), "configure and troubleshoot it"),
+    Week(("20", "21"), ("20",), "meet a service level, and control access"),
+    Week(("22", "23"), ("21", "22", "23"), "scale and package an application"),
     Week(("26", "27"), ("26", "27"), "ship a change, and repair a cluster unaided"),
 )
 
 
-def week_minutes(course: Course, week: Week) -> int:
-    """Return the estimated time for a week's exercises and its chapters' required parts."""
-    minutes = sum(map(exercise_minutes, week.exercise_folders(course)))
-    for chapter in chapters_of(course):
-        if chapter.number in week.chapters:
-            minutes += sum(part.minutes for part in lesson_of(chapter).required_parts)
+def week_minutes(navigation: Navigation, week: Week) -> int:
+    """Return the estimated time for a week's required parts, milestones and exercises."""
+    minutes = sum(map(exercise_minutes, week.exercise_folders(navigation.course)))
+    minutes += sum(step.minutes for step in week.milestones(navigation))
+    for number, chapter in navigation.chapters.items():
+        if number in week.chapters:
+            minutes += sum(part.minutes for part in navigation.required_parts(lesson_of(chapter)))
     return minutes

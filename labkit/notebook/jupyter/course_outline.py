@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import time
 from contextlib import suppress
+from dataclasses import asdict
 from pathlib import Path
 
 from labkit.base.types import JsonDict
-from labkit.coursecopy.start_page import PROJECT, ContentsLine, entries
-from labkit.coursefiles.course_config import Course, Route, Section, load_course, number_of
+from labkit.coursecopy.start_page import ContentsLine, entries, upcoming_milestone
+from labkit.coursefiles.course_config import PROJECT, Course, Route, Section, load_course, number_of
 from labkit.coursefiles.course_copy import STATE
 from labkit.coursefiles.course_directory import COURSE_FILE, builtin_course, course_of, is_course
 from labkit.coursefiles.course_panel import DRILL_NOTEBOOK
@@ -85,7 +86,7 @@ def outline(folder: Path) -> JsonDict:
             for title, path in _PAGES.items()
             if (folder / path).is_file()
         ],
-        "project": _project() if (folder / PROJECT).is_file() else None,
+        "project": _project(navigation, contents) if (folder / PROJECT).is_file() else None,
         "practice": _practice(course),
     }
 
@@ -172,20 +173,28 @@ def _other_notebooks(folder: Path, path: str) -> list[str]:
     )
 
 
-def _project() -> JsonDict:
-    numbers = [milestone.number for milestone in MILESTONES]
-    done = milestones_done() & set(numbers)
+def _project(navigation: Navigation, contents: list[ContentsLine]) -> JsonDict:
+    """Describe the project. Its `steps` are the milestones on the learner's route."""
+    done, upcoming = milestones_done(), upcoming_milestone(navigation, contents)
+    on_route = {step.number for step in navigation.milestones}
+    milestones = [item for item in MILESTONES if not on_route or item.number in on_route | done]
+    numbers = [milestone.number for milestone in milestones]
+    ahead = [number for number in numbers if number > max(done, default=0)]
     return {
         "kind": "project",
         "title": "Your project",
         "path": PROJECT,
-        "done": len(done),
+        "done": len(done.intersection(numbers)),
         "total": len(numbers),
         "milestones": [
             {"number": item.number, "title": item.title, "is_done": item.number in done}
-            for item in MILESTONES
+            for item in milestones
         ],
-        "next": min(max(done, default=0) + 1, numbers[-1]),
+        "steps": [
+            {**asdict(step), "is_done": step.number in done, "is_next": step == upcoming}
+            for step in navigation.milestones
+        ],
+        "next": upcoming.number if upcoming else min(ahead, default=numbers[-1]),
     }
 
 

@@ -11,7 +11,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client.lab_selection import existing_labs
 from labkit.client.ownership.files import workdir_name
-from labkit.coursecopy.start_page import PROJECT
+from labkit.coursefiles.course_config import PROJECT
 from labkit.lesson_labs.incident_records import built_incidents
 from labkit.notebook.jupyter.lesson_terminals import PROJECT_TERMINAL, terminal_name
 from labkit.practice.drills import session

@@ -38,7 +38,8 @@ _TEMPLATE_OPTION = re.compile(
 _ACTION = re.compile(r"(?<!\{)\{\{(?!\{)[^{}]*\}\}")
 _MASK = str.maketrans("{}$", "\ue000\ue001\ue002")  # private use characters
 _UNMASK = str.maketrans("\ue000\ue001\ue002", "{}$")
-_SCRIPT = re.compile(r"\s*(sh|bash|\S+\.sh)(\s|$)")
+_SCRIPT = re.compile(r"\s*(sh|bash|git|\S+\.sh)(\s|$)")
+"""The start of a line that runs a script. Git does so in its hooks."""
 
 
 class ShellEscapes(Stage):

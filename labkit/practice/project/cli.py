@@ -21,15 +21,18 @@ from labkit.commands.lab.shell import wrappers_without
 from labkit.commands.lab.shell_lab import assignments
 from labkit.commands.terminal import run_for_lab
 from labkit.coursecopy.learner_copy import refresh_start_page
+from labkit.coursefiles.course_config import load_course
+from labkit.coursefiles.course_directory import course_files
 from labkit.judging.card import EVIDENCE_INDENT, Card, Remark, Row
 from labkit.kubeapi.programs import tools_directory
+from labkit.outline.navigation import Navigation
 from labkit.practice.drills.session import chapter_title, program, say
 from labkit.practice.project import files
 from labkit.practice.project.assignment import write_exercise
 from labkit.practice.project.check import check_project
 from labkit.practice.project.findings import Findings
 from labkit.practice.project.milestones import MILESTONES, Milestone
-from labkit.progress.store import milestones_done, record_milestone
+from labkit.progress.store import chosen_route, milestones_done, record_milestone
 
 if TYPE_CHECKING:
     from labkit.commands.surface import Surface
@@ -220,7 +223,9 @@ def _card(call: Call, milestone: Milestone, findings: Findings) -> Card:
             f"Kubernetes. `{program(call)} kube delete` removes your cluster here."
         )
     else:
-        following = MILESTONES[milestone.number]
+        steps = Navigation(load_course(course_files()), chosen_route()).milestones
+        later = [step for step in steps if step.number > milestone.number]
+        following = later[0] if later else MILESTONES[milestone.number]
         outlook = f"Next, after chapter {following.chapter}: {following.number}, {following.title}."
     return Card("met", f"Milestone {milestone.number} is done.", rows, remarks=[Remark(outlook)])
 

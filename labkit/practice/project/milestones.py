@@ -9,6 +9,7 @@ from labkit.judging.checks import Check, check_of
 from labkit.judging.exercise import Limits
 from labkit.practice.project import image_checks as image
 from labkit.practice.project import kubernetes_checks as kube
+from labkit.practice.project import release
 from labkit.practice.project import service_checks as service
 from labkit.practice.project.compose import ComposeTrial, StackTrial
 from labkit.practice.project.kubernetes import ChartTrial, KubeTrial
@@ -71,6 +72,7 @@ _GATES = {
     *(image.builds, image.serves, image.votes_with_volume),
     *(service.has_compose_file, service.has_stack_file, service.publishes, service.uses_redis),
     *(kube.has_manifests, kube.has_chart, kube.service_answers, kube.routes),
+    release.releases_commit,
 }
 
 
@@ -110,6 +112,12 @@ _CONFINEMENT = _requirements(
     service.redis_keeps_votes,
 )
 _VALUES = _requirements(kube.has_replicas_value, kube.has_greeting_value, kube.has_image_value)
+_PIPELINE = _requirements(
+    image.builds,
+    release.releases_commit,
+    release.releases_revert,
+    release.holds_back_broken_commit,
+)
 
 MILESTONES = (
     Milestone(1, "00", "Your first image", Trial, _IMAGE + _requirements(image.has_own_greeting)),
@@ -126,4 +134,5 @@ MILESTONES = (
     ),
     Milestone(11, "21", "Least privilege", KubeTrial, _MANIFESTS + _CONFINEMENT),
     Milestone(12, "23", "A chart", ChartTrial, _CHART + _VALUES),
+    Milestone(13, "26", "Shipping with Git", release.ReleaseTrial, _PIPELINE),
 )

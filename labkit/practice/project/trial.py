@@ -144,6 +144,10 @@ class Trial:
             raise CannotJudge(f"`{line}` failed: {tail(result.output, 2)}", hint="labkit doctor")
         return result.stdout
 
+    def environment(self, lab: LabPaths) -> dict[str, str]:
+        """Return the environment of the commands."""
+        return lab_environment(lab)
+
     def _execute(
         self, lab: LabPaths, line: str, stdin: str, program: str, timeout_s: float
     ) -> ExecResult:
@@ -153,7 +157,7 @@ class Trial:
                 [*prefix, *shlex.split(line)],
                 input=stdin.encode(),
                 cwd=self.directory,
-                env=lab_environment(lab),
+                env=self.environment(lab),
                 capture_output=True,
                 timeout=timeout_s,
                 check=False,

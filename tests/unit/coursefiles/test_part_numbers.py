@@ -41,7 +41,14 @@ def test_each_part_of_a_release_is_found_by_its_number(version, tmp_path):
         current = read_lesson(number, read_document(path)).parts
         places = [f"{number}.{part.number}" for part in released]
         taken = route_parts(tmp_path, [f"labkit:{name}"], places, head)[number]
-        assert [current[part - 1].id for part in taken] == [part.id for part in released], name
+        ids = [part.id for part in released]
+        # A part that was split also brings its new neighbours.
+        assert [current[part - 1].id for part in taken if current[part - 1].id in ids] == ids, name
+
+
+def test_a_route_takes_all_of_a_part_that_was_split(tmp_path):
+    head, chapters = 'part_numbers = "0.9"', ["labkit:20-capstone"]
+    assert route_parts(tmp_path, chapters, ["20.3", "20.5"], head) == {"20": [3, 4, 5, 7]}
 
 
 def test_a_course_without_the_key_means_the_numbers_of_0_8(tmp_path):

@@ -10,6 +10,7 @@ from labkit.coursefiles.files import chapter_document
 from labkit.coursefiles.markup import source_of
 from labkit.outline.index import lesson_of
 from labkit.outline.navigation import Navigation
+from labkit.practice.project.milestones import MILESTONES
 
 COURSE = load_course(builtin_course())
 WORKSHOP_MINUTES_MAX = 220
@@ -34,6 +35,44 @@ def parts_on(route):
 def test_a_route_shows_its_views(route, views):
     code = "\n".join(step.source for _, steps in parts_on(route) for step in steps)
     assert set(views.split()) <= set(re.findall(r"(?m)^%lab view (\w+)", code))
+
+
+def test_the_short_route_has_the_capstone_without_swarm():
+    code = "\n".join(step.source for _, steps in parts_on("short") for step in steps)
+    assert "--disturb" in code
+    assert "docker stack" not in code
+    assert any("docker stack deploy" in s.source for _, steps in parts_on("full") for s in steps)
+
+
+def test_a_skipped_part_leaves_the_short_route_its_prerequisites_and_its_ending():
+    navigation = Navigation(COURSE, "short")
+    opening = source_of(navigation.add_to("20", chapter_document("20"))["cells"][0])
+    assert "skip part 2 of this chapter" in opening
+    assert "**Prerequisites.**" in opening
+    assert "Leaving the lab" in navigation.next_steps(navigation.chapters["27"])[-1]
+
+
+@pytest.mark.parametrize(("route", "missing"), [("short", {6}), ("full", set())])
+def test_a_long_route_has_the_milestones_of_its_chapters(route, missing):
+    steps = Navigation(COURSE, route).milestones
+    expected = [(m.number, m.title, m.chapter) for m in MILESTONES if m.number not in missing]
+    assert [(step.number, step.title, step.chapter) for step in steps] == expected
+
+
+def test_a_chapter_leads_to_its_milestones_before_the_next_chapter():
+    navigation = Navigation(COURSE, "short")
+    _, first, second, onward = navigation.next_steps(navigation.chapters["16"])
+    assert ("milestone 7" in first, "milestone 8" in second, "17-" in onward) == (True,) * 3
+
+
+def test_the_workshop_and_an_instructors_route_have_no_milestones(tmp_path):
+    assert Navigation(COURSE, "workshop").milestones == []
+    (tmp_path / "course.toml").write_text(
+        'id = "c"\ntitle = "C"\n[[weeks]]\nchapters = ["labkit:00-why-containers"]\n'
+        '[routes.short]\nchapters = ["00.1"]\n'
+    )
+    navigation = Navigation(load_course(tmp_path), "short")
+    assert (navigation.milestones, navigation.route.is_excerpt) == ([], True)
 
 
 def test_the_workshop_fits_an_afternoon():

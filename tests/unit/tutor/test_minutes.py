@@ -2,10 +2,18 @@
 
 import pytest
 
+from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.files import course_files
 from labkit.outline.index import chapters, exercise_minutes
+from labkit.outline.project import milestone_steps
 from labkit.tutor.chapter_checks import load_lesson
-from tests.notebooks.minutes import PART_MINUTES_MAX, Estimate, exercise_estimate, part_estimates
+from tests.notebooks.minutes import (
+    PART_MINUTES_MAX,
+    Estimate,
+    exercise_estimate,
+    milestone_estimate,
+    part_estimates,
+)
 
 
 @pytest.mark.parametrize("chapter", chapters(course_files()), ids=lambda chapter: chapter.number)
@@ -17,6 +25,11 @@ def test_stated_minutes_are_close_to_the_estimate_and_no_part_is_long(chapter):
     assert max(stated + estimated) <= PART_MINUTES_MAX
     if folder := chapter.exercise:
         assert exercise_minutes(folder) == pytest.approx(exercise_estimate(folder).minutes, abs=5)
+
+
+def test_a_milestones_stated_minutes_are_close_to_the_estimate():
+    for step in milestone_steps(load_course(course_files())):
+        assert step.minutes == pytest.approx(milestone_estimate(step.number).minutes, abs=5), step
 
 
 def test_flow_style_saves_no_time():

@@ -44,7 +44,7 @@ def test_the_short_route_goes_on_with_what_the_workshop_has_skipped(tmp_path, mo
     choose_route("workshop", Path.cwd())
     assert PRIMER in RAFT.read_text()
     assert "Prerequisites" not in RAFT.read_text()
-    assert "| **Workshop** | 3&nbsp;hours |" in Path("start.md").read_text()
+    assert "| **Workshop** | 3.5&nbsp;hours |" in Path("start.md").read_text()
     assert [finish_next() for _ in PARTS.split()] == PARTS.split()
     assert "Choose what comes next" in start_page(builtin_course())
     choose_route("short", Path.cwd())

@@ -49,7 +49,7 @@ class CoursePages:
 
     def __init__(self, pages: Pages, course: Course, runs: Path, setup: str) -> None:
         self._pages, self._course, self._runs, self._setup = pages, course, runs, setup
-        whole = {name: route for name, route in course.routes.items() if not route.parts}
+        whole = {name: route for name, route in course.routes.items() if not route.is_excerpt}
         self._navigation = Navigation(replace(course, routes=whole))
         self._chapters = self._navigation.chapters
         # A route of parts gets pages of its own, because a reader should not have to skip.

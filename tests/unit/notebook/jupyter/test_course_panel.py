@@ -15,7 +15,9 @@ from labkit.progress.store import (
     record_checks,
     record_last_part,
     record_mark,
+    record_milestone,
     record_part,
+    record_route,
     record_visit,
 )
 
@@ -53,6 +55,57 @@ def test_continue_follows_the_last_visit_and_not_the_furthest_part(copy):
     for notebook, cell_id in (("a", "1"), ("b", "2"), ("a", "3")):
         record_visit(notebook, cell_id)
     assert list(outline(copy)["places"].items()) == [("b", "2"), ("a", "3")]
+
+
+def finish_chapter(copy, number):
+    chapters = [entry for section in outline(copy)["sections"] for entry in section["chapters"]]
+    [parts] = [entry["parts"] for entry in chapters if entry["number"] == number]
+    for part in parts:
+        if not part["is_optional"] and not part["is_skipped"]:
+            record_part(number, part["cell"])
+    record_last_part(number, 1)
+
+
+def next_milestones(copy):
+    return [step["number"] for step in outline(copy)["project"]["steps"] if step["is_next"]]
+
+
+@pytest.fixture
+def short_route(copy):
+    (copy / "notebooks").mkdir()
+    (copy / "notebooks/project.md").touch()
+    record_route("short")
+    return copy
+
+
+def test_a_finished_chapter_leads_to_its_milestones_and_then_on(short_route):
+    record_last_part("16", 1)
+    assert next_milestones(short_route) == []
+    finish_chapter(short_route, "16")
+    for number in (7, 8):
+        assert next_milestones(short_route) == [number]
+        assert f"(notebooks/project.md), milestone {number}: " in start_page(course_files())
+        record_milestone(number)
+    assert next_milestones(short_route) == []
+    assert "**Continue here:** [17" in start_page(course_files())
+
+
+def test_a_milestone_that_was_passed_over_waits_for_the_end_of_the_route(short_route):
+    finish_chapter(short_route, "00")
+    record_last_part("02", 1)
+    assert next_milestones(short_route) == []
+    for number in load_course(course_files()).routes["short"].chapters:
+        finish_chapter(short_route, number)
+    assert next_milestones(short_route) == [1]
+
+
+def test_the_short_route_passes_over_the_stack_unless_it_is_done(short_route):
+    record_milestone(5)
+    before = outline(short_route)["project"]
+    assert before["next"] == 7
+    record_milestone(6)
+    after = outline(short_route)["project"]
+    assert (after["done"], after["total"]) == (2, before["total"] + 1)
 
 
 def test_a_mark_counts_only_from_the_exercises_directory(copy):

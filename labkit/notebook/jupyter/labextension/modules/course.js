@@ -63,6 +63,11 @@ export class Course {
     return this.outline.sections.flatMap((section) => section.chapters);
   }
 
+  // Returns the project's milestones that are steps of the learner's route.
+  get milestones() {
+    return this.outline.project?.steps ?? [];
+  }
+
   /** @returns {Lesson | undefined} */
   lessonAt(path) {
     if (!this.outline) return undefined;

@@ -2,7 +2,7 @@
 
 /** @import { Actions } from "./actions.js" */
 /** @import { Course } from "./course.js" */
-/** @import { Chapter, Lesson, Part, Section, Workload } from "./types.js" */
+/** @import { Chapter, Lesson, MilestoneStep, Part, Section, Workload } from "./types.js" */
 
 import { INCIDENT_AGAIN, incidentAgainCommand } from "./actions.js";
 import { TOUR } from "./course.js";
@@ -38,6 +38,7 @@ const countDone = (parts) => parts.filter((part) => part.is_done).length;
 // An optional part counts once it is done, so that skipping it leaves nothing open.
 const counted = (parts) => parts.filter((part) => part.is_done || !(part.is_optional || part.is_skipped));
 const shareDone = (part) => (part.is_done ? 1 : part.progress);
+const milestoneTitle = ({ number, title }) => `Milestone ${number} · ${title}`;
 const dueText = (section) => section?.due && `${section.is_past_due ? "Was due" : "Due"} ${section.due}`;
 
 // The panel is narrow, so a row does not repeat the heading above it.
@@ -214,11 +215,27 @@ export class PanelView {
    */
   #lead(verb, lesson, part) {
     const attributes = { click: this.act("resume", lesson, part), "data-key": verb, title: part?.title };
+    return this.#leadButton(verb, lesson.title, attributes);
+  }
+
+  #leadButton(verb, title, attributes) {
     const selector = this.course.lesson ? "button.lkp-button.lkp-lead" : "button.lkp-button.lkp-lead.lkp-primary";
-    return element(selector, attributes, text("strong", verb), " ", text("span", lesson.title));
+    return element(selector, attributes, text("strong", verb), " ", text("span", title));
+  }
+
+  /** @param {MilestoneStep} step */
+  #openMilestone({ number }) {
+    // The page explains the setup above the first milestone.
+    return this.act("project", number === 1 && !this.course.outline.project?.done ? 0 : number);
   }
 
   #upcoming(verb) {
+    const step = this.course.milestones.find(({ is_next }) => is_next);
+    if (!step) return this.#upcomingChapter(verb);
+    return this.#leadButton(verb, milestoneTitle(step), { click: this.#openMilestone(step), "data-key": verb });
+  }
+
+  #upcomingChapter(verb) {
     const chapter = this.course.chapters.find(({ parts }) => parts.some((part) => part.is_next));
     if (!chapter) {
       // An instructor's course may only be waiting for its next week.
@@ -267,7 +284,15 @@ export class PanelView {
       text("div.lkp-buttons", buttons),
       this.#level(),
       ...(isFinished(lesson, outline) ? [finish, outline.has_exercises && exercise, this.#upcoming("Next")] : []),
+      lesson.kind === "project" && this.#afterMilestone(),
     ];
+  }
+
+  // Once the milestones of a chapter are done, the route continues with the next chapter.
+  #afterMilestone() {
+    const { milestones } = this.course;
+    const isReached = milestones.some(({ is_done }) => is_done) && !milestones.some(({ is_next }) => is_next);
+    return isReached && this.#upcomingChapter("Next");
   }
 
   #level() {
@@ -426,11 +451,22 @@ export class PanelView {
       const remark = part.is_skipped ? "off route" : `${part.minutes} min`;
       return row(path + part.cell, this.act("open", chapter, part), progress, part.title, remark);
     });
+    const milestones = this.course.milestones.filter((step) => step.chapter === chapter.number);
     return text(
       "div",
       element("div.lkp-chapter", { "aria-current": isCurrent }, link, fold),
       isOpen && text("div.lkp-parts", rows, exercise && this.#exercise(exercise, "Exercise")),
+      text(
+        "div.lkp-parts",
+        milestones.map((step) => this.#milestone(step)),
+      ),
     );
+  }
+
+  /** @param {MilestoneStep} step */
+  #milestone(step) {
+    const icon = ring(Number(step.is_done));
+    return row(`step ${step.number}`, this.#openMilestone(step), icon, milestoneTitle(step), `${step.minutes} min`);
   }
 
   /** @param {Lesson} exercise */

@@ -16,7 +16,7 @@ export interface Outline {
   sections: Section[];
   places: Record<string, string>;
   pages: { title: string; path: string }[];
-  project: (Lesson & { done: number; total: number }) | null;
+  project: (Lesson & { done: number; total: number; steps?: MilestoneStep[] }) | null;
   practice: Lesson & { due_questions: number; due_drills: number; topics: { name: string; result: string }[] };
 }
 
@@ -61,6 +61,15 @@ export interface Part {
   is_next: boolean;
   is_optional: boolean;
   is_skipped: boolean; // by the route
+}
+
+export interface MilestoneStep {
+  number: number;
+  title: string;
+  chapter: string; // the one that it follows
+  minutes: number;
+  is_done: boolean;
+  is_next: boolean; // before the part that is next
 }
 
 export interface Mark {

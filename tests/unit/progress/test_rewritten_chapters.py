@@ -1,0 +1,35 @@
+"""A learner who finished the capstone and chapter 26 under 0.9.0 has still finished them."""
+
+import json
+import subprocess
+
+import pytest
+
+from labkit.coursefiles.answers_directory import answers_of_copy
+from labkit.coursefiles.files import chapter_path
+from labkit.outline.lesson import read_lesson
+from labkit.progress.store import finished, record_part, record_step, steps_done
+from labkit.tutor.chapter_checks import load_lesson
+
+RELEASE_0_9 = "ea3029ca"
+
+
+@pytest.mark.parametrize("number", ["20", "26"])
+def test_every_part_stays_finished_and_every_question_keeps_its_key(number, tmp_path, monkeypatch):
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
+    monkeypatch.delenv("LABKIT_ANSWERS", raising=False)
+    path = chapter_path(number)
+    command = ["git", "show", f"{RELEASE_0_9}:notebooks/{path.name}"]
+    shown = subprocess.run(command, cwd=path.parent, capture_output=True, check=False)
+    if shown.returncode:
+        pytest.skip("needs the repository's history")
+    released, lesson = read_lesson(number, json.loads(shown.stdout)), load_lesson(number)
+    with answers_of_copy(tmp_path):
+        for step in released.steps:
+            record_step(number, step.id)
+        for part in released.parts:
+            record_part(number, part.id)
+        assert [p.title for p in lesson.parts if not finished(lesson, p, steps_done(number))] == []
+    predictions = {(step.question_id, step.expected) for step in lesson.steps}
+    assert {(step.question_id, step.expected) for step in released.steps} <= predictions
+    assert all(lesson.whys[key].choices == why.choices for key, why in released.whys.items())
