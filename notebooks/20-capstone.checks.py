@@ -398,7 +398,15 @@ def vote_answers(world: Attempt) -> Iterator[Verdict]:
 
 chapter.step(
     "no queue",
-    waits=[Wait("the log", "kubectl logs -l app=vote --tail 2", until="error").before_line("logs")],
+    waits=[
+        Wait("the Pods to start", "kubectl get pods -l app=vote", until="Running", count=2),
+        Wait(
+            "the page",
+            "kubectl exec deployment/vote -- timeout 5 wget -qO- http://127.0.0.1:8080/health",
+            until="^ok",
+        ),
+        Wait("the log", "kubectl logs -l app=vote --tail 2", until="error").before_line("logs"),
+    ],
 )
 
 CREATE_REDIS = "%kubectl create deployment redis --image redis:8"
@@ -619,7 +627,17 @@ VOTE_IS_KEPT = Premise("the vote for coffee, which Redis had in memory", has_kep
 chapter.step("queued vote", premises=[VOTE_IS_KEPT])
 
 
-chapter.step("uncounted vote", waits=[FOR_VOTE_TO_REACH_QUEUE_2])
+chapter.step(
+    "uncounted vote",
+    waits=[
+        FOR_VOTE_TO_REACH_QUEUE_2,
+        Wait(
+            "the database to start",
+            "kubectl exec deployment/vote -- timeout 5 wget -qO- http://result",
+            until=r"^(nothing yet|\w+ \d+)$",
+        ),
+    ],
+)
 
 # The vote waits in the queue, and the worker's log is empty. What is the cause?
 WRONG_ARGUMENT = r"(?i)args\W+result|voting\.py\W*result|\[\W?result\W?\]"

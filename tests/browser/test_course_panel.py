@@ -7,6 +7,9 @@ import zipfile
 
 import pytest
 
+from labkit.coursefiles.answers_directory import answers_of_copy
+from labkit.progress.store import record_last_part, record_milestone, record_part
+from labkit.tutor.chapter_checks import load_lesson
 from tests.browser.conftest import TOKEN, running_lab
 from tests.browser.panel import NOTEBOOK, Learner
 
@@ -257,3 +260,24 @@ def test_a_chapter_first_opens_where_the_route_enters_it(course, browser):
         student.open_file("notebooks/12-swarm.ipynb")
         student.wait_for_notebook("notebooks/12-swarm.ipynb")
         student.page.locator(".jp-Cell.jp-mod-active", has_text='learn("12.2")').wait_for()
+
+
+@pytest.mark.slow
+def test_a_milestone_is_the_step_between_two_chapters(course, browser):
+    from playwright.sync_api import expect
+
+    with answers_of_copy(course.folder):
+        for part in load_lesson("05").required_parts:
+            record_part("05", part.id)
+        record_last_part("05", 1)
+    with Learner(browser, course, "start.md") as student:
+        lead = student.button("Continue Milestone 2 · A good Dockerfile")
+        lead.wait_for()
+        student.picture("milestone-is-next")
+        lead.click()
+        student.see("Terminal (project)")
+        expect(student.page.get_by_role("heading", name="2. A good Dockerfile")).to_be_in_viewport()
+        with answers_of_copy(course.folder):
+            record_milestone(2)
+        student.click("Next 07 · ")
+        student.wait_for_notebook("notebooks/07-volumes.ipynb")

@@ -59,8 +59,8 @@ def as_script(source):
         return f"{match[1]} <<'END'\n{match[2]}\nEND"
     if match := re.fullmatch(r"%%writefile (.*?) && (.*)\n((?s:.*))", code):
         return f"tee {match[1]} <<'END'\n{match[3]}\nEND\n{match[2]}"
-    if all(re.match(r"%(docker|kubectl) ", line) for line in code.splitlines()):
-        return re.sub(r"(?m)^%", "", code)
+    if all(re.match(r"(%docker|%kubectl|!git) ", line) for line in code.splitlines()):
+        return re.sub(r"(?m)^[%!]", "", code)
     return None
 
 

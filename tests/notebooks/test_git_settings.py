@@ -5,8 +5,10 @@ import subprocess
 import pytest
 
 from labkit.coursecopy.learner_copy import copy_course
+from labkit.progress.store import parts_done
 
 from .learner import Learner
+from .terminal_learner import TerminalLearner
 
 # There is no identity, and each of these would break a commit, a push or the hook.
 SETTINGS = """\
@@ -35,7 +37,8 @@ def files_in(directory):
 
 @pytest.mark.slow
 @pytest.mark.namespaces
-def test_the_users_settings_and_repository_play_no_part(lab, tmp_path, monkeypatch):
+@pytest.mark.parametrize("kind", [Learner, TerminalLearner])
+def test_the_users_settings_and_repository_play_no_part(kind, lab, tmp_path, monkeypatch):
     settings = tmp_path / "config/git"
     (settings / "hooks").mkdir(parents=True)
     hook = settings / "hooks/pre-commit"
@@ -49,8 +52,8 @@ def test_the_users_settings_and_repository_play_no_part(lab, tmp_path, monkeypat
     monkeypatch.setenv("GIT_DIR", str(tmp_path / ".git"))
     before = files_in(settings) | files_in(tmp_path / ".git")
 
-    learner = Learner(lab, folder / "notebooks", "26", plain=True)
+    learner = kind(lab, folder / "notebooks", "26", plain=True)
     learner.only_model_answers = True
     assert learner.walk(3) == [], learner.report()
-    assert learner.answers == 2
+    assert learner.lesson.parts[2].id in parts_done("26")
     assert files_in(settings) | files_in(tmp_path / ".git") == before
