@@ -46,7 +46,9 @@ def test_the_short_route_has_the_capstone_without_swarm():
 
 def test_a_skipped_part_leaves_the_short_route_its_prerequisites_and_its_ending():
     navigation = Navigation(COURSE, "short")
-    opening = source_of(navigation.add_to("20", chapter_document("20"))["cells"][0])
+    cells = navigation.add_to("20", chapter_document("20"))["cells"]
+    assert [cell["id"] for cell in cells if "skip" in cell["id"]] == ["labkit-skip-1"]
+    opening = source_of(cells[0])
     assert "skip part 2 of this chapter" in opening
     assert "**Prerequisites.**" in opening
     assert "Leaving the lab" in navigation.next_steps(navigation.chapters["27"])[-1]
