@@ -49,7 +49,8 @@ def test_the_users_settings_and_repository_play_no_part(kind, lab, tmp_path, mon
     subprocess.run(["git", "init", "-q", tmp_path], check=True)
     folder = copy_course(tmp_path / "course").folder
     monkeypatch.setenv("XDG_CONFIG_HOME", str(settings.parent))
-    monkeypatch.setenv("GIT_DIR", str(tmp_path / ".git"))
+    if kind is Learner:  # a terminal keeps what its user has exported
+        monkeypatch.setenv("GIT_DIR", str(tmp_path / ".git"))
     before = files_in(settings) | files_in(tmp_path / ".git")
 
     learner = kind(lab, folder / "notebooks", "26", plain=True)
