@@ -20,6 +20,7 @@ DESTRUCTIVE = re.compile(
 # The functions that may do it directly, as MODULE.FUNCTION, by the reason why nothing is lost.
 ALLOWED = {
     "it writes in a temporary directory, or one that it has just created": """
+        release.create_repositories
         assignment.assign assignment.write_exercise dask_cluster._grade_on_worker
         data._download_volume files.create_directory image_checks._build_variant
         kubeconfig._pipe_path original._without_answers publish._copy_page
