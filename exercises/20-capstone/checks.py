@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 from functools import partial
+from pathlib import PurePosixPath
 from typing import Any
 
 from labkit.checks import (
@@ -14,7 +15,9 @@ from labkit.checks import (
     dig,
     eventually,
     expect,
-    expect_output,
+    passes_health_check,
+    probe_command,
+    trial_server,
 )
 from labkit.practice.drills import incident
 
@@ -65,6 +68,57 @@ def expect_all_votes(world: World) -> Verdict:
     )
 
 
+def redis_setting(world: World, name: str) -> str:
+    reply = run_in_pod(world, "redis", ["redis-cli", "config", "get", name]).output
+    return reply.strip().rpartition("\n")[2]
+
+
+def expect_on_the_claim(world: World) -> Verdict:
+    spec = ready_pod(world, "redis")["spec"]
+    directory = PurePosixPath(redis_setting(world, "dir"))
+    claims = {
+        volume["name"]: dig(volume, "persistentVolumeClaim", "claimName")
+        for volume in spec.get("volumes", ())
+    }
+    mounts = [mount for entry in spec["containers"] for mount in entry.get("volumeMounts", ())]
+    sources = [claims[m["name"]] for m in mounts if directory.is_relative_to(m["mountPath"])]
+    return expect(
+        "ballots" in sources,
+        expected="Redis keeps the count on the town hall's claim",
+        found=f"its directory {directory} is somewhere else",
+        look="%kubectl get pvc",
+    )
+
+
+def expect_written_first(world: World) -> Verdict:
+    settings = {name: redis_setting(world, name) for name in ("appendonly", "appendfsync")}
+    return expect(
+        settings == {"appendonly": "yes", "appendfsync": "always"},
+        expected="a vote is on the disk before Redis confirms it",
+        found=", ".join(f"{name} is {value}" for name, value in settings.items()),
+    )
+
+
+def expect_release_held_back(world: World) -> Verdict:
+    """Try the probes on vote:2. With a long period, it may become ready only after the load."""
+    spec = world.object("deployments.apps", "vote")["spec"]["template"]["spec"]
+    results = []
+    for container in spec["containers"]:
+        variables = [entry for entry in container.get("env", ()) if "value" in entry]
+        env = [f"{entry['name']}={entry['value']}" for entry in variables]
+        probes = [container[key] for key in ("readinessProbe", "startupProbe") if key in container]
+        for probe in probes:
+            with trial_server(world, "vote:2", env) as trial:
+                test = ["CMD", *probe_command(container, probe)]
+                results.append(passes_health_check(world, trial, test))
+    return expect(
+        not all(results),
+        expected="a Pod of vote:2 never becomes ready",
+        found="no probe fails for it",
+        look="shop/README.md",
+    )
+
+
 def expect_one_writer(world: World) -> Verdict:
     writers = 0
     for workload in world.objects("statefulsets.apps") + world.objects("deployments.apps"):
@@ -91,10 +145,9 @@ def expect_one_writer(world: World) -> Verdict:
 def counted(world: World) -> Iterator[Verdict]:
     election_day(world)
     has_votes = eventually(partial(expect_all_votes, world), START_S)
-    yield has_votes
-    setting = run_in_pod(world, "redis", ["redis-cli", "config", "get", "appendfsync"])
-    hint = "Redis confirms a vote before it is on the disk."
-    yield has_votes and expect_output(setting, "always", hint=hint)
+    is_stored = has_votes and expect_on_the_claim(world)
+    yield is_stored
+    yield is_stored and expect_written_first(world)
     yield expect_one_writer(world)
 
 
@@ -120,17 +173,7 @@ def served(world: World) -> Verdict:
         found=f"{failed} failed",
         look="%lab view rollout",
     )
-    # With a long probe period or on a busy machine, vote:2 may become ready only after the load.
-    pod_spec = world.object("deployments.apps", "vote")["spec"]["template"]["spec"]
-    container = pod_spec["containers"][0]
-    probes = [container.get("readinessProbe"), container.get("startupProbe")]
-    requests = [dig(probe, "httpGet") or dig(probe, "exec") for probe in probes]
-    return meets_objective and expect(
-        any(request and "/health" not in str(request) for request in requests),
-        expected="a Pod of vote:2 never becomes ready",
-        found="no probe fails for it",
-        look="shop/README.md",
-    )
+    return meets_objective and expect_release_held_back(world)
 
 
 @check(

@@ -19,17 +19,14 @@ from labkit.practice.drills import incident
     ],
 )
 def ledger(world: World) -> Iterator[Verdict]:
-    metadata = world.object("configmaps", "ledger")["metadata"]
-    audit = world.object("configmaps", "audit")
-    # The original ledger was written before audit, which was never changed.
-    is_older = int(metadata["resourceVersion"]) < int(audit["metadata"]["resourceVersion"])
-    is_unedited = not any(
-        entry["manager"] != "kubectl-create" for entry in audit["metadata"].get("managedFields", ())
-    )
+    uid = dig(world.object("namespaces", "default", ""), "metadata", "annotations", "ledger")
+    restored = world.object("configmaps", "ledger")
+    is_original = restored["metadata"]["uid"] == uid
+    data = [restored.get("data"), world.object("configmaps", "audit").get("data")]
     yield expect(
-        metadata["uid"] == audit.get("data", {}).get("ledger") and is_older and is_unedited,
+        is_original and data == [{"balance": "1200"}, {"ledger": uid}],
         expected="ledger is the object from the snapshot, and audit is unchanged",
-        found="one of them was created or changed later",
+        found="the data of one of them has changed" if is_original else "ledger is a new object",
         look="%kubectl get configmap ledger audit -o yaml",
     )
     orders = dig(world.object("configmaps", "orders"), "data")
