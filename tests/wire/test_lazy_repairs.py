@@ -12,13 +12,15 @@ from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.model import App
 from labkit.practice.drills.runner import Runner
 
-from .lazy_repairs import Damage, Lazy, docker, kube
+from .lazy_repairs import Damage, Lazy, docker, kube, troubleshooting
 from .test_drills import in_lab, lab  # noqa: F401  # fixtures
 from .test_incidents import VARIANTS, own_control_plane
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.busybox, pytest.mark.slow]
 
-CASES = [pytest.param(case, id=case.id) for case in (*docker.CASES, *kube.CASES)]
+CASES = [
+    pytest.param(case, id=case.id) for case in (*docker.CASES, *kube.CASES, *troubleshooting.CASES)
+]
 SETTLE_S = 60
 
 

@@ -242,8 +242,9 @@ def _judge_probe(role: str, kind: str, app: App, *, needs_path: bool = False) ->
     handler = probe.get("httpGet") or probe.get("tcpSocket") or {}
     named = {entry.get("name"): entry["containerPort"] for entry in server.get("ports") or ()}
     probed = str(named.get(handler.get("port"), handler.get("port")))
+    variables = {entry["name"]: entry.get("value") for entry in server.get("env") or ()}
     yield expect(
-        probed == port,
+        probed in (port, variables.get("PORT")),  # the server may have moved to the probe's port
         expected="the server's port",
         found=f"it does not connect to the server, but to port {probed}",
     )

@@ -7,7 +7,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from random import Random
 
+from labkit.base.types import Json
 from labkit.judging.checks import Verdict, expect
+from labkit.judging.expectations import dig
 from labkit.judging.state.leaks import leaks_in_namespace
 from labkit.kubeapi.label_selector import matches
 from labkit.kubeapi.quantity import exact
@@ -21,6 +23,7 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     edited,
     in_pod,
     in_server,
+    once_met,
     once_serving,
     patch,
     patch_pod,
@@ -45,6 +48,7 @@ _WARNINGS = f"{_PODS}\n{KUBECTL} events --types Warning"
 _TEMPLATE = f"{KUBECTL} describe deployment <web>"
 _LOG = f"{KUBECTL} logs deployment/<web>"
 _POOL = "<app>.test/pool"
+_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 def _expect_variable(app: App, name: str, value: str, expected: str) -> Verdict:
@@ -78,7 +82,8 @@ _STARTING = _NEEDS + edited(
 
 def _judge_needs(app: App) -> Iterator[Verdict]:
     resources = pod_spec_of(app, "web")["containers"][0].get("resources") or {}
-    memory = resources.get("requests", {}).get("memory", "0")
+    # A missing request defaults to the limit.
+    memory = (resources.get("limits", {}) | resources.get("requests", {})).get("memory", "0")
     yield expect(
         exact(memory) >= exact(app["memory"]),
         expected="a request for the memory that the Deployment's annotation states",
@@ -91,9 +96,19 @@ def _judge_needs(app: App) -> Iterator[Verdict]:
 
 def _judge_pool(app: App) -> Iterator[Verdict]:
     yield from _judge_needs(app)
-    selector = pod_spec_of(app, "web").get("nodeSelector") or {}
+    spec, key = pod_spec_of(app, "web"), app.fill(_POOL)
+    required = dig(spec, "affinity", "nodeAffinity", _REQUIRED, default={})
+    node = app.world.objects("nodes", "")[0]["metadata"]["labels"]
+    unlabelled = {name: value for name, value in node.items() if name != key}
+
+    def allows(labels: Mapping[str, str]) -> bool:
+        terms = required.get("nodeSelectorTerms") or [{}]
+        has_term = any(matches(term, labels) for term in terms)
+        return has_term and matches({"matchLabels": spec.get("nodeSelector")}, labels)
+
+    others = (unlabelled, unlabelled | {key: app["wrong_pool"]})
     yield expect(
-        selector.get(f"{app['app']}.test/pool") == app["pool"],
+        allows(unlabelled | {key: app["pool"]}) and not any(map(allows, others)),
         expected="the Pod still runs only on nodes of its pool",
         found="its node selector was changed or removed",
     )
@@ -203,7 +218,7 @@ def _judge_verifier(app: App) -> Iterator[Verdict]:
     yield _judge_timeout(app)
     containers = str(pod_spec_of(app, "web").get("initContainers"))
     yield expect(
-        "wc -l" in containers and app["key"] in containers,
+        app["key"] in containers or "/input/*" in containers,  # _SAFETY_CHECK runs it
         expected="an init container that verifies the catalog's file",
         found="there is none that does",
     )
@@ -305,14 +320,19 @@ spec: {minAvailable: 1, selector: {matchLabels: {track: <track>}}}
 """
 
 
-def _judge_evictions(app: App) -> Iterator[Verdict]:
+def _budget_statuses(app: App) -> list[Json]:
+    """Return the status of each budget that selects the shop's Pods."""
     workload = app.world.object("deployments.apps", app["web"], app["app"])
     labels = workload["spec"]["template"]["metadata"]["labels"]
-    statuses = [
+    return [
         budget.get("status", {})
         for budget in app.world.objects("poddisruptionbudgets.policy", app["app"])
         if "selector" in budget["spec"] and matches(budget["spec"]["selector"], labels)
     ]
+
+
+def _judge_evictions(app: App) -> Iterator[Verdict]:
+    statuses = _budget_statuses(app)
     is_protected = any(status.get("desiredHealthy") for status in statuses)
     yield expect(is_protected, expected="one Pod must stay", found="a drain would evict them all")
     # The API server refuses to evict a Pod that has several budgets.
@@ -323,10 +343,23 @@ def _judge_evictions(app: App) -> Iterator[Verdict]:
     yield expect(can_evict, expected="one Pod may be evicted", found=found)
 
 
+def _judge_last_pod(app: App) -> Verdict:
+    replicas = app.world.object("deployments.apps", app["web"], app["app"])["spec"]["replicas"]
+    allowed = [status.get("disruptionsAllowed", 0) for status in _budget_statuses(app)]
+    return expect(
+        min(allowed, default=replicas) < replicas,
+        expected=f"fewer than {replicas} evictions are allowed",
+        found="other Pods count as available, so a drain could evict all of the shop's",
+    )
+
+
 _DRAINABLE = Goal(
     "A drain could evict a Pod of <web>, but would always leave one that serves",
     "The maintenance of the nodes does not go as planned.",
     _judge_evictions,
+)
+_KEEPS_LAST_POD = Goal(
+    "No other Pod can stand in for the last one of <web>", "", _judge_last_pod, added_after="0.9.0"
 )
 _BUDGETS = f"{KUBECTL} get pdb\n{KUBECTL} describe pdb\n{_PODS} --show-labels"
 _HEALTHY = shop_scene(
@@ -384,7 +417,7 @@ _HEALTHY = shop_scene(
         repair=patch("pdb <budget>", "spec: {selector: {matchLabels: {track: <track>}}}"),
     ),
     manifest=ONE_TIER + _BUDGET,
-    goals=(_DRAINABLE, ORIGINAL_CATALOG),
+    goals=(_DRAINABLE, ORIGINAL_CATALOG, once_met(_DRAINABLE, _KEEPS_LAST_POD)),
     replicas=2,
     names={"budget": "keep-{}", "minimum": "{}"},
 )
