@@ -480,7 +480,12 @@ step = chapter.step(
         %docker network create backup
         {LEDGER} --network backup --publish=127.0.0.1:0:8080/tcp shop:1
         %docker network connect back ledger
-        """
+        """,
+        f"""
+        %docker network create accounts
+        {LEDGER} --network accounts -e PORT=9000 -p 127.0.0.1::9000 shop:1
+        %docker network connect accounts api
+        """,
     ],
     failing=[f"{LEDGER} -p 127.0.0.1:8080 shop:1"],
 )
@@ -495,16 +500,21 @@ def _(world: Attempt) -> None:
 step.require_container("ledger", "shop:1", "python shop.py")
 
 
+def ledger_port(world: Attempt) -> str:
+    return world.container("ledger").env.get("PORT", "8080")
+
+
 @step.check(
     title="the host has a published port to it",
     hint="An internal network cannot publish a port, so `ledger` needs another network.",
     wrong=[f"{LEDGER} --network back -p 127.0.0.1::8080 shop:1"],
 )
 def ledger_publishes_port(world: Attempt) -> Verdict:
+    port = ledger_port(world)
     return expect_in(
-        "8080/tcp",
+        f"{port}/tcp",
         list(published_ports(world, "ledger")),
-        hint="`ledger` listens on port 8080. Part 3 says when Docker ignores `-p`.",
+        hint=f"`ledger` listens on port {port}. Part 3 says when Docker ignores `-p`.",
     )
 
 
@@ -558,7 +568,7 @@ def api_reaches_ledger(world: Attempt) -> Verdict:
         found="none",
         hint="A name resolves only within a network.",
         final=True,
-    ) and expect_output(world.run("docker exec api wget -T 2 -qO- http://ledger:8080"))
+    ) and expect_output(world.run(f"docker exec api wget -T 2 -qO- ledger:{ledger_port(world)}"))
 
 
 # -- Part 08.5 ------------------------------------------------------------------------------------

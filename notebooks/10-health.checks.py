@@ -19,6 +19,7 @@ from labkit.checks import (
     expect_in,
     expect_output,
     expect_running,
+    passes_health_check,
 )
 
 chapter = Chapter()
@@ -517,11 +518,18 @@ chapter.step("repair", waits=[FOR_SHOP.before_line("docker logs")])
 
 TIRELESS = "%docker run -d --name tireless --health-interval 2s"
 PROBE = "wget -T 2 -qO- 127.0.0.1:8080/health"
+WATCHDOG = (
+    "%docker run -d --name tireless --restart always shop:1 sh -c "
+    f"'python shop.py & until {PROBE}; do sleep 1; done; while {PROBE}; do sleep 1; done'"
+)
 
 step = chapter.step(
     "Task 10.3",
     hint="What makes a restart policy act? And what can a health check do, besides reporting?",
-    right=[f"{TIRELESS} --restart always --health-cmd 'if ! {PROBE}; then kill -INT 1; fi' shop:1"],
+    right=[
+        f"{TIRELESS} --restart always --health-cmd 'if ! {PROBE}; then kill -INT 1; fi' shop:1",
+        WATCHDOG,
+    ],
 )
 
 
@@ -535,6 +543,22 @@ def tireless_answers(world: Attempt) -> Iterator[Verdict]:
     yield expect_image(world.container("tireless").image, "shop")
     yield expect_output(
         world.run(f"docker exec tireless {PROBE}"), hint="Keep the image's own command and port."
+    )
+
+
+@step.check(
+    title="Its health check leaves a working shop alone",
+    wrong=[f"{TIRELESS} --restart always --health-interval 5s --health-cmd 'kill 1' shop:1"],
+)
+def is_left_alone(world: Attempt) -> Verdict:
+    shop = world.container("tireless")
+    passes_health_check(world, shop.id, dig(shop.details, "Config", "Healthcheck", "Test") or [])
+    has_answered = world.run(f"docker exec tireless sh -c 'sleep 1; {PROBE}'").exit_code == 0
+    return expect(
+        has_answered and world.container("tireless").started_at == shop.started_at,
+        expected="the same shop, after a run of its health check",
+        found="it has ended",
+        hint="End the shop only if a request fails.",
     )
 
 

@@ -341,6 +341,7 @@ def _(world: Attempt) -> str | None:
 
 UPDATE = "%docker service update -d shop"
 ROLLBACK = "--update-failure-action rollback"
+TOLERANCE = "--update-max-failure-ratio"
 CRASH_S = 20
 
 step = chapter.step(
@@ -352,7 +353,8 @@ step = chapter.step(
         (
             "docker service update -d --no-resolve-image --image shop:3 --replicas 3 "
             "--update-parallelism 1 --update-delay 0s --update-monitor 200ms "
-            "--update-failure-action pause --rollback-parallelism 1 --rollback-delay 0s shop"
+            "--update-failure-action pause --rollback-parallelism 1 --rollback-delay 0s "
+            f"{TOLERANCE} 0 shop"
         )
     ],
     right=[f"{UPDATE} --update-delay=21s\n{UPDATE} {ROLLBACK} --update-monitor=1m"],
@@ -409,13 +411,23 @@ def replaces_one_task(world: Attempt) -> Iterator[Verdict]:
 
 @step.check(
     title="A failed update is rolled back",
-    wrong=[f"{UPDATE} --update-monitor 30s --update-delay 30s"],
+    wrong=[
+        f"{UPDATE} --update-monitor 30s --update-delay 30s",
+        f"{UPDATE} --update-monitor 30s --update-delay 30s {ROLLBACK} {TOLERANCE} 0.5",
+    ],
 )
-def rolls_back(world: Attempt) -> Verdict:
-    return expect_equal(
+def rolls_back(world: Attempt) -> Iterator[Verdict]:
+    yield expect_equal(
         update_setting(world, "FailureAction"),
         "rollback",
         hint="A paused update waits for you. Another action does not.",
+    )
+    ratio = update_setting(world, "MaxFailureRatio") or 0
+    yield expect(
+        ratio < 1 / 3,
+        expected="one failed task of three ends the update",
+        found=f"a share of {ratio:g} may fail",
+        hint=f"Set `{TOLERANCE}` to 0.",
     )
 
 
@@ -502,7 +514,11 @@ step = chapter.step(
         (
             "%docker service create -d --name banner "
             "--config=target=/etc/motd,src=greeting,mode=0444 -e MESSAGE_FILE=/etc/motd shop:1"
-        )
+        ),
+        (
+            "%docker service create -d --name banner --replicas 2 -e MESSAGE_FILE=/etc/motd "
+            "--config src=greeting,target=/etc/motd,uid=1000,mode=0400 shop:1"
+        ),
     ],
     failing=[
         (
@@ -586,7 +602,29 @@ def reads_motd(world: Attempt) -> Verdict:
     ],
 )
 def banner_runs(world: Attempt) -> Verdict:
-    return expect_tasks(world, "banner", 1)
+    wanted = [task for task in world.tasks("banner") if task.details["DesiredState"] == "running"]
+    return expect_tasks(world, "banner", len(wanted) or 1)
+
+
+@step.check(
+    title="It answers with that file",
+    wait_s=10,
+    wrong=[
+        (
+            "%docker service create -d --name banner -e MESSAGE_FILE=/etc/motd "
+            "--config source=greeting,target=/etc/motd,mode=0400 shop:1"
+        )
+    ],
+)
+def banner_answers(world: Attempt) -> Verdict:
+    task = next((task for task in world.tasks("banner") if task.running), None)
+    if task is None:
+        return expect(False, expected="a running task", found="none")
+    node, container = world.on(task.node), task.details["Status"]["ContainerStatus"]["ContainerID"]
+    text = node.exec(container, ["cat", "/etc/motd"])
+    page = node.exec(container, ["sh", "-c", "wget -T 2 -qO- 127.0.0.1:${PORT:-8080}"])
+    is_readable = expect_output(text, hint="The shop's user must be able to read it.")
+    return is_readable and expect_output(page, text.stdout.strip())
 
 
 # -- Part 14.4 ------------------------------------------------------------------------------------

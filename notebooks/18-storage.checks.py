@@ -737,14 +737,19 @@ def is_gold(world: Attempt) -> Verdict:
 
 @step.check(
     title="its Pods can run only on kube-1",
-    wrong=[GOLD, f"{GOLD}\n  {ON_FIRST_NODE.replace('kube-1', 'kube-2')}"],
+    wrong=[
+        GOLD,
+        f"{GOLD}\n  {ON_FIRST_NODE.replace('kube-1', 'kube-2')}",
+        f"{GOLD}\n  {ON_FIRST_NODE.replace('kube-1', 'kube-2').replace(': In', ': NotIn')}",
+    ],
 )
 def is_on_first_node(world: Attempt) -> Verdict:
     volume = world.object("persistentvolumes", "gold-2", "")
     terms = dig(volume, "spec", "nodeAffinity", "required", "nodeSelectorTerms", default=[{}])
+    nodes = {n["metadata"]["name"]: n["metadata"]["labels"] for n in world.objects("nodes", "")}
+    nodes["a node that joins later"] = {**nodes["kube-2"], "kubernetes.io/hostname": "new"}
     allowed = []
-    for node in world.objects("nodes", ""):
-        labels = node["metadata"]["labels"]
+    for name, labels in nodes.items():
         if any(selector_matches(term, labels) for term in terms):
-            allowed.append(node["metadata"]["name"])
+            allowed.append(name)
     return expect_equal(allowed, ["kube-1"], hint="`nodeAffinity` says which nodes have the files.")

@@ -246,6 +246,7 @@ step = chapter.step(
 
 @step.undo
 def _(world: Attempt) -> None:
+    world.run("kubectl uncordon kube-3")
     world.run("kubectl scale deployment shop --replicas 0")
     world.run(spread("maxSkew: 1, whenUnsatisfiable: DoNotSchedule"))
     world.run("kubectl rollout status deployment/shop --timeout=60s")
@@ -355,6 +356,7 @@ step = chapter.step(
     "for one to preempt the other?",
     undo=[
         patch_template("checkout", "priorityClassName: null"),
+        "kubectl set resources deployment checkout --requests cpu={cores}",
         "kubectl scale deployment report --replicas 1",
     ],
     right=[with_class("--value 101")],
@@ -372,6 +374,20 @@ def keeps_report(world: Attempt) -> Iterator[Verdict]:
         world.object("deployments.apps", "report")["spec"]["replicas"],
         1,
         hint="That makes room today, but the next Pod would take it again.",
+    )
+
+
+@step.check(
+    title="the checkout requests as much as before",
+    wrong=["%kubectl set resources deployment checkout --requests cpu=10m"],
+)
+def keeps_requests(world: Attempt) -> Verdict:
+    # The report was given the same request.
+    path = ("containers", 0, "resources", "requests", "cpu")
+    return expect_equal(
+        dig(template_of(world, "checkout"), *path, default="none"),
+        dig(template_of(world, "report"), *path, default="none"),
+        hint="A smaller request makes room only on paper.",
     )
 
 

@@ -162,7 +162,8 @@ def listens_on_9000(world: Attempt) -> Verdict:
 def probes_9000(world: Attempt) -> Verdict:
     container = first_container(world)
     numbers = {port.get("name"): port["containerPort"] for port in container.get("ports", [])}
-    port = dig(container, "readinessProbe", "httpGet", "port", default="no probe")
+    probe = container.get("readinessProbe", {})
+    port = dig(probe.get("httpGet") or probe.get("tcpSocket"), "port", default="no port")
     return expect_equal(numbers.get(port, port), 9000, hint="The Pod would never become ready.")
 
 

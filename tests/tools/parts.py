@@ -105,7 +105,7 @@ UPGRADE = "notebooks/test_upgrade.py"
 # What guards a mark: each variant in a lab, each variant in the grader, and the recorded answers.
 VARIANTS = "wire/test_incidents.py wire/test_lazy_repairs.py"
 VARIANT_MARKS = "notebooks/test_incident_levels.py"
-ANSWERS = "notebooks/test_exercise_answers.py"
+ANSWERS = "notebooks/test_exercise_answers.py notebooks/test_task_answers.py"
 NOT_WIRE = f"{DRILLS} {PROJECT} {OWN_KERNEL} {VARIANTS}"
 NOT_NOTEBOOKS = f"{DOCUMENTED} {UPGRADE} {VARIANT_MARKS} {ANSWERS}"
 # The other comparisons with recorded answers need no lab, and are among the unit tests.

@@ -78,6 +78,7 @@ def test_the_release_workflow_runs_every_variant_and_every_recorded_answer():
         "tests/wire/test_lazy_repairs.py",
         "tests/notebooks/test_incident_levels.py",
         "tests/notebooks/test_exercise_answers.py",
+        "tests/notebooks/test_task_answers.py",
     }
 
 

@@ -1,0 +1,52 @@
+"""A chapter's task accepts the right answers in task_answers.toml, and refuses the wrong ones."""
+
+import tomllib
+from pathlib import Path
+
+import pytest
+
+from labkit.authoring.course.walkthrough import CORRECT, NOT_YET
+from labkit.coursecopy.learner_copy import copy_course
+from labkit.outline.lesson import BLANK
+
+from .conftest import temporary_lab
+from .learner import Learner
+
+ANSWERS = tomllib.loads(Path(__file__).with_name("task_answers.toml").read_text())
+
+
+class Inventor(Learner):
+    """A learner who gives a task the recorded answers, and other gaps the model answer."""
+
+    only_model_answers = True
+
+    def __init__(self, *args, task):
+        super().__init__(*args, plain=True)
+        self.task, self.verdicts = task, []
+
+    def do_step(self, step, *, with_mistakes):
+        if self.verdicts:
+            return None  # the rest of the part expects the model answer
+        if step.task.partition(":")[0] != f"# Task {self.task}":
+            return super().do_step(step, with_mistakes=with_mistakes)
+        for answer in ANSWERS[self.task]:
+            [typed] = answer.values()
+            source = step.shown.replace(BLANK, typed.rstrip("\n"), 1)
+            text = self.run(source, step.id, f"answer {typed!r}").text
+            kinds = {"right": CORRECT, "wrong": NOT_YET}
+            self.verdicts.append({kind: typed for kind, mark in kinds.items() if mark in text})
+        return None
+
+
+@pytest.mark.slow
+@pytest.mark.namespaces
+@pytest.mark.id_range
+@pytest.mark.parametrize("task", ANSWERS)
+def test_a_task_tells_right_answers_from_wrong_ones(task, tmp_path):
+    chapter, part = task.split(".")
+    with temporary_lab() as paths:
+        learner = Inventor(paths, copy_course(tmp_path).folder / "notebooks", chapter, task=task)
+        learner.log = print
+        problems = learner.walk(int(part))
+    assert learner.verdicts == ANSWERS[task]
+    assert not problems
