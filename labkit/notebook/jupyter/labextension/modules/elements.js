@@ -1,26 +1,27 @@
 // DOM helpers. Strings become text nodes, never markup.
 
-// `selector` is a tag with classes, as in "p.note". An attribute whose value is a function listens to that event.
-export function element(selector, attributes = {}, ...children) {
-  const [tag, ...classes] = selector.split(".");
-  const node = document.createElement(tag);
-  node.classList.add(...classes);
-  for (const [name, value] of Object.entries(attributes)) {
-    if (typeof value === "function") node.addEventListener(name, value);
-    else if (value !== undefined && value !== false) node.setAttribute(name, value);
-  }
-  node.append(...children.flat().filter(Boolean));
-  return node;
-}
+import { element } from "./dom.js";
+
+export { element };
 
 export const text = (selector, ...children) => element(selector, {}, ...children);
 
+// Returns whether an output is a card of judging/card.py with this outcome.
+export function isVerdict({ data }, outcome) {
+  return String(data?.["text/html"]).match(/class="lk-card[^"]*" data-outcome="([^"]*)"/)?.[1] === outcome;
+}
+
+const loadedStyles = new Map(); // a second copy of a sheet would override those that were loaded in between
+
 function loadStyle(name) {
   const { href } = new URL(`../style/${name}.css`, import.meta.url);
-  return new Promise((resolve, reject) => {
-    const error = () => reject(new Error(`cannot load ${href}`));
-    document.head.append(element("link", { rel: "stylesheet", href, load: resolve, error }));
-  });
+  const load = () =>
+    new Promise((resolve, reject) => {
+      const error = () => reject(new Error(`cannot load ${href}`));
+      document.head.append(element("link", { rel: "stylesheet", href, load: resolve, error }));
+    });
+  if (!loadedStyles.has(name)) loadedStyles.set(name, load());
+  return loadedStyles.get(name);
 }
 
 // A plugin waits for its style sheets, because Lumino reads a widget's minimum size when it is attached.
