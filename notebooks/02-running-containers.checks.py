@@ -25,6 +25,7 @@ chapter.retire("ad12f3fc bbf562b1 de82a2b8 e614e931 edd3448a f520f47d")
 chapter.retire("c801b59e 95a18c32 b48abcfe 21efaacb 60f9a052")
 chapter.retire("2b887097 3abf0aa8 3d7e36fd 91180a6d ca8c9891")
 chapter.retire("2dfbd1fb")
+chapter.retire("81f26716")
 
 
 def state_of(world: Attempt, name: str) -> str:
@@ -434,17 +435,6 @@ def has_copy(world: Attempt) -> Verdict:
 
 
 # -- Part 02.4 ------------------------------------------------------------------------------------
-
-
-# Which containers does `docker ps -a --filter name=two` list?
-step = chapter.step("name filter")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    if {"two", "two-steps"} <= set(world.output.split()):
-        return "two and two-steps"
-    return "only two" if "two" in world.output.split() else None
 
 
 step = chapter.step(

@@ -27,6 +27,8 @@ chapter.retire("c372bf66 e9d23bd4 f2388157")
 chapter.retire("dc8ef5c3")
 chapter.retire("0061c04b 9934914a de322faa fa1689c9")
 chapter.retire("d10c6288")
+chapter.retire("294ccd3f")
+chapter.retire("a1321165")
 
 
 def expect_busybox_base(world: Attempt, image: str) -> Verdict:
@@ -258,17 +260,6 @@ def caches_installation(world: Attempt) -> Iterator[Verdict]:
     )
 
 
-# The Dockerfile says `COPY . .` and does not mention `.env`. Is that file in the image?
-step = chapter.step("copied env file")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    if ".env" in world.output.split():
-        return "yes"
-    return "no" if "index.html" in world.output.split() else None
-
-
 # Gap: .env
 step = chapter.step(
     "dockerignore",
@@ -387,15 +378,6 @@ step = chapter.step("entrypoint and cmd")
 @step.outcome
 def _(world: Attempt) -> str | None:
     return world.output.strip()
-
-
-# What does a container of `tool:shell` print?
-step = chapter.step("shell form")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    return world.output.splitlines()[0]
 
 
 TEXTS = """\

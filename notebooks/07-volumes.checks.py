@@ -26,6 +26,10 @@ chapter.retire("f28c2ce1")
 chapter.retire("150e81a6 614ad606 ba069c32")
 chapter.retire("3828f643 fa11c977")
 chapter.retire("28811ddc")
+chapter.retire("33cc8d73")
+chapter.retire("31cf3bf9")
+chapter.retire("e25905db")
+chapter.retire("660e573d")
 
 FOR_SHOP = Wait("the shop to listen", "docker logs shop", until="listens", container="shop")
 
@@ -67,22 +71,6 @@ def prints_orders(world: Attempt) -> Verdict:
         "bread",
         world.output.splitlines(),
         hint="`cat FILE` prints a file. It must run in the container `shop`.",
-    )
-
-
-# After `docker rm -f` and a new `docker run` under the same name, the orders are …
-step = chapter.step("lost orders")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    return next(
-        (
-            choice
-            for text, choice in {"bread": "still there", "No such file": "gone"}.items()
-            if text in world.output
-        ),
-        None,
     )
 
 
@@ -128,20 +116,7 @@ def mounts_at_data(world: Attempt) -> Verdict:
 chapter.step("open shop", waits=[FOR_SHOP.before_line("--post-data")])
 
 
-# We remove the container with `-v`, and start a new one as before. The orders are …
-step = chapter.step("kept orders", waits=[FOR_SHOP.after_cell()])
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    return next(
-        (
-            choice
-            for text, choice in {"bread": "still there", "No such file": "gone"}.items()
-            if text in world.output
-        ),
-        None,
-    )
+chapter.step("kept orders", waits=[FOR_SHOP.after_cell()])
 
 
 chapter.step("upgrade", waits=[FOR_SHOP.before_line("wget")])
@@ -217,30 +192,6 @@ def sees_orders(world: Attempt) -> Verdict:
 
 
 # -- Part 07.2 ------------------------------------------------------------------------------------
-
-
-# We mount a *new, empty* volume at `/etc`. What does `ls /etc` show?
-step = chapter.step("volume over etc")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    if "passwd" in world.output.split():
-        return "the image's files"
-    return "nothing" if world.statuses[0][1] == 0 else None
-
-
-# We remove a container with `docker rm -f`. Its anonymous volume is …
-step = chapter.step("anonymous volume")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    if "VOLUME NAME" not in world.output:
-        return None
-    if str(world.variables["volume"]) in world.output.split():
-        return "still there"
-    return "removed"
 
 
 # !mkdir -p site && echo "version 1" > site/message.txt

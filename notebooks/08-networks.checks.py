@@ -27,6 +27,7 @@ chapter.retire("b41b6e28 19dac276 7b7bac30")
 chapter.retire("1fa6cde8 5d82881f 873074a2")
 chapter.retire("6bffdd0d bd739f6c ccff1add")
 chapter.retire("03ebf34f 23ed5a33 91a2a327 4f1ddebc")
+chapter.retire("ba5fdfb0")
 
 FOR_DB_TO_ANSWER = Wait(
     "`db` to answer",
@@ -278,18 +279,6 @@ chapter.step(
         ).after_cell(),
     ],
 )
-
-
-# `web` sends twenty requests to `search`. Which container answers?
-step = chapter.step("alias requests")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    answered = set(re.findall(r"(?m)^ *\d+ (s[12])$", world.output))
-    if len(answered) == 2:
-        return "sometimes s1, sometimes s2"
-    return "always s1" if answered == {"s1"} else None
 
 
 chapter.step(

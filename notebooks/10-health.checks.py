@@ -28,6 +28,7 @@ chapter.retire("04c3e70f 06bbb3c2 1a132de0 62716785 8bdd43a6 990c01c7 bfd77723")
 chapter.retire("00a1c4af 444b2e2b 44556e04 a5a61ef5 ad522d2c c7b3c797")
 chapter.retire("67f39460 ecbc1558")
 chapter.retire("568c022a")
+chapter.retire("28fa04ba")
 
 
 def log_option(world: Attempt, container: str, name: str) -> str:
@@ -447,8 +448,7 @@ chapter.step(
 )
 
 
-# To test `--restart always`, you end the shop with `docker kill`. The container is …
-step = chapter.step(
+chapter.step(
     "restart always",
     waits=[
         Wait(
@@ -459,13 +459,6 @@ step = chapter.step(
         ).before_line("docker inspect")
     ],
 )
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    if "exited, 0 restarts" in world.output:
-        return "left stopped"
-    return "restarted" if re.search(r"[1-9]\d* restarts", world.output) else None
 
 
 FOR_SECOND_START = Wait("the shop to start again", "compose logs web", until="listens", count=2)

@@ -28,6 +28,7 @@ chapter.retire("1532dc40 55f6fe66 6e546fe4 75bf9747 aa0b9bad b1e09a02 b1e09a04 b
 chapter.retire("b1e09a08 b1e09a10 bcd38d39 bd7ca768 c4115adc e948f515 effefac7")
 chapter.retire("03bc451f 30158e1e 334b0b61 975bd538 cc6776b2 dd78cbc4")
 chapter.retire("2cbe0a9d")
+chapter.retire("254c105e")
 
 FOR_SHOP_TO_ANSWER = Wait(
     "the shop to answer",
@@ -432,15 +433,6 @@ def rolls_back(world: Attempt) -> Iterator[Verdict]:
 
 
 # -- Part 14.3 ------------------------------------------------------------------------------------
-
-
-# A colleague runs `docker service inspect legacy`. Does the output contain the password?
-step = chapter.step("password in spec")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    return "yes" if "open-sesame" in world.output else None
 
 
 # task = %docker --context worker-1 ps -q --latest -f name=db

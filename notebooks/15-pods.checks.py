@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterator
-from email.utils import parsedate_to_datetime
 from typing import Any
 
 import yaml
@@ -27,6 +26,7 @@ chapter.retire("2a1b8c69")
 chapter.retire("6f4bc07e fcfbbaa7")
 chapter.retire("0ea1414f 17dd5ee0 2fdf61c6 31e0a675 7b59ac96 8ca588be a298a329 bbf66eab fc135b73")
 chapter.retire("afaf5709 bfcd23b9")
+chapter.retire("574ded9a")
 
 
 def first_container(world: Attempt, pod: str) -> Any:
@@ -329,21 +329,6 @@ def outlet_starts(world: Attempt) -> Verdict:
 
 
 # -- Part 15.3 ------------------------------------------------------------------------------------
-
-
-# When does the container `web` start?
-step = chapter.step("init container")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    times = [
-        parsedate_to_datetime(text)
-        for text in re.findall(r"(?:Started|Finished): +(.+)", world.output)
-    ]
-    if len(times) == 3 and times[1] <= times[2]:
-        return "after fetch has exited"
-    return None
 
 
 # The Pod `stubborn` runs `false`, with the default policy. Which phase does it have after its …

@@ -35,6 +35,10 @@ chapter.retire("c8653c88 cd58f03c cea75c6d d6f51603")
 chapter.retire("9884d378 b1ae48aa baefd31b")
 chapter.retire("031bdc43 08fd51d1 20189501 419f07f3 d39d6576")
 chapter.retire("3c18b4bb 5c6ffa4a")
+chapter.retire("756984dc")
+chapter.retire("13e90f1c")
+chapter.retire("c0c0f787")
+chapter.retire("6594c6fc")
 
 POLICIES = "networkpolicies.networking.k8s.io"
 
@@ -106,21 +110,6 @@ FOR_TWO_SERVERS = Wait(
 
 
 # -- Part 17.1 ------------------------------------------------------------------------------------
-
-
-# What does the shop find at the old address?
-step = chapter.step("old address")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    if (
-        world.statuses[-1][1]
-        and f" {world.variables['address']} " not in world.output
-        and "Running" in world.output
-    ):
-        return "no server"
-    return None
 
 
 # Gap: targetPort: http
@@ -329,8 +318,7 @@ def admits_only_shop(world: Attempt) -> Iterator[Verdict]:
     yield expect(not others, expected="only the shop", found=f"also {'; '.join(others)}")
 
 
-# The policy blocks the bakery. How does its request fail?
-step = chapter.step(
+chapter.step(
     "blocked request",
     waits=[
         Wait(
@@ -340,13 +328,6 @@ step = chapter.step(
         )
     ],
 )
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    if re.search("exit code (124|143)", world.output):
-        return "there is no response until the timeout"
-    return None
 
 
 step = chapter.step(
@@ -604,8 +585,7 @@ chapter.step(
 )
 
 
-# Only one node runs a `prices` Pod. You send a request to each node. Which respond?
-step = chapter.step(
+chapter.step(
     "request each node",
     waits=[
         Wait(
@@ -620,13 +600,6 @@ step = chapter.step(
         ).before_line("kubectl exec"),
     ],
 )
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    if len(re.findall(r"^prices-\S+$", world.output, re.MULTILINE)) == 2:
-        return "both nodes"
-    return None
 
 
 # You send 40 requests to the Service over one connection. How many of its two Pods answer?
@@ -771,8 +744,7 @@ chapter.step(
 )
 
 
-# The rules `/` and `/cakes` both match the path `/cakes/`, and `/` is listed first. Which …
-step = chapter.step(
+chapter.step(
     "path precedence",
     waits=[
         Wait(
@@ -782,11 +754,6 @@ step = chapter.step(
         )
     ],
 )
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    return world.output.strip() if world.output.strip() in ("rolls", "cakes") else None
 
 
 # %kubectl scale deployment prices --replicas 0

@@ -20,6 +20,7 @@ chapter.retire("1b714960")
 chapter.retire("5fca57f6 a6f37a43")
 chapter.retire("d19a7e53 d1e4c93b ea7812e2")
 chapter.retire("3b9583fd")
+chapter.retire("eb1432c6")
 
 
 def granted_verbs(world: Attempt) -> list[str]:
@@ -298,8 +299,7 @@ def sees_only_payments(world: Attempt) -> Iterator[Verdict]:
 # -- Part 21.3 ------------------------------------------------------------------------------------
 
 
-# The image's user is root, and the Pod sets only `runAsNonRoot: true`. What happens?
-step = chapter.step(
+chapter.step(
     "run as non-root",
     waits=[
         Wait(
@@ -309,13 +309,6 @@ step = chapter.step(
         )
     ],
 )
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    if "runAsNonRoot and image will run as root" in world.output:
-        return "the kubelet does not start the container"
-    return None
 
 
 # -- Part 21.4 ------------------------------------------------------------------------------------

@@ -21,6 +21,7 @@ chapter.retire("ce9bbfb1")
 chapter.retire("8af73733 a5a34404")
 chapter.retire("2524af75 59dafe52 66de829e 6e5c486d 759ffc2b 8a547653 9e1a8e59 e53f419f ff141bbe")
 chapter.retire("1760dfef 7eafe4c6 94bd7546 ecbd7916")
+chapter.retire("2de49ae5")
 
 
 def live_pods(world: Attempt, app: str) -> list[Any]:
@@ -64,15 +65,6 @@ chapter.step(
         ),
     ],
 )
-
-
-# None of the quota is used. You create a Pod without any requests. What happens?
-step = chapter.step("pod without requests")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    return "it is rejected" if "failed quota" in world.output else None
 
 
 # %kubectl -n interns create deployment demo --image shop:1 --replicas 3

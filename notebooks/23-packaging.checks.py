@@ -24,6 +24,7 @@ chapter = Chapter()
 chapter.retire("4170347e")
 chapter.retire("4dc2715d 5d31e6b1 7605b986 9adfb01f f85c06c2")
 chapter.retire("61366c97")
+chapter.retire("e71e7014")
 
 
 def rome(world: Attempt) -> dict[str, Any]:
@@ -44,17 +45,6 @@ def shop_spec(world: Attempt, name: str) -> Any:
 
 
 # -- Part 23.1 ------------------------------------------------------------------------------------
-
-
-# You change only the greeting in the overlay, and apply it again. Does the variable `MESSAGE` …
-step = chapter.step("changed overlay")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    if "Salut" in world.output.splitlines():
-        return "yes, the Pods are replaced"
-    return None
 
 
 def shows_container(output: str) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, TypeVar
 
+from labkit.progress.released import chosen_among
 from labkit.progress.store import expected_for, record_choice
 from labkit.tutor.cards import verdict_card
 from labkit.views.common.style import as_code
@@ -61,8 +62,7 @@ class Question:
         return {kind: value for kind, value in data.items() if kind != "text/plain"}
 
     def _stored(self) -> str:
-        answer = expected_for(self.key) or ""
-        return answer if answer in self.choices else ""
+        return chosen_among(self.choices, self.key, expected_for(self.key)) or ""
 
     def _store_answer(self, change: Any) -> None:
         record_choice(self.key, change["new"])
