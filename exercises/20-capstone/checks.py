@@ -138,7 +138,7 @@ def expect_one_writer(world: World) -> Verdict:
     cell="level-1-database",
     hint=[
         "Which claim has the postal votes, and which does your Pod use? See `kubectl get pvc`.",
-        "Redis reads the clerk's files only with the clerk's option. Part 20.4 has one more.",
+        "Redis reads the clerk's files only with the clerk's option. Part 20.6 has one more.",
         "A StatefulSet's Pod can have `volumes` too. To change its claims, delete it first.",
     ],
 )

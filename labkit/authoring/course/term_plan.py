@@ -55,13 +55,13 @@ TERM_PLAN = (
 SHORT_TERM_PLAN = (
     Week(("00", "02", "05"), ("02", "05"), "run containers, and build images"),
     Week(("07", "08"), ("07", "08"), "keep data in volumes, and connect containers"),
-    Week(("09", "10"), ("09",), "compose and monitor an application"),
-    Week(("25",), ("10", "25"), "containerize an existing application"),
+    Week(("09",), ("09",), "compose an application"),
+    Week(("10",), ("10",), "monitor it, and restart it when it fails"),
     Week(("15", "16"), ("15",), "deploy on Kubernetes"),
     Week(("17",), ("16", "17"), "expose an application"),
     Week(("18", "19"), ("18", "19"), "configure and troubleshoot it"),
-    Week(("20", "21"), ("20",), "meet a service level, and control access"),
-    Week(("22", "23"), ("21", "22", "23"), "scale and package an application"),
+    Week(("20",), ("20",), "meet a service level"),
+    Week(("21", "23"), ("21", "23"), "control access, and package an application"),
     Week(("26", "27"), ("26", "27"), "ship a change, and repair a cluster unaided"),
 )
 
