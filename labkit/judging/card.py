@@ -211,7 +211,7 @@ class Card:
                 summary = f"<summary>Show all {count} lines of output</summary>"
                 parts.append(f'<details class="lk-log-switch">{summary}</details>')
         attributes = f'class="{classes}" data-outcome="{self.outcome}"'
-        card = f'<div {attributes}>{"".join(parts)}</div>'
+        card = f"<div {attributes}>{''.join(parts)}</div>"
         return f"<style>{_CSS}</style>{with_style(card)}"
 
     def __repr__(self) -> str:
