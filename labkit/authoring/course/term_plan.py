@@ -55,8 +55,7 @@ TERM_PLAN = (
 SHORT_TERM_PLAN = (
     Week(("00", "02", "05"), ("02", "05"), "run containers, and build images"),
     Week(("07", "08"), ("07", "08"), "keep data in volumes, and connect containers"),
-    Week(("09",), ("09",), "compose an application"),
-    Week(("10",), ("10",), "monitor it, and restart it when it fails"),
+    Week(("09", "10"), ("09", "10"), "compose and monitor an application"),
     Week(("15", "16"), ("15",), "deploy on Kubernetes"),
     Week(("17",), ("16", "17"), "expose an application"),
     Week(("18", "19"), ("18", "19"), "configure and troubleshoot it"),

@@ -25,6 +25,7 @@ const LAMPORT_INTERVAL_MS = 80;
 export class Explorer {
   constructor({ model, send, onTour }) {
     this.model = model;
+    this.send = send;
     this.drawnEvent = -1;
     this.lamportDrawnAt = 0;
     this.reportedAt = 0;
@@ -168,11 +169,7 @@ export class Explorer {
   reportPlaying(now) {
     if (!this.isLive || this.state.error || now - this.reportedAt <= REST_AFTER_MS / 2) return;
     this.reportedAt = now;
-    try {
-      this.model.send({ type: "playing" });
-    } catch {
-      // the kernel has exited, which the next heartbeat reports
-    }
+    this.send({ type: "playing" });
   }
 
   showResting() {

@@ -34,7 +34,11 @@ class RaftView {
   }
 
   send(message) {
-    this.model.send({ ...message, view: this.id });
+    try {
+      this.model.send({ ...message, view: this.id });
+    } catch {
+      // the kernel has exited, which the next heartbeat reports
+    }
   }
 
   layOut() {
