@@ -70,7 +70,7 @@ _CACHES = frozenset({"__pycache__", ".ipynb_checkpoints", ".git", ".DS_Store", H
 _DISTINCTIVE_LENGTH = 20
 _MIN_MATCH_RATIO = 0.3
 
-_RELEASE_SAMPLE = re.compile(r"""\bsample\(["']release["']\)""")
+_RUNS_REGISTRY = re.compile(r"""\bsample\(["']release["']\)|\bincident +registries\b""")
 
 _NAMES = (list, 'a list of texts, such as ["a", "b"]')
 _KEYS: dict[str, tuple[Any, str]] = {
@@ -109,10 +109,10 @@ def _check_types(table: Mapping[str, Any], name: str) -> None:
 def _images(table: Mapping[str, Any], folder: Path) -> tuple[str, ...]:
     """Return the images that an exercise's submissions need."""
     images = [*table.get("images", ()), *table.get("packages", ())]
-    # In 0.8.0 this sample ran registry:2, so the exercises of that time list only that version.
+    # In 0.8.0 a sample and an incident ran registry:2, so its exercises list only that version.
     if "registry:2" in images:
         cells = read_notebook(folder / f"{folder.name}.ipynb").code
-        if any(_RELEASE_SAMPLE.search(cell.source) for cell in cells):
+        if any(_RUNS_REGISTRY.search(cell.source) for cell in cells):
             images.append("registry:3")
     return tuple(dict.fromkeys(images))
 

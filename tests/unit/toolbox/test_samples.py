@@ -73,7 +73,8 @@ def test_the_samples_run_the_images_that_released_exercises_list():
 
 
 def test_an_exercise_from_before_the_samples_new_registry_gets_that_image(tmp_path):
-    for number, expected in (("26", ("registry:2", "registry:3")), ("06", ("registry:2",))):
+    both = ("registry:2", "registry:3")
+    for number, expected in (("26", both), ("06", both), ("07", ("registry:2",))):
         source = exercise_directory(number)
         folder = shutil.copytree(source, tmp_path / source.name)
         (folder / "exercise.toml").write_text('images = ["registry:2"]')

@@ -216,7 +216,7 @@ INCIDENTS = (
             "is the one on this host. Each image prints its release, and release <release> has "
             "been approved.",
             files={"Dockerfile": _DOCKERFILE},
-            prepare="docker run -d --name <registry> -p 127.0.0.1:<registry_port>:5000 registry:2\n"
+            prepare="docker run -d --name <registry> -p 127.0.0.1:<registry_port>:5000 registry:3\n"
             "docker exec <registry> sh -c 'for _ in $(seq 300); do "
             "wget -qO- http://127.0.0.1:5000/v2/ && break; sleep 0.1; done'\n"
             + _publish(_OLD, "<repository>:build-<old_build>"),
