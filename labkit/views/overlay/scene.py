@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from html import escape
 from itertools import groupby, pairwise
 from textwrap import wrap
 from typing import Any, NamedTuple
@@ -22,7 +21,6 @@ __all__ = [
     "outer_title",
     "overlay_scene",
     "station_colour",
-    "station_key",
 ]
 
 _WIDTH, SCENE_HEIGHT = 920, 442
@@ -72,11 +70,6 @@ def station_colour(station: JsonDict) -> str:
     if station["kind"] in PORT_KINDS:
         return CONTROL
     return WORK if station["kind"] == "own" else _STATION_STYLES.get(station["kind"], (PLAIN,))[0]
-
-
-def station_key(station: JsonDict) -> str:
-    """Return the escaped `data-id` by which a change marks a station."""
-    return escape(f"{station['owner']}:{station['kind']}")
 
 
 def is_unplugged(*neighbours: JsonDict) -> bool:
@@ -199,9 +192,7 @@ def _node(
             _label(shapes, box, station["name"], node.get("address", ""))
         else:
             _, note = _STATION_STYLES.get(station["kind"], (PLAIN, ""))
-            shapes.raw(f'<g data-id="{station_key(station)}">')
             _tinted(shapes, box, station_colour(station))
-            shapes.raw("</g>")
             _label(shapes, box, station["name"], station.get("label", note))
             if fault := station.get("fault"):
                 text_y = box.y + box.height / 2 + 15

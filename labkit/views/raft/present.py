@@ -51,8 +51,7 @@ class Present:
         """Return the state's `change`: the latest fault, and the servers' reactions to it."""
         news = list(self._news.items())
         del news[1 : 1 - _SENTENCES_MAX]
-        keys = [self._name(node) for node, _ in news if node != _NETWORK]
-        return {"keys": keys, "say": " ".join(sentence for _, sentence in news)}
+        return {"say": " ".join(sentence for _, sentence in news)}
 
     def actions(self) -> list[JsonDict]:
         """Return the faults and the repairs that apply now. They are attached to servers' names.

@@ -264,7 +264,6 @@ def test_a_live_view_offers_what_applies_and_says_who_reacted_and_why() -> None:
     view.refresh()
     assert commands(leader) == [f"restart {name[leader]}"]
     assert view.state["change"] == {
-        "keys": [name[leader], name[first]],
         "say": f"{name[leader]} has stopped. {name[first]} won term 9, because {name[second]} "
         "voted for it: 2 of 3 votes with its own.",
     }
