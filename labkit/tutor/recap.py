@@ -28,7 +28,7 @@ DEEDS = (
     (("951287ac", "a container, from system calls"), ("9c7b1376", "out of a `chroot`")),
     (
         ("84fc1a0f", "a layer, from a running container"),
-        ("d539a149", "a copy of a file, not the image"),
+        ("d539a149", "a container's file, which its twin kept"),
     ),
     (("10cf8c28", "a swarm that elects its leader"), ("b42582e6", "its quorum")),
     (("b150ad0f", "a service on every node"), ("44ea76d1", "a worker with running tasks")),

@@ -203,10 +203,11 @@ class _Room:
             diagram.arrow(way, (own_x - width / 2, y), (host_x + width / 2 + 2, y), dashed=True)
             way.text(self._x, y - 10, "lies within", anchor="middle")
         elif not is_hosts:
-            left, floor_y = self._x - self._half - _WALL / 2, self._bottom + 1
-            right = self._x - 22
-            _wall(way, (left, floor_y, right - left, _WALL), is_built=True)
-            _wall(way, (right - _WALL, floor_y, _WALL, self._height - floor_y - 2), is_built=True)
+            # A root directory is no namespace, so this must not count as one of the walls.
+            way.raw(
+                f'<path d="M{self._x - self._half:g} {self._bottom + 3:g}H{self._x - 24:g}'
+                f'V{self._height - _EDGE:g}" fill="none" stroke="var(--soft)" stroke-width="2"/>'
+            )
         yield "way", way, 0, 0
         size = (width, _ROOT_H)
         title = "Its root directory: the host’s" if is_hosts else "Host’s root directory"

@@ -114,7 +114,7 @@ def pod_card(
     if status == "Running" and not facts["ready"]:
         ready = sum(container["ready"] for container in facts["containers"])
         status = f"Running, {ready}/{len(facts['containers'])} ready"
-    line = f"{sign} {status}"
+    line = f"{sign} {status}" if 7 * len(status) + 32 < width else status
     # A Pod that does not count is there for its note. Any other keeps its status whole.
     if note and not is_counted and not pod["is_ending"]:
         line = note
