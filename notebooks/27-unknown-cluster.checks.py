@@ -169,8 +169,9 @@ step = chapter.step(
 
 
 def has_reply(output: str) -> bool:
-    # Old lines of checkout's log have these words too, after the URL.
-    return bool(re.search(r"(?m)^payment accepted", output))
+    # Old lines of checkout's log have these words too, after the URL. Without -q, wget's
+    # progress bar may begin the reply's line.
+    return bool(re.search(r"(?m)^(- +\d+% \|.*)?payment accepted", output))
 
 
 @step.check(
