@@ -38,8 +38,9 @@ def show(displayable: object, metadata: dict[str, Any] | None = None) -> None:
     display(displayable, metadata=metadata)
 
 
-def notice(*remarks: str) -> Note:
-    """Return a note with remarks that are no verdict on an answer."""
+def notice(text: str, *more: str) -> Note:
+    """Return a note with one or more remarks that are no verdict on an answer."""
+    remarks = (text, *more)
     html = "".join(f'<div class="lk-spoken">{as_code(remark)}</div>' for remark in remarks)
     return Note("\n".join(f"→ {remark}" for remark in remarks), note_card(html))
 

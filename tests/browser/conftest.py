@@ -250,8 +250,12 @@ class Page:
     def execute(self, code: str) -> None:
         """Run code in the page's kernel and wait for its reply, beside the notebook's cells."""
         self.page.evaluate(
-            "async code => { const kernel = window.jupyterapp.shell.currentWidget.sessionContext"
-            ".session.kernel; await kernel.requestExecute({code, stop_on_error: false}).done; }",
+            """async code => {
+              const {shell} = window.jupyterapp; // after a click, a docked view is the current tab
+              const tabs = [shell.currentWidget, ...shell.widgets('main')];
+              const {kernel} = tabs.find(tab => tab.sessionContext).sessionContext.session;
+              await kernel.requestExecute({code, stop_on_error: false}).done;
+            }""",
             code,
         )
 

@@ -79,6 +79,10 @@ def test_a_learner_fills_gaps_and_answers_questions_in_chapter_01(chapter):
     )
     page.page.evaluate(f"window.jupyterapp.shell.currentWidget.content.activeCellIndex = {gap}")
     page.page.evaluate(run)
+    # The cells above were skipped, so the chapter wants a second attempt.
+    outputs.get_by_text("You skipped").wait_for()
+    page.page.evaluate(f"window.jupyterapp.shell.currentWidget.content.activeCellIndex = {gap}")
+    page.page.evaluate(run)
     # Another command than the chapter's own, and as right.
     outputs.get_by_text("Correct.").wait_for()
     outputs.get_by_text("The result is the lab host").wait_for()
@@ -102,7 +106,7 @@ def test_chapter_01_runs_and_its_namespaces_view_is_on_the_screen(chapter):
     assert f"host {os.uname().nodename}" in text
     assert "labkitd" in text
     assert "sleep 1d" in text
-    for kind in ("mnt", "pid", "ipc", "uts", "net", "cgroup"):
+    for kind in ("mnt", "pid", "ipc", "uts", "cgroup"):  # it shares its network with guest
         tile = container.locator(f".lkn-tile[data-key$='/{kind}']")
         assert "its own" in tile.get_attribute("aria-label")
         assert view.locator(f".lkn-tile[data-key='host/{kind}']").count() == 1
@@ -115,6 +119,8 @@ def test_chapter_01_runs_and_its_namespaces_view_is_on_the_screen(chapter):
 
     # What the chapter made is gone; its picture stays, and says so.
     page.execute("%lab leave 01")
-    view.get_by_text("chapter 01 was left").wait_for(timeout=60_000)
-    container.wait_for()
+    view.wait_for(state="detached")  # it returns to its cell
+    page.page.locator(".jp-Notebook .lkv-warn", has_text="was left").last.wait_for(
+        state="attached", timeout=60_000
+    )
     assert page.problems == []

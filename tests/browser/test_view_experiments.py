@@ -14,8 +14,6 @@ from tests.browser.views import choose, show_details, show_more, wait_for_action
 
 pytestmark = pytest.mark.slow
 CLEO = "%docker --context worker-2 run -d --name cleo --network shop busybox:1.38 sleep 1d"
-KERNEL_RUNS = """code => [...jupyterapp.shell.widgets('main')].find(tab => tab.sessionContext)
-  .sessionContext.session.kernel.requestExecute({code}).done"""
 
 
 @pytest.fixture
@@ -200,7 +198,7 @@ def test_a_ping_shows_how_far_the_tunnel_leads_so_far(browser, course):
             expect(learner.change).to_contain_text("request")
             learner.look(f"tunnel-fault-{number}", ending)
             learner.act(repair)
-        learner.page.evaluate(KERNEL_RUNS, CLEO)
+        learner.execute(CLEO)
         learner.look("tunnel-cleo", "cleo has joined")
         learner.act("Ping cleo from ann", on="cleo")
         learner.look("tunnel-to-cleo", "The request reached cleo")
