@@ -131,7 +131,7 @@ def churn(call: Call) -> None:
         try:
             _busy_day(call, api, key, original)
             if _wait_for_switch(api, _PATIENCE_S, was_manual=True):
-                time.sleep(_CATCH_UP_S)  # they begin without the learner's unfinished work
+                time.sleep(_CATCH_UP_S)  # time to create the Pods that are still missing
                 _busy_day(call, api, key, original)
         finally:
             moves.scale(replica_set, original)

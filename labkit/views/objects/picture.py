@@ -71,7 +71,7 @@ def objects_state(past: Mapping[str, Any], width: int = _WIDTH_MAX, height: int 
     _, namespace, name = past["key"].split("/")
     history, width = list(moments(past))[-_FRAMES_MAX:], min(width, _WIDTH_MAX)
     layout, days = Layout(past["key"], history, width, height), days_of(history, time.time())
-    # The scores stay on the board until somebody begins something else.
+    # The scores stay on the board until the next change by kubectl or Helm.
     since = days[0].start if days else math.inf
     requests = [
         each.at for each in history if days and each.at > days[-1].until and each.is_command

@@ -9,7 +9,7 @@ const foldedOnce = new WeakSet();
 const takenInView = new WeakSet();
 
 // Shows a line in place of the code of a step that the learner takes in a view. The line is the cell's opening comment,
-// if it has one. Whoever runs or edits the cell instead sees its code.
+// if it has one. Running or editing the cell shows its code.
 export function foldStep(cell) {
   if (foldedOnce.has(cell)) return;
   foldedOnce.add(cell);
