@@ -28,8 +28,8 @@ from labkit.host.isolation.process_record import read_process_record, write_proc
 
 __all__ = ["TOOLS", "running_outbound", "start_outbound", "stop_outbound"]
 
-TOOLS = ("pasta", "slirp4netns")
-"""The supported programs, in order of preference."""
+TOOLS = ("slirp4netns", "pasta")
+"""The supported programs, in order of preference. pasta takes 30 MB for each lab."""
 _READY_TIMEOUT_S, _EXIT_TIMEOUT_S, _ROUTE_REMOVAL_TIMEOUT_S = 10.0, 15.0, 1.0
 _DEFAULT_ROUTE = "00000000"
 _FORMAT = 1
