@@ -21,7 +21,9 @@ from importlib import import_module
 
 from labkit.base.bytecode import enable_bytecode_cache
 from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.heap import keep_heap_trimmed
 from labkit.base.paths import LabPaths
+from labkit.base.tasks import supervise
 from labkit.daemon.common.log_setup import start_logging
 from labkit.daemon.controlplane.context import Context
 from labkit.daemon.controlplane.directory import ClusterDirectory
@@ -115,6 +117,7 @@ async def _run(folder: ClusterDirectory, lock: int, ready: Callable[[], None]) -
             task.cancel()
 
     loop.call_later(_HOME_CHECK_INTERVAL_S, check_home)
+    trimmer = supervise("trim the heap", keep_heap_trimmed)
     _LOG.info("%s is controlled by process %d", folder.name, os.getpid())
     try:
         await task
@@ -122,6 +125,7 @@ async def _run(folder: ClusterDirectory, lock: int, ready: Callable[[], None]) -
     except asyncio.CancelledError:
         _LOG.info("%s received a stop signal", folder.name)
     finally:
+        trimmer.cancel()
         await context.close()
     return 0
 

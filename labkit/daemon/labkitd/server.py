@@ -18,7 +18,9 @@ from collections.abc import Mapping
 
 from aiohttp import web
 
+from labkit.base.heap import keep_heap_trimmed
 from labkit.base.paths import LabPaths
+from labkit.base.tasks import supervise
 from labkit.daemon.api.docker import build_docker_app
 from labkit.daemon.common.machine import Machine
 from labkit.daemon.common.request_usage import count_usage
@@ -32,7 +34,6 @@ __all__ = ["serve"]
 _LOG = logging.getLogger("labkit.daemon")
 
 _SHUTDOWN_TIMEOUT_S = 0.5
-_IDLE_AFTER_S = 2.0
 _M_ARENA_MAX, _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -8, -1, -3
 _MALLOC_THRESHOLD_BYTES = 4 << 20
 _PR_SET_NAME = 15
@@ -62,12 +63,6 @@ def _tune_process() -> None:
         libc.prctl(_PR_SET_NAME, b"labkitd", 0, 0, 0)
 
 
-def _trim_heap() -> None:
-    """Return the memory freed after start-up to the kernel (malloc_trim(3))."""
-    with contextlib.suppress(OSError, AttributeError):
-        ctypes.CDLL(None).malloc_trim(0)
-
-
 async def _run(
     paths: LabPaths, machine: Machine, early_ping: EarlyPing, listeners: Mapping[str, socket.socket]
 ) -> None:
@@ -94,8 +89,9 @@ async def _run(
                 with contextlib.suppress(OSError):
                     await loop.connect_accepted_socket(server, connection)
         _LOG.info("serving as pid %d, mode %s", os.getpid(), lab.mode)
-        loop.call_later(_IDLE_AFTER_S, _trim_heap)
+        trimmer = supervise("trim the heap", keep_heap_trimmed)
         await stopping.wait()
+        trimmer.cancel()
         _LOG.info("shutting down")
         if lab.lesson is not None:
             await lab.shut_down(stop_containers=True, remove_data=False)
