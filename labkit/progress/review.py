@@ -21,6 +21,7 @@ from labkit.progress.store import TOPICS, counted_predictions, stored_cards, upd
 
 __all__ = [
     "DAY_S",
+    "DRILL_KEY",
     "INTERVALS_DAYS",
     "Card",
     "cards",
@@ -31,6 +32,8 @@ __all__ = [
 ]
 
 DAY_S = 86400
+DRILL_KEY = "drill:"
+"""The prefix of a fault's name in the key of its review card."""
 INTERVALS_DAYS = (1, 3, 7, 16, 35)
 """The days until the next review, by the number of right answers since the last wrong one."""
 

@@ -17,11 +17,9 @@ from labkit.coursefiles.exercise_mark import has_begin_line
 from labkit.coursefiles.schedule import course_time, week_dates
 from labkit.outline.index import exercise_title, lesson_of
 from labkit.outline.navigation import LAST_PAGE, Navigation
-from labkit.practice.drills.catalog import FAULTS
-from labkit.practice.drills.location import drill_notebooks, stored_lab
-from labkit.practice.drills.session import DRILL_KEY
-from labkit.practice.project.milestones import MILESTONES
-from labkit.progress.review import cards, topic_results
+from labkit.outline.project import milestone_steps
+from labkit.practice.drills.current import drill_notebooks, stored_lab
+from labkit.progress.review import DRILL_KEY, Card, cards, topic_results
 from labkit.progress.store import (
     TOPICS,
     chosen_route,
@@ -177,7 +175,8 @@ def _project(navigation: Navigation, contents: list[ContentsLine]) -> JsonDict:
     """Describe the project. Its `steps` are the milestones on the learner's route."""
     done, upcoming = milestones_done(), upcoming_milestone(navigation, contents)
     on_route = {step.number for step in navigation.milestones}
-    milestones = [item for item in MILESTONES if not on_route or item.number in on_route | done]
+    every_step = milestone_steps(load_course(builtin_course()))
+    milestones = [item for item in every_step if not on_route or item.number in on_route | done]
     numbers = [milestone.number for milestone in milestones]
     ahead = [number for number in numbers if number > max(done, default=0)]
     return {
@@ -210,6 +209,15 @@ def _practice(course: Course) -> JsonDict:
         "other_paths": drill_notebooks()[1:],
         "has_drill": stored_lab("drill") is not None,
         "due_questions": sum(card.step is not None for card in due),
-        "due_drills": sum(card.key.removeprefix(DRILL_KEY) in FAULTS for card in due),
+        "due_drills": _count_drills(due),
         "topics": [{"name": topic, "result": results.get(topic, "")} for topic in TOPICS],
     }
+
+
+def _count_drills(due: list[Card]) -> int:
+    names = [card.key.removeprefix(DRILL_KEY) for card in due if card.key.startswith(DRILL_KEY)]
+    if not names:
+        return 0
+    from labkit.practice.drills.catalog import FAULTS  # 4 MB in each learner's server
+
+    return sum(name in FAULTS for name in names)

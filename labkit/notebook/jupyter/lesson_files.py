@@ -15,7 +15,7 @@ from labkit.coursefiles.course_config import PROJECT
 from labkit.lesson_labs.incident_records import built_incidents
 from labkit.notebook.jupyter.lesson_terminals import PROJECT_TERMINAL, terminal_name
 from labkit.practice.drills import session
-from labkit.practice.drills.location import drill_notebooks
+from labkit.practice.drills.current import drill_notebooks
 from labkit.progress.store import load_state
 from labkit.tutor.journal import Journal, journal_path
 

@@ -24,7 +24,7 @@ from labkit.coursefiles.exercise_mark import has_begin_line
 from labkit.coursefiles.notebook_file import read_document
 from labkit.lesson_labs.labs import PRACTICE, LessonLab, all_labs, is_enabled
 from labkit.outline.lesson import own_lab_chapter
-from labkit.practice.drills.location import drill_notebooks
+from labkit.practice.drills.current import drill_notebooks
 from labkit.targets.selection import DEFAULT_NODE
 
 _TIMEOUT_S = 3.0

@@ -169,7 +169,7 @@ def _outside_exercise(notebook: Notebook, action: str) -> Callable[[NotebookSurf
     if visits.is_visiting or not (
         guide or notebook.pipeline.mode == "exercise" or _finds_exercise()
     ):
-        from labkit.practice.drills.location import stored_lab
+        from labkit.practice.drills.current import stored_lab
 
         activity = next(filter(stored_lab, (visits.activity, "drill", "exam")), None)
         if activity == "exam":

@@ -116,7 +116,7 @@ def run_practice(notebook: Notebook, words: list[str], surface: NotebookSurface)
     """Run `%lab drill` or `%lab exam`, and keep the notebook in its lab for as long as it lasts."""
     from labkit.client import LabClient
     from labkit.exam.definition import is_exam
-    from labkit.practice.drills.location import stored_lab
+    from labkit.practice.drills.current import stored_lab
     from labkit.progress.store import TOPICS
 
     command, *args = words

@@ -35,7 +35,7 @@ from labkit.practice.drills.catalog.shop import PAGE
 from labkit.practice.drills.drill import Drill, topic_of_fault
 from labkit.practice.drills.incident_file import load_incidents
 from labkit.practice.drills.runner import Runner
-from labkit.progress.review import Card, record_result
+from labkit.progress.review import DRILL_KEY, Card, record_result
 from labkit.views.common.style import as_code, with_style
 
 __all__ = [
@@ -62,8 +62,6 @@ __all__ = [
     "working_directory",
 ]
 
-DRILL_KEY = "drill:"
-"""The prefix of a fault's name in the key of its review card."""
 _RESTART_S = 20.0
 _LABEL = re.compile(r"^(Task|Report|Earlier report|Evidence):")
 
