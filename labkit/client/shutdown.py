@@ -41,7 +41,7 @@ def take_down(paths: LabPaths, *, remove_data: bool = False) -> bool:
     try:
         if not running:
             ensure_daemon(paths)
-        _shut_down_daemon(paths, remove_data=remove_data)
+        shut_down_daemon(paths, remove_data=remove_data)
     except Unavailable:
         _stop_without_daemon(paths)
     return True
@@ -64,7 +64,8 @@ def _stop_without_daemon(paths: LabPaths) -> None:
         )
 
 
-def _shut_down_daemon(paths: LabPaths, *, remove_data: bool) -> None:
+def shut_down_daemon(paths: LabPaths, *, remove_data: bool = False) -> None:
+    """Stop a lab that responds, and keep the options it was started with. Raises LabkitError."""
     pid = _daemon_pid(paths)
     client = LabClient(f"unix://{paths.lab_socket}")
     try:

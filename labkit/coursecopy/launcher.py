@@ -94,9 +94,13 @@ def _jupyter_program() -> list[str]:
 
 
 def start_lab(paths: LabPaths, folder: Path) -> None:
-    """Start the daemon, and report what the machine lacks, also on the start page in `folder`."""
-    from labkit.client import LabClient, ensure_daemon
-    from labkit.commands.lab.restart import stop_if_outdated
+    """Try the personal lab, and report what the machine lacks, also on the start page in `folder`.
+
+    Lessons have labs of their own, so it stops again unless it was running or has work to resume.
+    """
+    from labkit.client import LabClient, ensure_daemon, is_daemon_running
+    from labkit.client.shutdown import shut_down_daemon
+    from labkit.commands.lab.restart import is_busy, stop_if_outdated
     from labkit.coursecopy.learner_copy import set_machine_notice
     from labkit.coursecopy.machine_notice import machine_notice, start_failure_notice
 
@@ -106,9 +110,12 @@ def start_lab(paths: LabPaths, folder: Path) -> None:
         if message:
             print(f"labkit: {message}", flush=True)
         lab = LabClient(f"unix://{paths.lab_socket}")
-        with running_step("starting the lab"), contextlib.closing(lab):
+        was_running = bool(message) or is_daemon_running(paths)
+        with running_step("trying the lab"), contextlib.closing(lab):
             ensure_daemon(paths)
             notice = machine_notice(lab.json("GET", "/v1/status"), lab.json("GET", "/v1/doctor"))
+            if not (was_running or is_busy(paths)):
+                shut_down_daemon(paths)
     except LabkitError as error:
         # The course is still readable, and its first cell reports the error again.
         notice = start_failure_notice(str(error))
@@ -118,7 +125,7 @@ def start_lab(paths: LabPaths, folder: Path) -> None:
 
 
 def open_lab(paths: LabPaths, argv: Sequence[str]) -> int:
-    """Start the daemon, then exec JupyterLab on the course. Returns only on failure."""
+    """Try the lab, then exec JupyterLab on the course. Returns only on failure."""
     trust, argv = "--trust" in argv, [arg for arg in argv if arg != "--trust"]
     # A notebook or a page is JupyterLab's own argument.
     has_course = argv and not argv[0].startswith("-") and not argv[0].endswith((".ipynb", ".md"))

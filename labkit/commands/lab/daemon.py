@@ -276,6 +276,10 @@ def status(call: Call) -> int:
         call.surface.out(json.dumps(lab_status, indent=2, sort_keys=True) + "\n")
     elif running:
         call.surface.out(_format_status(lab_status, daemon_version(paths)))
+    elif any(lab["running"] for lab in lab_status["labs"]):
+        call.surface.out(
+            f"This lab is not running (home {paths.home}). It starts when you use it.\n"
+        )
     else:
         call.surface.out(f"labkit is not running (home {paths.home}). Start it with: labkit up\n")
     if not call.flags["json"]:

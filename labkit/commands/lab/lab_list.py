@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import shlex
+import sys
+from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import LabkitError
@@ -41,6 +44,25 @@ def format_labs(labs: list[dict[str, Any]]) -> str:
         if names:
             text += f"  {title}  {', '.join(names)}\n"
     return text
+
+
+def format_still_running(labs: list[dict[str, Any]]) -> str:
+    """Return what `labkit lab` says when it ends."""
+    names = [for_terminal(lab["name"]) for lab in labs if lab["running"]]
+    if not names:
+        return "labkit: no lab is running.\n"
+    subject = "this lab still runs" if len(names) == 1 else "these labs still run"
+    return (
+        f"labkit: {subject}: {', '.join(names)}\n"
+        f"labkit: to free the memory, run `{_program()} down`. That keeps your images, volumes and "
+        "files, and a lesson resumes with its next cell.\n"
+    )
+
+
+def _program() -> str:
+    """Return `labkit` as the user's shell can find it: `make lab` activates no environment."""
+    program = Path(sys.executable).with_name("labkit")
+    return shlex.quote(str(program)) if program.exists() else "labkit"
 
 
 def format_disk(paths: LabPaths, program: str) -> str:

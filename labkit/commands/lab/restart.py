@@ -30,13 +30,14 @@ def stop_if_outdated(paths: LabPaths) -> str:
     features = _gained_features(paths)
     if not features:
         return ""
-    if _is_busy(paths):
+    if is_busy(paths):
         return f"this machine now offers {features}; when your work can stop, run: {_RESTART}"
     take_down(paths)
     return f"restarting the lab, because this machine now offers {features}"
 
 
-def _is_busy(paths: LabPaths) -> bool:
+def is_busy(paths: LabPaths) -> bool:
+    """Return whether a running lab has containers that run, or nodes."""
     engine = Client(f"unix://{paths.docker_socket}")
     lab = LabClient(f"unix://{paths.lab_socket}")
     try:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 import os
-import threading
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
@@ -19,13 +18,13 @@ def is_course_hub() -> bool:
     return bool(os.environ.get("JUPYTERHUB_USER")) and os.environ.get("LABKIT_HUB") != "off"
 
 
-def prepare_hub_user(root: Path, log: logging.Logger) -> threading.Thread | None:
-    """Under JupyterHub, update the course copy below `root` and start the lab in a thread.
+def prepare_hub_user(root: Path, log: logging.Logger) -> None:
+    """Under JupyterHub, update the course copy below `root`.
 
     Errors are logged: the server must start, and a notebook's first cell reports them again.
     """
     if not is_course_hub():
-        return None
+        return
     from labkit.coursecopy.learner_copy import copy_course
 
     try:
@@ -35,18 +34,5 @@ def prepare_hub_user(root: Path, log: logging.Logger) -> threading.Thread | None
                 log.info("labkit: %s", notice)
             for name in result.unreadable:
                 log.warning("labkit: %s is not a valid notebook; it was left unchanged", name)
-    except LabkitError as error:
-        log.warning("labkit: %s", error)
-    # The hub allows a server 30 seconds to respond, and a lab's own kernel may take longer.
-    thread = threading.Thread(target=_start_lab, args=(log,), name="labkit-up", daemon=True)
-    thread.start()
-    return thread
-
-
-def _start_lab(log: logging.Logger) -> None:
-    from labkit.client import ensure_daemon
-
-    try:
-        ensure_daemon()
     except LabkitError as error:
         log.warning("labkit: %s", error)

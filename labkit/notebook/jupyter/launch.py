@@ -1,4 +1,4 @@
-"""JupyterLab as `labkit lab` runs it: its start is not silent, and its address stays in sight.
+"""JupyterLab as `labkit lab` runs it: it reports its start, and the labs that it leaves running.
 
 Usage: python -m labkit.notebook.jupyter.launch [ARGUMENT...], with the arguments of `jupyter-lab`.
 """
@@ -7,7 +7,9 @@ from __future__ import annotations
 
 import logging
 import sys
+from contextlib import suppress
 
+from labkit.base.errors import LabkitError
 from labkit.base.status_line import running_step
 
 
@@ -31,6 +33,16 @@ def main(argv: list[str]) -> None:
             app.log_level = logging.ERROR
     print("labkit: keep this terminal open. To stop JupyterLab, press Ctrl+C twice.", flush=True)
     server.start()
+    _report_running_labs()
+
+
+def _report_running_labs() -> None:
+    from labkit.base.paths import LabPaths
+    from labkit.commands.lab.lab_list import format_still_running, list_labs
+
+    # The terminal may have been closed, or the user may press Ctrl+C once more.
+    with suppress(LabkitError, OSError, KeyboardInterrupt):
+        print(format_still_running(list_labs(LabPaths.from_environment())), end="", flush=True)
 
 
 if __name__ == "__main__":

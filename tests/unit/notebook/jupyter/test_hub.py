@@ -4,7 +4,7 @@ import logging
 
 import pytest
 
-from labkit.base.errors import Unavailable
+from labkit.base.paths import LabPaths
 from labkit.notebook.jupyter.hub import prepare_hub_user
 
 LOG = logging.getLogger("hub-test")
@@ -18,13 +18,9 @@ def test_nothing_happens_without_a_hub_or_when_switched_off(tmp_path, monkeypatc
     assert list(tmp_path.iterdir()) == []
 
 
-def test_the_course_is_copied_although_the_lab_cannot_start(tmp_path, monkeypatch, caplog):
-    def refuse():
-        raise Unavailable("no namespaces")
-
+def test_the_course_is_copied_and_no_lab_starts(tmp_path, monkeypatch):
     monkeypatch.setenv("JUPYTERHUB_USER", "ada")
     monkeypatch.delenv("LABKIT_COURSE", raising=False)
-    monkeypatch.setattr("labkit.client.ensure_daemon", refuse)
-    prepare_hub_user(tmp_path, LOG).join()
+    prepare_hub_user(tmp_path, LOG)
     assert (tmp_path / "labkit-course" / "start.md").is_file()
-    assert "no namespaces" in caplog.text
+    assert not LabPaths.from_environment().pid_file.exists()
