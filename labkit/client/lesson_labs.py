@@ -102,13 +102,14 @@ def _restore_faults(lab: LessonLab) -> list[str]:
 
 def _put_behind(lab: LessonLab, others: list[LessonLab], output: TextIO) -> None:
     """Tell the other labs that they are not in use, and when they must stop."""
-    from labkit.lesson_labs.budget import read_budget
+    from labkit.lesson_labs.budget import has_default_share, read_budget
 
     body: dict[str, Any] = {"rank": 1}
     try:
         body["budget"] = read_budget(lab.paths)
+        body["has_default_share"] = has_default_share(lab.paths)
     except InvalidParameter as error:  # a learner may be unable to correct it
-        print(f"labkit: {error.message}, so no lab stops by itself; {error.hint}", file=output)
+        print(f"labkit: {error.message}, so it is not applied; {error.hint}", file=output)
     # A drill or an automated run beside a lesson leaves that lesson open.
     lessons = [candidate for candidate in (lab, *others) if _is_lesson(candidate)]
     open_lesson = max(lessons, key=LessonLab.used_at, default=None)
@@ -118,6 +119,7 @@ def _put_behind(lab: LessonLab, others: list[LessonLab], output: TextIO) -> None
             has_drill = any(not record.get("is_incident") for record in read_records(other.paths))
             has_task = not _is_lesson(other) or has_drill
             body["is_protected"] = has_task or other == open_lesson
+            body["is_finished"] = other.is_finished()
             with suppress(LabkitError):  # another lesson's trouble must not stop this one
                 _request(other, "POST", "/v1/lesson", body)
 

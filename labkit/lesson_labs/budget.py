@@ -46,6 +46,25 @@ def read_budget(paths: LabPaths) -> Budget:
     )
 
 
+def has_default_share(paths: LabPaths) -> bool:
+    """Return whether neither a setting nor a hub says how much memory the lessons may use."""
+    return not start_option(paths, MEMORY_SETTING) and _hub_limit("MEM_LIMIT") == math.inf
+
+
+def shared_budget(
+    budget: Budget, demands: Iterable[Demand], available_bytes: int, foreign_labs: int
+) -> Budget:
+    """Return the default budget on a machine where other users run `foreign_labs` labs.
+
+    A learner gets an equal part of what is free or already theirs. With 29 other labs, 5.7 GB free
+    and 300 MB in their own, that is 200 MB, so their unused labs stop. What stays free is then
+    enough for the whole class to open the next lesson at the same moment.
+    """
+    own_bytes = sum(lab.memory_bytes for lab in demands)
+    part_bytes = (available_bytes + own_bytes) / (foreign_labs + 1)
+    return Budget(min(budget.memory_bytes, part_bytes), budget.cores)
+
+
 def _hub_limit(variable: str) -> float:
     with suppress(KeyError, ValueError):
         if (limit := float(os.environ[variable])) > 0:

@@ -67,6 +67,13 @@ class LessonLab:
             mark.touch()
             os.utime(mark, (now, now))  # the file system's clock is too coarse to order two uses
 
+    def is_finished(self) -> bool:
+        """Return whether this is a chapter's lab in which the tutor has recorded no open part."""
+        journal = self.paths.home / "owners" / f"{self.owner}.journal"
+        with suppress(OSError, ValueError, TypeError, KeyError):
+            return json.loads(journal.read_bytes())["can_stop"] is True
+        return False
+
     def save(self) -> None:
         """Create the lab's directories, and write its record. Raises OSError, LabkitError."""
         self.own.prepare_for_lessons()

@@ -16,7 +16,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 from labkit.outline.lesson import Lesson, Step
 
-__all__ = ["Journal", "journal_path"]
+__all__ = ["Journal", "is_between_parts", "journal_path"]
 
 
 def journal_path(owner: str, paths: LabPaths | None = None) -> Path:
@@ -63,6 +63,8 @@ class Journal:
     """The last step that changes the lab and was run a second time."""
     prepared: set[str] = field(default_factory=set)
     """The gaps in `done` that labkit has filled with the chapter's answer, to get past them."""
+    can_stop: bool = False
+    """`is_between_parts` at the last save, for `lesson_labs/labs.py`, which knows no chapters."""
 
     @classmethod
     def read(cls, path: Path) -> Journal | None:
@@ -136,3 +138,16 @@ class Journal:
             return tried
         tasks = [step for step in steps if step.task and step.id not in self.done]
         return next(iter(tasks + gaps if prefers_task else gaps + tasks), tried)
+
+
+def is_between_parts(lesson: Lesson, journal: Journal) -> bool:
+    """Return whether the current part is untouched or finished.
+
+    Within a part, the kernel and the lab hold what no journal can restore, such as a container
+    that was built by hand.
+    """
+    steps = [step for step in lesson.steps if step.part == journal.part]
+    if not any(step.id in journal.attempted | journal.done for step in steps):
+        return True
+    tasks = {step.id for step in steps if step.task}
+    return tasks <= journal.done if tasks else steps[-1].id in journal.done

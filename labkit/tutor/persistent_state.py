@@ -22,7 +22,7 @@ from labkit.outline.lesson import Lesson, Step, without_task_label
 from labkit.progress.store import parts_done, steps_done
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.chapter_state import ChapterState
-from labkit.tutor.journal import Journal, journal_path
+from labkit.tutor.journal import Journal, is_between_parts, journal_path
 from labkit.tutor.needs import missing_need
 from labkit.tutor.shared_ports import lend_ports, return_ports
 
@@ -116,6 +116,7 @@ class PersistentState(ChapterState):
             self._note_variables()
             if self.entry.lab:
                 record_variables(self.entry.lab.paths.home, self._shell_variables())
+            self.journal.can_stop = is_between_parts(self.lesson, self.journal)
             with suppress(OSError):  # on a full disk, this kernel can still go on
                 self.journal.write(path)
             self._journal_stamp = files.stamp(str(path))

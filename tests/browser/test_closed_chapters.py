@@ -1,10 +1,13 @@
-"""A finished chapter's kernel ends with its tab. Every other kernel stays."""
+"""A finished chapter's kernel ends with its tab, and its lab with the next lesson's first cell."""
 
 import nbformat
 import pytest
 
+from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
+from labkit.client import is_daemon_running
 from labkit.coursefiles.files import chapter_document
+from labkit.lesson_labs.labs import all_labs
 from labkit.outline.lesson import read_lesson
 from tests.browser.conftest import running_lab
 from tests.browser.panel import NOTEBOOK, Learner
@@ -54,6 +57,11 @@ def test_only_a_finished_chapter_loses_its_kernel_and_its_next_part_works(browse
         visit(student, EXERCISE)
         assert wait_until(lambda: FINISHED not in page.evaluate(SESSIONS), 90, every_s=1)
         assert {BEGUN, EXERCISE, OWN} <= set(page.evaluate(SESSIONS))
+
+        labs = {lab.name: lab.paths for lab in all_labs(LabPaths(lab.home, lab.run))}
+        student.run("%lab begin")
+        assert wait_until(lambda: not is_daemon_running(labs["chapter-07"]), 60, every_s=0.5)
+        assert is_daemon_running(labs["chapter-01"])
 
         visit(student, FINISHED)
         before = page.evaluate(f"{NOTEBOOK}.model.toString()")

@@ -24,8 +24,11 @@ from labkit.client.lesson_labs import discard, hold, release, use
 from labkit.client.shutdown import take_down
 from labkit.client.spawn import daemon_environment
 from labkit.client.trash import notice
+from labkit.commands.lab.lab_list import format_still_running, list_labs
 from labkit.commands.lab.reset import reset_labs
+from labkit.coursecopy.launcher import start_lab
 from labkit.lesson_labs.labs import all_labs, lab_of
+from labkit.tutor.journal import Journal, journal_path
 
 from .conftest import need_docker
 from .pod_kit import need_kernel
@@ -156,6 +159,33 @@ def test_without_room_a_polled_lab_stops_but_no_busy_or_open_one_and_no_drill(ow
     assert running == [busy.name, previous.name, current.name]
     run(current.paths, "down")
     assert not any(is_daemon_running(lab.paths) for lab in all_labs())
+
+
+def test_a_finished_chapter_stops_when_the_learner_goes_on_and_resumes_with_them(own):
+    unfinished, finished = enter(own, 1), enter(own, 2)
+    run(finished.paths, "docker run -d --init --name web busybox sleep 1d")
+    Journal(can_stop=False).write(journal_path(unfinished.owner, unfinished.paths))
+    Journal(can_stop=True).write(journal_path(finished.owner, finished.paths))
+    use(lab_of("practice", own.home.parent))  # a drill beside a lesson leaves that lesson open
+    time.sleep(4)
+    assert is_daemon_running(finished.paths)
+    enter(own, 3)
+    assert wait_until(lambda: not is_daemon_running(finished.paths), 60, every_s=0.1)
+    assert is_daemon_running(unfinished.paths)
+    use(finished)
+    assert states(finished) == {"web": "running"}
+
+
+def test_the_personal_lab_outlasts_the_check_of_the_machine_only_if_it_has_work(own, tmp_path):
+    start_lab(own, tmp_path)
+    assert format_still_running(list_labs(own)) == "labkit: no lab is running.\n"
+    run(own, "docker run -d --init --restart always busybox sleep 1d")
+    take_down(own)
+    start_lab(own, tmp_path)
+    enter(own, 1)
+    farewell = format_still_running(list_labs(own))
+    assert "still run: own, chapter-01" in farewell
+    assert "labkit down`" in farewell
 
 
 @pytest.mark.slow

@@ -15,7 +15,7 @@ from shlex import quote
 
 from labkit.base.errors import InvalidParameter, SystemFailure
 
-__all__ = ["group_id", "is_listening", "listen_unix"]
+__all__ = ["bound_name", "group_id", "is_listening", "listen_unix"]
 
 BACKLOG = 1024
 
@@ -51,6 +51,11 @@ def group_id(name: str) -> int:
         ) from None
 
 
+def bound_name(path: Path) -> Path:
+    """Return the name under which a socket is bound, before it is renamed to `path`."""
+    return path.with_name(f".{path.name}.new")
+
+
 def listen_unix(path: Path, *, gid: int | None = None) -> socket.socket:
     """Create a listening socket at `path` with mode 0600, or 0660 for group `gid`.
 
@@ -61,7 +66,7 @@ def listen_unix(path: Path, *, gid: int | None = None) -> socket.socket:
             f"cannot listen on {path}: another program is listening there",
             hint="stop it, or set LABKIT_RUN to another directory",
         )
-    temp_path = path.with_name(f".{path.name}.new")
+    temp_path = bound_name(path)
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_CLOEXEC)
     umask = os.umask(0o177)
     try:

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from labkit.base.available_memory import available_bytes, total_bytes
 from labkit.base.paths import LabPaths
+from labkit.daemon.common.sockets import bound_name
 from labkit.daemon.uml.kernel_selection import MACHINE, inside
 from labkit.lesson_labs.budget import Demand
 
@@ -77,6 +78,22 @@ def control_pids(paths: LabPaths) -> list[int]:
 def missing_bytes() -> int:
     """Return how much the machine lacks to have a twentieth of its memory available."""
     return 0 if inside() else max(0, total_bytes() // 20 - available_bytes())
+
+
+def count_foreign_labs(paths: LabPaths, sockets: Path = _PROC / "net/unix") -> int:
+    """Return how many labs of other learners run on this machine.
+
+    Their processes may be hidden, but the kernel lists every listening socket by its bound name.
+    """
+    own = paths.own
+    labs = [own, own.separate, *(own.lesson(home.name) for home in own.lessons.glob("[!.]*"))]
+    directories = set()
+    with suppress(OSError):
+        for line in sockets.read_text(errors="replace").splitlines():
+            name = line.split(maxsplit=7)[-1]
+            if name.endswith(f"/{bound_name(paths.lab_socket).name}"):
+                directories.add(Path(name).parent)
+    return 0 if inside() else len(directories - {lab.run for lab in labs})
 
 
 def publish(paths: LabPaths, demand: Demand | None) -> None:

@@ -15,6 +15,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Protocol
 
+from labkit.base.available_memory import available_bytes
 from labkit.base.errors import LabkitError, Unavailable
 from labkit.base.machine_ports import MACHINE_PORTS, Port
 from labkit.base.paths import LabPaths
@@ -26,7 +27,7 @@ from labkit.daemon.labkitd import demand
 from labkit.daemon.uml.kernel_selection import inside
 from labkit.host.engine.containers.suspension import workload_of
 from labkit.host.engine.reports.startup import is_starting
-from labkit.lesson_labs.budget import Budget, Demand, labs_to_stop
+from labkit.lesson_labs.budget import Budget, Demand, labs_to_stop, shared_budget
 from labkit.lesson_labs.labs import all_labs
 
 if TYPE_CHECKING:
@@ -41,6 +42,8 @@ _AFTER_SWITCH_S = 3.0
 """How long the end of a lesson's last command may take to be noticed."""
 _CLIENT_PAUSE_S = 60.0
 """How long a client, such as a script, may pause between two requests and still be at work."""
+_ABANDONED_AFTER_S = 1800.0
+"""How long a learner must be away before their open lesson gives way to other learners."""
 _POLL_S = 0.05
 _RESUME_TIMEOUT_S = 20.0
 _SERVICES_TIMEOUT_S = 3.0
@@ -89,6 +92,10 @@ class Lesson:
         self._lab = lab
         self.rank = 0
         self.budget: Budget | None = None
+        self.has_default_share = False
+        """Whether the budget shrinks when other learners need the memory."""
+        self.is_finished = False
+        """Whether this is a chapter that the learner has left between two parts."""
         self.is_protected = False
         """Whether this is the open lesson, or holds a drill or an exam's task."""
         self._left_at = 0.0
@@ -188,17 +195,20 @@ class Lesson:
             await self._finish_resuming()
         finally:
             self._is_resumed.set()
-        while not await self._must_stop():
+        while not (reason := await self._reason_to_stop()):
             with suppress(TimeoutError):
                 async with asyncio.timeout(demand.MEASURE_EVERY_S):
                     await self._rank_changed.wait()
+                # A finished chapter that is idle makes room before the next lesson has filled it.
+                if self.is_finished and (reason := await self._reason_to_stop()):
+                    break
                 await asyncio.sleep(_AFTER_SWITCH_S)
             self._rank_changed.clear()
-        _LOG.info("stopping: the lessons need more than their share, and this one is not in use")
+        _LOG.info("stopping: %s", reason)
         await self._lab.shut_down(stop_containers=True, remove_data=False)
 
-    async def _must_stop(self) -> bool:
-        """Publish the lab's demand, and return whether the rule selects it."""
+    async def _reason_to_stop(self) -> str:
+        """Publish the lab's demand, and return why it must stop, or ""."""
         paths = self._lab.paths
         # After a restart of the daemon alone, the other processes are not its descendants.
         roots = [os.getpid(), *demand.control_pids(paths)]
@@ -218,10 +228,27 @@ class Lesson:
         used_at = time.time() - unused_s
         own = Demand(paths.home.name, memory_bytes, cores, used_at, is_needed or has_client)
         demand.publish(paths, own)
-        if own.is_needed or self.budget is None:
+        if own.is_needed:
+            is_away = not is_busy and unused_s > _ABANDONED_AFTER_S
+            return "other learners need the memory" if is_away and self._is_in_the_way() else ""
+        if self.is_finished:
+            return "the learner has finished here, and has gone on to another lesson"
+        return "the lessons need more than their share" if self._is_over_budget(own) else ""
+
+    def _is_in_the_way(self) -> bool:
+        """Return whether this is a chapter or an exercise on a shared machine that is full."""
+        paths = self._lab.paths
+        is_lesson = paths.home.name.startswith(("chapter-", "exercise-"))
+        return is_lesson and demand.missing_bytes() > 0 and demand.count_foreign_labs(paths) > 0
+
+    def _is_over_budget(self, own: Demand) -> bool:
+        if self.budget is None:
             return False
+        paths, budget = self._lab.paths, self.budget
         demands = [own, *demand.demands_of_others(paths)]
-        return own.name in labs_to_stop(demands, self.budget, demand.missing_bytes())
+        if self.has_default_share and (foreign_labs := demand.count_foreign_labs(paths)):
+            budget = shared_budget(budget, demands, available_bytes(), foreign_labs)
+        return own.name in labs_to_stop(demands, budget, demand.missing_bytes())
 
     # -- resuming ----------------------------------------------------------------------------------
 

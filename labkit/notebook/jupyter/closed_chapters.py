@@ -18,8 +18,7 @@ from labkit.client.lab_selection import OWN
 from labkit.coursefiles.course_directory import course_of, is_course
 from labkit.notebook.jupyter.workloads import find_lab
 from labkit.outline.index import chapters, lesson_of
-from labkit.outline.lesson import Lesson
-from labkit.tutor.journal import Journal, journal_path
+from labkit.tutor.journal import Journal, is_between_parts, journal_path
 
 GRACE_S = 10
 """The time in which a tab that was closed by mistake comes back with its live views."""
@@ -39,18 +38,6 @@ def can_resume(folder: Path, notebook: Path) -> bool:
             journal = Journal.read(journal_path(f"chapter:{chapter.number}", paths))
             return journal is None or is_between_parts(lesson_of(chapter), journal)
     return False
-
-
-def is_between_parts(lesson: Lesson, journal: Journal) -> bool:
-    """Return whether the current part is untouched or finished.
-
-    Within a part, the kernel holds what no journal can restore, such as a container built by hand.
-    """
-    steps = [step for step in lesson.steps if step.part == journal.part]
-    if not any(step.id in journal.attempted | journal.done for step in steps):
-        return True
-    tasks = {step.id for step in steps if step.task}
-    return tasks <= journal.done if tasks else steps[-1].id in journal.done
 
 
 async def stop_when_unused(sessions: Any, path: str, may_stop: Callable[[], bool]) -> None:

@@ -1,12 +1,24 @@
 """Which lessons' labs stop, and the settings for that."""
 
+import tempfile
+from contextlib import ExitStack
+from pathlib import Path
+
 import pytest
 
 from labkit.base.available_memory import total_bytes, total_cores
 from labkit.base.errors import InvalidParameter
 from labkit.base.paths import LabPaths
-from labkit.daemon.labkitd.demand import CpuAverage
-from labkit.lesson_labs.budget import Budget, Demand, labs_to_stop, read_budget
+from labkit.daemon.common.sockets import listen_unix
+from labkit.daemon.labkitd.demand import CpuAverage, count_foreign_labs
+from labkit.lesson_labs.budget import (
+    Budget,
+    Demand,
+    has_default_share,
+    labs_to_stop,
+    read_budget,
+    shared_budget,
+)
 
 LABS = [
     Demand("open", 100, 2.0, used_at=9, is_needed=True),
@@ -29,6 +41,36 @@ LABS = [
 )
 def test_only_as_many_labs_stop_as_must(budget, missing_bytes, names):
     assert labs_to_stop(LABS, budget, missing_bytes) == names
+
+
+@pytest.mark.parametrize(
+    ("available_bytes", "foreign_labs", "names"),
+    [(11_600, 29, []), (11_000, 29, ["old"]), (5000, 29, ["old", "recent"]), (5000, 4, [])],
+)
+def test_unused_labs_stop_while_the_class_still_has_room(available_bytes, foreign_labs, names):
+    budget = shared_budget(Budget(10_000, 0.5), LABS, available_bytes, foreign_labs)
+    assert labs_to_stop(LABS, budget) == names
+
+
+@pytest.mark.parametrize("variable", ["MEM_LIMIT", "LABKIT_LESSON_MEMORY"])
+def test_a_share_that_was_set_does_not_follow_the_free_memory(variable, monkeypatch):
+    assert has_default_share(LabPaths.from_environment())
+    monkeypatch.setenv(variable, "1000")
+    assert not has_default_share(LabPaths.from_environment())
+
+
+def test_only_the_labs_of_other_learners_count_as_foreign():
+    with tempfile.TemporaryDirectory(dir="/tmp") as directory, ExitStack() as listeners:
+        ada, bob = (LabPaths(Path(directory, n), Path(directory, n, "r u n")) for n in "ab")
+        for lab in (ada, ada.lesson("chapter-01"), bob, bob.lesson("chapter-01")):
+            lab.home.mkdir(parents=True)
+            lab.run.mkdir(parents=True)
+            listeners.enter_context(listen_unix(lab.lab_socket))
+            listeners.enter_context(listen_unix(lab.docker_socket))
+        lines = Path("/proc/net/unix").read_text(errors="replace").splitlines(keepends=True)
+        table = Path(directory, "unix")  # other tests run labs too
+        table.write_text("".join(line for line in lines if directory in line))
+        assert count_foreign_labs(ada, table) == 2
 
 
 def test_a_setting_is_a_share_of_the_hubs_limit_or_an_amount(monkeypatch):

@@ -28,7 +28,8 @@ def _lesson(call: Call[Lab]) -> Lesson:
 async def set_rank(call: Call[Lab]) -> web.Response:
     """POST /v1/lesson {"rank": N}: say whether this lesson is in use (0), and resume it if so.
 
-    Optional fields are `budget`, `is_protected`, and the `reader` of what was restarted.
+    Optional fields are `budget`, `has_default_share`, `is_protected`, `is_finished`, and the
+    `reader` of what was restarted.
     """
     body = await call.body()
     rank = body.get("rank")
@@ -40,6 +41,8 @@ async def set_rank(call: Call[Lab]) -> web.Response:
             lesson.budget = Budget(*map(float, body["budget"]))
         except (TypeError, ValueError, OverflowError):
             raise InvalidParameter("budget must be [BYTES, CORES]") from None
+        lesson.has_default_share = bool(body.get("has_default_share"))
+    lesson.is_finished = bool(body.get("is_finished"))
     lesson.is_protected = bool(body.get("is_protected"))
     await lesson.set_rank(rank)
     restarted = lesson.take_restarted(body.get("reader"))
