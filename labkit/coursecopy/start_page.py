@@ -20,7 +20,14 @@ from labkit.outline.lesson import Lesson
 from labkit.outline.navigation import LAST_PAGE, Navigation
 from labkit.outline.project import MilestoneStep
 from labkit.progress.review import cards, topic_results
-from labkit.progress.store import chosen_route, finished, last_part, milestones_done, steps_done
+from labkit.progress.store import (
+    chosen_route,
+    finished,
+    last_part,
+    milestones_done,
+    progress_snapshot,
+    steps_done,
+)
 
 __all__ = [
     "ContentsLine",
@@ -89,9 +96,11 @@ def upcoming_milestone(
 
 
 def _contents(navigation: Navigation) -> list[ContentsLine]:
-    return [
-        entry for chapter in navigation.chapters.values() for entry in _chapter_entries(chapter)
-    ]
+    contents: list[ContentsLine] = []
+    with progress_snapshot():
+        for chapter in navigation.chapters.values():
+            contents += _chapter_entries(chapter)
+    return contents
 
 
 def _on_route(contents: list[ContentsLine], route: Route) -> list[ContentsLine]:

@@ -36,6 +36,7 @@ __all__ = [
     "answers_file",
     "answers_for",
     "parse_answers",
+    "read_all_versions",
     "read_answers",
     "read_versions",
     "record",
@@ -173,7 +174,15 @@ def read_answers(path: Path) -> dict[str, Any]:
 
 def read_versions(path: Path, key: str) -> list[Any]:
     """Return the value that each computer has recorded under `key`, oldest first."""
-    return [value for _, name, value in _entries(path) if name == key]
+    return read_all_versions(path).get(key, [])
+
+
+def read_all_versions(path: Path) -> dict[str, list[Any]]:
+    """Return what `read_versions` returns, for every key."""
+    versions: dict[str, list[Any]] = {}
+    for _, key, value in _entries(path):
+        versions.setdefault(key, []).append(value)
+    return versions
 
 
 def _entries(path: Path) -> list[tuple[int, str, Any]]:

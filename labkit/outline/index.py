@@ -70,6 +70,15 @@ def exercise_minutes(folder: Path) -> int:
 def _opening(path: Path) -> tuple[str, str] | None:
     """Return a notebook's title and the line below it, or None if it cannot be read."""
     try:
+        status = path.stat()
+    except OSError:
+        return None
+    return _read_opening(path, (status.st_ctime_ns, status.st_size))
+
+
+@lru_cache(maxsize=256)
+def _read_opening(path: Path, _version: tuple[int, int]) -> tuple[str, str] | None:
+    try:
         source = source_of(read_document(path)["cells"][0])
     except (InvalidParameter, IndexError):
         return None

@@ -17,13 +17,21 @@ What holds only for one lab is stored in that lab instead: see `tutor/journal.py
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
 from labkit.base.errors import LabkitError
-from labkit.coursefiles.answers import answers_file, read_answers, read_versions, record, update
+from labkit.coursefiles.answers import (
+    answers_file,
+    read_all_versions,
+    read_answers,
+    read_versions,
+    record,
+    update,
+)
 from labkit.coursefiles.answers_directory import answers_of_copy
 from labkit.coursefiles.check_scores import MARKS, latest_scores
 from labkit.coursefiles.course_config import TOPIC_NAMES, load_course
@@ -44,6 +52,7 @@ __all__ = [
     "milestones_done",
     "part_progress",
     "parts_done",
+    "progress_snapshot",
     "record_attempt",
     "record_milestone",
     "record_part",
@@ -57,6 +66,7 @@ PRACTICE = "practice"
 _PREDICTED, _COUNTED, _CARD = "predicted:", "counted:", "card:"
 _MarkSource = Literal["check", "required", "handin"]
 """`required` is the last check without its optional levels."""
+_snapshot: ContextVar[dict[str, list[Any]] | None] = ContextVar("progress", default=None)
 
 
 def _builtin_topics() -> dict[str, tuple[str, ...]]:
@@ -81,9 +91,25 @@ def record_route(name: str) -> None:
     update("route", lambda _: name, exercise=_COURSE)
 
 
+@contextmanager
+def progress_snapshot() -> Iterator[None]:
+    """Read the finished steps and parts once for a block that records none.
+
+    The course's contents ask about each of its parts, and are drawn again after every cell.
+    """
+    token = _snapshot.set(read_all_versions(answers_file(_COURSE)))
+    try:
+        yield
+    finally:
+        _snapshot.reset(token)
+
+
 def _stored_ids(key: str) -> list[str]:
+    versions = _snapshot.get()
+    if versions is None:
+        versions = read_all_versions(answers_file(_COURSE))
     ids: list[str] = []
-    for stored in read_versions(answers_file(_COURSE), key):
+    for stored in versions.get(key, ()):
         if isinstance(stored, list):
             ids += map(str, stored)
     return list(dict.fromkeys(ids))

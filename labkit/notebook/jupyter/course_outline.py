@@ -27,6 +27,7 @@ from labkit.progress.store import (
     latest_mark,
     milestones_done,
     part_progress,
+    progress_snapshot,
     steps_done,
     visited_cells,
 )
@@ -63,6 +64,8 @@ def outline(folder: Path) -> JsonDict:
     contents = entries(course.root)
     routes = {} if is_course(folder) else course.routes  # only a copy can follow one
     navigation = Navigation(course, chosen_route() if routes else "")
+    with progress_snapshot():
+        sections = [_section(folder, navigation, section, contents) for section in course.sections]
     return {
         "protocol": _PROTOCOL,
         "title": course.title,
@@ -75,9 +78,7 @@ def outline(folder: Path) -> JsonDict:
             {"name": name, "title": route.title, "about": route.about, "chapters": route.chapters}
             for name, route in routes.items()
         ],
-        "sections": [
-            _section(folder, navigation, section, contents) for section in course.sections
-        ],
+        "sections": sections,
         "places": visited_cells(),
         "pages": [
             {"title": title, "path": path}
