@@ -81,6 +81,8 @@ class RollingTrace:
         self._now: dict[int, State] = {}
         self._cuts: list[Mapping[str, Any]] = []
         """The partitions that hold at the oldest retained event."""
+        self._last_page: tuple[int, dict[int, State], list[Mapping[str, Any]]] = (0, {}, [])
+        """Where the last page began, with its base and cuts. A view asks for the next one."""
 
     @property
     def last(self) -> int:
@@ -117,8 +119,12 @@ class RollingTrace:
         """Return up to `limit` events after number `after`; continue with the page's `next`."""
         start = max(after + 1, self._first)
         skipped = start - self._first
-        base, cuts = dict(self._base), list(self._cuts)
-        _fold(base, cuts, islice(self._events, skipped))
+        known, base, cuts = self._last_page
+        if not self._first <= known <= start:
+            known, base, cuts = self._first, self._base, self._cuts
+        base, cuts = dict(base), list(cuts)
+        _fold(base, cuts, islice(self._events, known - self._first, skipped))
+        self._last_page = min(start, self.last + 1), base, cuts
         events = list(islice(self._events, skipped, skipped + limit))
         dropped = start - (after + 1)
         page = trace_page(self.meta, base, events, start, live=True, dropped=dropped)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from typing import Any
 
 from labkit.cluster.raft_simulation.scenarios import play
@@ -55,3 +56,14 @@ def test_paging_at_the_end_returns_no_events_and_the_same_cursor() -> None:
     assert piece["events"] == []
     assert piece["next"] == 0
     assert piece["base"] == {"1": {"up": True}}
+
+
+def test_a_page_does_not_depend_on_the_pages_that_were_read_before() -> None:
+    trace, choices = RollingTrace(keep=40), random.Random(1)
+    for number in range(500):
+        trace.record(number, "cut" if number % 50 == 0 else "tick", 1, {}, {"n": number})
+        after = number + choices.randint(-60, 5)
+        before_page = min(max(after, number - 40), number)
+        page = trace.page(after, 7)
+        assert page["base"] == ({"1": {"n": before_page}} if before_page >= 0 else {})
+        assert len(page["cuts"]) == max(0, before_page // 50 + 1)
