@@ -120,7 +120,7 @@ class Page:
                     self.queues[message["channel"]].put(message)
 
     def _tell_view(self, kind):
-        if self.view:
+        if self.view and self.socket.connected:
             content = {"type": kind, "view": "page", "width": 640, "height": 640}
             data = {"method": "custom", "content": content}
             self._send("comm_msg", {"comm_id": self.view, "data": data}, {})
@@ -136,7 +136,8 @@ class Page:
     def close(self):
         self.is_closed.set()
         self.threads[1].join()
-        self.socket.abort()
+        with suppress(OSError):  # the server has closed it
+            self.socket.abort()
         self.threads[0].join()
         self.socket.shutdown()
         self.server.course("PUT", "/closed", self.notebook, {})
@@ -168,8 +169,9 @@ class PacedLearner(Walkthrough):
                 for step in self.lesson.steps:
                     if step.part == self.part.number:
                         self.do_step(step, with_mistakes=True)
-        except (TimeoutError, queue.Empty) as error:
-            self.problems.append(f"PROBLEM part {self.name} was given up: {error!r}")
+        except (OSError, queue.Empty, websocket.WebSocketException) as error:
+            log = self.server.log.read_text()[-1000:]
+            self.problems.append(f"PROBLEM part {self.name} was given up: {error!r}\n{log}")
         finally:
             page.close()
 

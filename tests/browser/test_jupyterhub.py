@@ -203,7 +203,7 @@ def test_three_students_have_a_lab_each_and_resume_after_culling(
         assert Path(pwd.getpwnam(user).pw_dir, "labkit-course", "start.md").owner() == user
         connection = json.loads(page.evaluate(EXECUTE, DESCRIBE_CONNECTION))
         print(user, connection)
-        assert protection_of(connection) == "keys"
+        assert protection_of(connection) == "socket"
         ports.add(int(port))
         containers[user] = hub.containers(user)
         assert hub.labkit(user, "docker", "ps", "-aq").stdout == ""

@@ -26,7 +26,7 @@ RETRY = requests.adapters.Retry(connect=8, backoff_factor=0.1)
 MIXED = {
     "jupyter_client==8.6.3 ipykernel==6.29.5": "socket",
     "ipykernel==6.29.5": "socket",
-    "jupyter_server==2.14.2 jupyterlab==4.2.5": "keys",
+    "jupyter_server==2.14.2 jupyterlab==4.2.5": "socket",
 }
 
 
@@ -90,8 +90,8 @@ def assert_protected(python, folder, expected):
             assert protection(*started) == expected
 
 
-def test_the_locked_versions_encrypt(short_tmp):
-    assert_protected(sys.executable, short_tmp, "keys")
+def test_the_locked_versions(short_tmp):
+    assert_protected(sys.executable, short_tmp, "socket")
 
 
 def test_an_administrator_can_turn_it_off(short_tmp):

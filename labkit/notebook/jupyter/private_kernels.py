@@ -45,21 +45,23 @@ def _is_configured(config: Any) -> bool:
 
 
 def _protect(manager: Any) -> bool:
-    """Give a kernel keys, or else Unix sockets. Return False if it can use neither."""
+    """Give a kernel Unix sockets, or else keys. Return False if it can use neither."""
     spec = manager.kernel_spec
     if spec is None or "kernel_provisioner" in spec.metadata:  # it may run on another machine
         return False
+    # Sockets come first, because Jupyter picks five free ports seconds before the kernel binds
+    # them. When thirty learners open a chapter together, two of them usually get the same port.
+    is_ipykernel = "ipykernel_launcher" in spec.argv and "python" in Path(spec.argv[0]).name
+    if is_ipykernel and zmq.has("ipc"):
+        # TMPDIR and the home may be too long for a socket's path. The directory gets mode 0700.
+        parent = "/tmp" if os.access("/tmp", os.W_OK) else None  # noqa: S108
+        directory = tempfile.mkdtemp(prefix="labkit-kernel-", dir=parent)
+        atexit.register(shutil.rmtree, directory, ignore_errors=True)
+        manager.transport, manager.ip, manager.cache_ports = "ipc", f"{directory}/kernel", False
+        return True
     # Keys need the client (jupyter_client 8.9), the kernel and libzmq.
     has_support = "curve" in (spec.metadata.get("supported_encryption") or ())
     if has_support and manager.has_trait("transport_encryption") and zmq.has("curve"):
         manager.transport_encryption = "auto"
         return True
-    is_ipykernel = "ipykernel_launcher" in spec.argv and "python" in Path(spec.argv[0]).name
-    if not (is_ipykernel and zmq.has("ipc")):
-        return False
-    # TMPDIR and the home may be too long for a socket's path. The directory gets mode 0700.
-    parent = "/tmp" if os.access("/tmp", os.W_OK) else None  # noqa: S108
-    directory = tempfile.mkdtemp(prefix="labkit-kernel-", dir=parent)
-    atexit.register(shutil.rmtree, directory, ignore_errors=True)
-    manager.transport, manager.ip, manager.cache_ports = "ipc", f"{directory}/kernel", False
-    return True
+    return False
