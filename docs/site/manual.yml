@@ -1,31 +1,35 @@
 # The manual's part of the site's menu. It follows the course. about.md is the README.
 - Students:
     - About labkit: about.md
+    - docs/installing.md
     - docs/students.md
     - docs/practice.md
     - notebooks/project.md
     - notebooks/landscape.md
     - notebooks/leaving-the-lab.md
     - notebooks/glossary.md
-    - docs/tutorial.md
+    - docs/lesson-labs.md
+    - docs/troubleshooting.md
+    - docs/upgrading.md
 - Instructors:
     - docs/teaching.md
     - docs/courses.md
-    - docs/reviewing.md
-    - docs/correcting.md
     - docs/gradebook.md
     - docs/grading.md
-    - docs/other-graders.md
+    - docs/correcting.md
     - docs/exams.md
     - docs/assistants.md
+    - docs/other-graders.md
+    - docs/accessibility.md
+- Authors:
+    - docs/chapters.md
     - docs/writing-exercises.md
     - docs/incidents.md
-    - docs/chapters.md
-    - docs/accessibility.md
-- Reference:
+    - docs/python-api.md
+- Explorers:
+    - docs/tutorial.md
     - docs/magics.md
     - docs/views.md
-    - docs/lesson-labs.md
     - docs/networking.md
     - docs/swarm.md
     - docs/kubernetes.md
@@ -33,12 +37,9 @@
     - docs/fault-injection.md
     - docs/other-clients.md
     - docs/other-engines.md
-    - docs/python-api.md
     - docs/differences.md
     - docs/figures.md
 - Administrators:
-    - docs/installing.md
-    - docs/upgrading.md
     - docs/machines.md
     - docs/jupyterhub.md
     - docs/container-image.md
@@ -46,7 +47,6 @@
     - docs/images.md
     - docs/configuration.md
     - docs/security.md
-    - docs/troubleshooting.md
 - Contributors:
     - CONTRIBUTING.md
     - docs/architecture.md
