@@ -19,7 +19,7 @@ def test_the_tour_runs_twice_under_papermill(private_lab, tmp_path):
     notebook = Path(shutil.copy(ROOT / "labkit/coursecopy/tour.ipynb", tmp_path / "work"))
     expected = {
         "namespaces": r"shared with tour-sidecar",
-        "layers": r"Wasted space\s+8MB +/download.tar",
+        "layers": r"Wasted space in the image\s+8MB +/download.tar",
         "overlay": r"(?s)Routing mesh: .*GET /.*VXLAN.*The reply: HTTP/1.1 200 OK",
         "raft": r"The last election.* won term",
         "pods": r"tour-\S+ +1/1 +Running",
