@@ -82,7 +82,7 @@ class Attempt:
         return opened[-1]["task"] if opened else ""
 
     def work_on(self, task: str) -> list[Entry]:
-        """Return a task's entries from its last `built`, or none if it was never opened."""
+        """Return a task's entries since it was last built, or none if it was never opened."""
         work: list[Entry] = []
         steps: set[str] = set()
         contents = {entry["digest"]: entry["data"] for entry in self.of_kind("content")}

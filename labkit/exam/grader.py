@@ -30,7 +30,10 @@ from labkit.judging.report import Report
 from labkit.judging.solution_calls import solution_call
 
 _GRACE_S = 120
-"""Jupyter saves this often, and a command that began in time may wait for its lab to resume."""
+"""The time after the deadline in which work is not yet late.
+
+Jupyter saves at this interval, and a command that began in time may wait for its lab to resume.
+"""
 _STATUSES = ("forbidden", "not-gradable-here", "timeout", "killed")
 
 

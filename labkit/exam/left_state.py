@@ -1,6 +1,8 @@
-"""The evidence of the state in which a student left a task.
+"""The state in which a student left a task's lab, and its comparison with the replay.
 
-It comes from the student's machine, so it can withhold a mark but never earn one.
+A replay can fail to repeat what a student did, for example in an interactive shell. The recorded
+state shows that. But it comes from the student's machine, and could be forged. So if it earns more
+than the replay, the mark is withheld for review, and is never raised.
 """
 
 from __future__ import annotations
@@ -61,7 +63,8 @@ def _read_verdict(fields: dict[str, Any]) -> Verdict:
 def compare_with_state(result: Result, state: Report | None, failed_step: str) -> None:
     """Withhold a task's mark if its replay may have earned less than the student's lab held.
 
-    `failed_step` succeeded only in the exam. That counts unless the state shows the same loss.
+    That is so if the recorded `state` earns more. It is also so if a step that had succeeded in the
+    exam failed in the replay (`failed_step`), and the state cannot confirm the lost points.
     """
     if result.status in ("ok", "forbidden"):
         return

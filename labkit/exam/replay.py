@@ -21,7 +21,7 @@ from labkit.sandbox.plan import LAB_HOME, LAB_RUN, STUDENT_HOME
 
 _EXAM_COMMAND = re.compile(r"(?m)^(%lab|!labkit) (exam\b|drill\b(?! incident\b)).*")
 _SANDBOX_PATHS = {"exam": STUDENT_HOME, "home": LAB_HOME, "run": LAB_RUN, "python": sys.executable}
-# What was saved in an editor follows as a patch.
+# `kubectl edit` opens no editor in a replay. Its change is repeated by a later patch.
 _PREAMBLE = """\
 import os
 from labkit.recording import repeat as _exam
@@ -51,10 +51,11 @@ def transcript(work: Sequence[Entry]) -> str:
 
 
 class Replay:
-    """The notebook for a task's `work`. The exercise's given cells run as their author wrote them.
+    """The notebook that repeats a task's `work`.
 
-    `must_succeed` has the cells that did so in the exam, by number. `omissions` are the reasons for
-    which the replay may give less than the student's lab held.
+    The exercise's given cells run as their author wrote them, even if the student edited them.
+    `must_succeed` has the first line of each cell that succeeded in the exam, by the cell's number.
+    `omissions` are the reasons why the replay may earn less than the student's lab held.
     """
 
     def __init__(self, exercise: Exercise, work: Sequence[Entry]) -> None:

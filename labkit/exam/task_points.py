@@ -10,10 +10,11 @@ from labkit.practice.drills.drill import Drill, verdict_of
 
 
 def earned_share(drill: Drill, checklist: Checklist) -> float:
-    """Return the part of a task's points that its results earn.
+    """Return the fraction of a task's points that its results earn.
 
-    Nothing counts until the task's goal is met. Then each requirement of the task has an equal
-    share, and so have the shop's standing requirements together, as most hold from the start.
+    Nothing counts until the task's goal is met. Then the goal and each of the task's further
+    requirements have an equal share. The application's general requirements have one share
+    together, because most of them hold from the start.
     """
     [fault] = drill.faults
     is_met = {result.check.title: result.outcome == "met" for result in checklist.results}

@@ -109,7 +109,10 @@ def _check_lab(folder: Path, notebook: Path) -> Report:
 
 
 def hand_in(path: Path, exercise: Exercise) -> HandIn:
-    """Write EXERCISE.zip beside the notebook, and grade it if possible. Raises LabkitError."""
+    """Write EXERCISE.zip beside the notebook, and grade it if possible. Raises LabkitError.
+
+    The file is written twice: before the replay, and afterwards with the score in its receipt.
+    """
     if path.parent == exercise.folder:
         # The archive would become one of the exercise's files, and be released with the answers.
         raise InvalidParameter(

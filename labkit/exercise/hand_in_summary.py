@@ -60,10 +60,13 @@ class HandIn:
     added_cells: list[str] = field(default_factory=list)
     """The code of the packed cells that Hand in itself has added to the notebook."""
     dropped_cells: list[str] = field(default_factory=list)
-    """The code of those that it has added but not packed, because they lower the mark."""
+    """The code of the added cells that were left out of the file, because they lower the mark."""
 
     def warn_unless_current(self, has_run_since_saved: bool) -> None:
-        """Say which version was packed, because labkit could not save the notebook itself."""
+        """Add a note on when the notebook was saved, or a warning if code has run since then.
+
+        This is for a front end in which labkit cannot save the notebook itself.
+        """
         if has_run_since_saved:
             self.warnings.append(
                 f"You ran other code after you last saved the notebook, at {self.saved_at}. "
@@ -129,7 +132,8 @@ class HandIn:
         if has_ended_early:
             remarks.append(Remark(f"⚠ {self.status}: {self.reason}"))
         if self.score < live.score:
-            # The records come first: a cell may fail harmlessly, as in removing a first attempt.
+            # Recorded work comes first, as the likelier cause. A cell may fail harmlessly, for
+            # example one that removes a first attempt's container.
             remarks += unsaved_remarks(_UNSAVED, unsaved)
             directory = str(Path(self.archive).parent)
             for cell in self.differences:

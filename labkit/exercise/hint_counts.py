@@ -1,6 +1,7 @@
-"""How often a student asked for help. A hand-in carries that for the class report, at no cost.
+"""The number of hints that a student has read. The class report shows it; it costs no points.
 
-Each copy of a course has its own counts, outside the exercise's lab, which Start again empties.
+Each copy of a course has its own counts. They are stored outside the exercise's lab, so that Start
+again does not reset them.
 """
 
 from __future__ import annotations
@@ -61,7 +62,10 @@ def _shared_file(exercise: str) -> Path:
 
 
 def _was_first(exercise: str, copy: Path | None) -> bool:
-    """Return whether no other copy began the exercise earlier, and so inherits those counts."""
+    """Return whether this copy was the first to begin the exercise.
+
+    Only that copy inherits the counts in the shared file.
+    """
     for lab in all_labs():  # a lab that was created later has a number after the same name
         if lab.directory.name == exercise and lab.directory.exists() and not lab.is_temporary:
             return copy_around(lab.directory) == (copy and copy.resolve())

@@ -127,9 +127,10 @@ def check(
 
 
 def _run_for_level(folder: Path, world: World, level: int) -> Report:
-    """Evaluate every visible check, and wait only for those of `level`.
+    """Evaluate every visible check, but wait for the lab only in those of `level`.
 
-    A check that passed last time keeps its time too: it may need that for a request of its own.
+    A check that passed last time may wait too. It may be waiting for the effect of its own request,
+    and would otherwise lose its points.
     """
     last_scores, results, hurried = last_check(folder.name), [], set()
     for definition in _visible_checks(folder):
@@ -148,7 +149,7 @@ def _run_for_level(folder: Path, world: World, level: int) -> Report:
 
 
 def _debriefs(report: Report) -> tuple[str, ...]:
-    """Let every passed check record its success, and return the debriefs of the leading ones."""
+    """Call `conclude` of each passed check, and return the debriefs for the report's level."""
     debriefs = []
     for result in report.results:
         for verdict in result.verdicts if result.state == "passed" else ():
@@ -177,6 +178,7 @@ def _visible_checks(folder: Path, stage: int | None = None) -> list[Check]:
 
 
 def _without_verdicts(report: Report, missing_images: Sequence[str]) -> Report:
+    """Return the report with each unmet check marked as not judged, because of missing images."""
     names = ", ".join(f"`{name}`" for name in missing_images)
     reason = f"the lab could not get {names}. Connect to a network, and `docker pull` it."
     results = list(report.results)

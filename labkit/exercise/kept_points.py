@@ -81,7 +81,10 @@ def _facts(exercise: str) -> dict[str, str]:
 
 
 def _basis(reads: Collection[str], hand_made: list[str], facts: dict[str, str]) -> _Basis:
-    """Return what a passed check rests on. A packet may have reached any container."""
+    """Return the objects and answers that a passed check depends on, given what it `reads`.
+
+    One that read a link depends on all of them, because its packet may have reached any container.
+    """
     boxes = [name for name in hand_made if name in reads]
     links = [name for name in hand_made if f"links on {name.partition(' on ')[2]}" in reads]
     used = {name: value for name, value in facts.items() if links or name in reads}
@@ -89,7 +92,10 @@ def _basis(reads: Collection[str], hand_made: list[str], facts: dict[str, str]) 
 
 
 def _lost_before_reports(report: Report, result: CheckResult, home: Path) -> set[str]:
-    """Return the boxes and links that a check misses, if it passed in 0.6.0, which named none."""
+    """Return the boxes and links that a check needs and no longer finds.
+
+    This is for a check that passed in 0.6.0, whose labs did not report what a stop had lost.
+    """
     if not (home / "volatile-cells.json").exists():
         return set()
     names = {read for read in result.reads if read.startswith("links ")}

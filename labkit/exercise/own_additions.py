@@ -1,7 +1,9 @@
-"""The cells that Hand in has added to a notebook, and a better mark without some of them.
+"""Leaving out the cells that Hand in added to a notebook, if they lower the mark.
 
-They repeat work that the notebook lacked, but a replay is not the student's session: an added
-`docker stack deploy` can undo the release in the cell above it, for example.
+Those cells repeat work that the notebook lacked (`labkit.recording`). But a replay is not the
+student's session: an added `docker stack deploy` can undo the release in the cell above it, for
+example. So if the mark is below the last Check, Hand in grades a few versions without such cells,
+and packs the best. The student's own cells and the saved notebook are never changed.
 """
 
 from __future__ import annotations
@@ -67,7 +69,10 @@ def sources_by_id(notebook: bytes) -> dict[str, str]:
 
 
 def _suspects(notebook: bytes, added: Sequence[str]) -> Iterator[frozenset[str]]:
-    """Yield the copies of other cells, then all added cells, then each, beginning with the last."""
+    """Yield the sets of added cells to leave out, the most likely cause first.
+
+    Those are the copies of other cells, then all added cells, then each alone, from the last.
+    """
     sources = sources_by_id(notebook)
     originals = {source for cell_id, source in sources.items() if cell_id not in added}
     yield frozenset(cell_id for cell_id in added if sources[cell_id] in originals)

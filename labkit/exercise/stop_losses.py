@@ -1,6 +1,7 @@
-"""What Check says about a stop of the lab, if that may be why a requirement is not met.
+"""Check's remarks on what a stop of the lab has removed, when a requirement is not met.
 
-The lab records what its last stop took. Whether a check needed that, only the student can tell.
+The lab records which objects its last stop removed. It cannot tell whether the check needed them,
+so the remark names them and leaves that to the student.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""What Check says about a Deployment whose older Pods still run beside its new template.
+"""Check's remark on a Deployment whose rollout is unfinished, so that older Pods still run.
 
-A check that reads the Pods then reports settings which the student has already corrected.
+A check that reads those Pods reports settings which the student has already corrected.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _STUCK = {("ReplicaFailure", "True"), ("Progressing", "False")}
 
 
 def with_stuck_rollouts(report: Report, world: World) -> Report:
-    """Name the unfinished rollouts in the namespaces that a leading, unmet check has read."""
+    """Add a remark for each unfinished rollout in a namespace that an unmet check has read."""
     namespaces = set()
     for result in report.leading:
         for read in result.reads if result.outcome == "unmet" else ():

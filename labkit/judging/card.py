@@ -1,4 +1,4 @@
-"""The card that gives every verdict: the result, the error, one hint, and then the evidence."""
+"""The card that displays a verdict: the result, any error, one hint, and then the evidence."""
 
 from __future__ import annotations
 
@@ -135,7 +135,7 @@ class Card:
     is_score: bool = False
     """Whether the result is a score, which scripts expect at the start of the text."""
     output: str = ""
-    """What the judged cell has shown. If it is long, it makes room for the card."""
+    """The judged cell's output. If it is long, it is shortened so that the card is in view."""
     has_failed: bool = False
     """Whether a command of that cell has failed."""
     conclusions: Sequence[Remark] = ()
@@ -147,14 +147,14 @@ class Card:
 
     @property
     def _error(self) -> str:
-        """The message that the learner would otherwise have to search for."""
+        """The error message to show at the top, so that the learner need not search for it."""
         if self.has_failed and len(self.output.splitlines()) > _LONG_OUTPUT_LINES:
             return error_excerpt(self.output)
         problems = _problems(self.rows)
         return problems[0].error if problems else ""
 
     def _hint_and_rows(self) -> tuple[str, list[Row]]:
-        """Move the first unmet requirement's hint to the top. Its others wait for their turn."""
+        """Return the one hint to show at the top, and the rows without the first unmet one's."""
         rows = list(self.rows)
         for index, row in enumerate(rows):
             if row.outcome == "unmet":

@@ -92,13 +92,13 @@ class Verdict:
     show: Callable[[], None] | None = field(default=None, compare=False, repr=False)
     """Displays a view of the failure. `%check` calls it below the card."""
     conclude: Callable[[], str] | None = field(default=None, compare=False, repr=False)
-    """Returns a debrief, and may record success. The student's Check calls it if all has passed."""
+    """Returns a debrief, and may record the success. `%check` calls it if the check has passed."""
     remedy: tuple[str, str] | None = None
     """A button's label and its magic line, if the check cannot be met without that step."""
     doubt: str = field(default="", compare=False, repr=False)
     """A reason to list the submission for review, whether the verdict passes or not."""
     added_goals: tuple[str, ...] = field(default=(), compare=False, repr=False)
-    """If work of 0.8.0 fails only on goals that were added since, their titles."""
+    """The titles of the failed goals, if all were added after the release that did the work."""
 
     def __bool__(self) -> bool:
         return bool(self.passed)
@@ -217,7 +217,7 @@ class Check:
     stop: bool = False
     is_gate: bool = False
     hints_for: Callable[[Any], Sequence[str]] | None = None
-    """Returns the hints for a world, in place of `hints`, if they depend on the student's seed."""
+    """A function of the world that replaces `hints`, if they depend on the student's seed."""
 
     @property
     def has_hints(self) -> bool:
@@ -466,7 +466,8 @@ def _failure_of(missing: Missing) -> Verdict:
 def _ended_early(definition: Check, verdicts: list[Verdict], failure: Verdict) -> CheckResult:
     """Return the result of a check that ended with `failure`, so its remaining verdicts fail.
 
-    If their weight is unknown, no partial credit is certain to be less than a wrong object earns.
+    If their total weight is unknown, the check gets no points. Otherwise a missing object could
+    earn more than a wrong one.
     """
     total = total_weight(definition)
     remaining = (total or 0) - _weight(verdicts)
@@ -478,10 +479,11 @@ def _ended_early(definition: Check, verdicts: list[Verdict], failure: Verdict) -
 
 
 def total_weight(definition: Check) -> float | None:
-    """Return the most that a check's verdicts can weigh, or None if it does not say.
+    """Return the total weight of a check's verdicts, or None if that cannot be known.
 
-    Without `out_of`, a check says so only by spelling out each `yield expect(…)`, outside loops.
-    A shorthand counts as `expect` does.
+    It is `out_of` if the check states that. Otherwise it is read from the function's source, which
+    works only if each verdict is a literal `yield expect(…)` outside any loop. The functions in
+    `expectations` count as `expect`.
     """
     if definition.out_of is not None:
         return definition.out_of
@@ -508,7 +510,10 @@ def total_weight(definition: Check) -> float | None:
 
 
 def _imported_shorthands(function: CheckFunction) -> Iterator[str]:
-    """Yield their names. An author's own `expect_…` function may give its verdict any weight."""
+    """Yield the names under which a check's module imports the functions of `expectations`.
+
+    An author's own `expect_…` function is not among them: it may give its verdict any weight.
+    """
     for name, value in getattr(inspect.unwrap(function), "__globals__", {}).items():
         if inspect.isfunction(value) and value.__module__ == f"{__package__}.expectations":
             yield name

@@ -323,7 +323,7 @@ class Exercise:
         return lines_digest(data) != lines_digest(given) and not self.was_handed_out(path, data)
 
     def was_handed_out(self, path: str, data: bytes) -> bool:
-        """Return whether students have got this content of a supporting file before."""
+        """Return whether an earlier handout gave students the file `path` with this content."""
         return lines_digest(data) in self._earlier_files.get(path, ())
 
     @property
@@ -356,7 +356,10 @@ class Exercise:
         return has_question(submitted) or all(map(has_question, handouts))
 
     def editions(self, submitted: Notebook) -> list[Notebook]:
-        """Return the notebooks handed out in the edition of `submitted`, the most similar first."""
+        """Return each version of the notebook that was handed out in the edition of `submitted`.
+
+        The one that shares the most cells with `submitted` comes first.
+        """
         texts = {cell.normal for cell in submitted.cells}
         return sorted(
             self.for_notebook(submitted)._notebooks,
@@ -364,9 +367,7 @@ class Exercise:
         )
 
     def own_code(self, submitted: Notebook) -> tuple[str, ...]:
-        """Return the code cells that the student wrote, without those that the exercise
-        provides.
-        """
+        """Return the code cells that the student wrote, without those that were given."""
         editions = self.editions(submitted)
         given = {cell.normal for cell in editions[0].code}
         handed_out = {(c.grade_id, c.normal) for edition in editions for c in edition.code}

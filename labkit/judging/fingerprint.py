@@ -1,4 +1,8 @@
-"""The part of an exercise's files on which marks depend: no comments, hints, prose or outputs."""
+"""Digests of the part of an exercise on which marks depend.
+
+Comments, hints, prose and outputs are left out. So an instructor can correct a hint's spelling
+without regrading the class, whereas a change to a check's code makes the stored marks outdated.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +25,14 @@ from labkit.judging.hidden_checks import without_checks
 
 
 def graded_content(path: Path) -> bytes:
-    """Return what stands for a file in its exercise's digest."""
+    """Return the part of a file that can affect marks, for its exercise's digest."""
     with suppress(InvalidParameter):  # the self-check reports a damaged notebook
         if _is_own(path, "solution.ipynb", f"{path.parent.name}.ipynb"):
             cells = read_notebook(path).code
             return ascii([(c.source, c.grade_id, c.solution, c.tags) for c in cells]).encode()
     if _is_own(path, "exercise.toml"):
-        # Lists change only with the notebook's edition. Marks from before there were any stay.
+        # The lists of variants change only with the edition, which the notebook records. Leaving
+        # them out keeps the marks valid that were given before exercise.toml had them.
         return VARIANTS_TABLE.sub("", path.read_bytes().decode("latin-1")).encode("latin-1")
     if not _is_own(path, "checks.py"):
         return path.read_bytes()

@@ -20,7 +20,7 @@ __all__ = ["MIME_TYPE", "Report", "Unsaved", "format_points", "run_all"]
 MIME_TYPE = CHECK_MIME_TYPE
 
 TERMINAL = "this ran in a terminal; the Hand in button offers to add it"
-"""The reason of an `Unsaved` command that was typed."""
+"""The `reason` of an `Unsaved` that stands for a command which was typed in a terminal."""
 _TYPED = "Hand in offers to add your commands from the terminal, and so does `%check --add`."
 _LIVE = "This judges your lab as it is now. Hand in (`%handin`) grades your file, which counts."
 _FINISHED = "If you study alone, you have finished. In a class, only Hand in (`%handin`) counts."
@@ -58,7 +58,7 @@ class Unsaved(_ReasonAndCode):
     """Work that the grader will not see: why, and the code that repeats it if that is known."""
 
     objects: tuple[str, ...] = ()
-    """The recorded names of what it changed. It is no item: released callers unpack a pair."""
+    """The names of the objects that it changed. Unpacking still yields only reason and code."""
 
     def __new__(cls, reason: str, code: str = "", objects: tuple[str, ...] = ()) -> Self:
         work = super().__new__(cls, reason, code)
@@ -92,20 +92,20 @@ class Report:
     stage: int | None = None
     """The only stage that was checked. Such a report is no mark."""
     debriefs: tuple[str, ...] = ()
-    """What passed checks have to say: a paragraph each, and then any commands, indented."""
+    """The explanations that passed checks return: a paragraph each, then any indented commands."""
     level: int | None = None
     """The level that the card is about. The others follow it, and the score is that of all."""
     stop_losses: tuple[Remark, ...] = ()
-    """What a stop of the lab has removed, if a leading check is not met."""
+    """The remarks on what a stop of the lab has removed, if a check in `leading` is unmet."""
     judged_by: JudgedBy | None = None
     rollouts: tuple[Remark, ...] = ()
-    """The rollouts that have not finished, if a leading check is not met."""
+    """The remarks on unfinished rollouts, if a check in `leading` is unmet."""
     hurried_levels: tuple[int, ...] = ()
     """The levels other than `level` that are not met, and for which Check did not wait."""
 
     @property
     def leading(self) -> tuple[CheckResult, ...]:
-        """Return the results of the report's `level`, or without one, all."""
+        """The results with which the card begins: those of `level`, or without a level, all."""
         return tuple(r for r in self.results if self.level in (None, r.check.level))
 
     @property

@@ -1,4 +1,7 @@
-"""The recording of a command's variables, input and status, in an exercise as in an exam."""
+"""Capture of a running command's environment variables, standard input and exit status.
+
+Exercises and exams share this code. The callers decide where the captured data is stored.
+"""
 
 from __future__ import annotations
 
@@ -32,15 +35,19 @@ _PASSED_ON = re.compile(
     r"(?m)^([ \t]*)(?:environment|args):(.*(?:\n\1[ \t-].*|\n[ \t]*(?=\n))*)"
     r"|[{,] *(?:environment|args): *(\[.*?\]|\{.*?\})"
 )
-"""The parts of a Compose file in which a name without a value takes that of the environment."""
+"""The `environment` and `args` of a Compose file, where a bare name inherits its value."""
 _BARE_NAME = re.compile(r"""(?m)(?:^|[\[{,]|^\s*-) *["']?(\w+)["']?:? *(?=[]},#]|$)""")
 
 
 def used_variables(line: CommandLine) -> dict[str, str]:
-    """Return the variables that a command takes from the environment. Others may hold secrets."""
+    """Return the environment variables that a command uses, such as NAME in `docker run -e NAME`.
+
+    The rest of the environment is not recorded, because it may hold secrets.
+    """
     names = set(_SELECTORS)
     for flag in ("env", "env-add", "build-arg"):
-        names.update(line.values(flag))  # `NAME=value` is no variable's name
+        # `NAME=value` matches no variable, and drops out below
+        names.update(line.values(flag))
     if line.verb.endswith("build"):
         for secret in line.values("secret"):
             options = dict(re.findall(r"(\w+)=([^,]*)", secret))
@@ -85,7 +92,10 @@ def _compose_texts(line: CommandLine) -> list[str]:
 
 
 def stream(descriptor: int, root: Path | None = None) -> str:
-    """Return what a standard stream is, as `TypedCommand` names it. Files count below `root`."""
+    """Return what a file descriptor is connected to, in the form of `TypedCommand.stdin`.
+
+    A regular file is reported only if it is below `root`.
+    """
     if os.isatty(descriptor):
         return "terminal"
     with suppress(OSError):
@@ -99,7 +109,10 @@ def stream(descriptor: int, root: Path | None = None) -> str:
 
 
 class _RecordedInput(io.RawIOBase):
-    """Standard input, recorded as far as the command reads it: the rest may be a shell loop's."""
+    """Standard input that records the bytes which the command reads.
+
+    It does not read ahead: in `while read x; do docker …; done`, the rest belongs to the loop.
+    """
 
     def readable(self) -> bool:
         return True
@@ -118,7 +131,10 @@ class _RecordedInput(io.RawIOBase):
 
 
 def record_run(run: Callable[[], int], add: Callable[..., None]) -> int:
-    """Run a command, and `add` each of its facts: an `input`, an `edit`, a `gap` and its `end`."""
+    """Call `run`, and return its exit status. Report what happens as `add(kind, **fields)`.
+
+    The kinds are those of `TypedCommand.add`. The last one is always `end`.
+    """
     room, status, interrupts = _MAX_BYTES, 1, []
 
     def note(kind: str, **fields: Any) -> None:
@@ -155,7 +171,10 @@ def record_run(run: Callable[[], int], add: Callable[..., None]) -> int:
 def run_program(
     argv: Sequence[str], *, reads_input: bool, on_error: Callable[[bytes], None] | None = None
 ) -> int:
-    """Run an installed client and record its input. Return its status as a shell does."""
+    """Run an external program, such as a real kubectl or Helm, and record its standard input.
+
+    Return its exit status as a shell does: 128 + N if signal N has killed it.
+    """
     stdin = None
     if reads_input and exam_journal.command_recorders:
         stdin, pipe = os.pipe()

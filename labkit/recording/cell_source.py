@@ -1,4 +1,19 @@
-"""The cells that repeat a typed command, in an exercise's notebook or in an exam's replay."""
+"""Generation of the cell that repeats one typed command.
+
+The simplest cell is a heading and a magic. If the command read a file, the cell carries the
+contents of that time, because the student may have edited the file since:
+
+    # Typed in a terminal [c3], after a pause of 8 s
+    from labkit.commands.recording import repeat
+    with repeat.as_typed(files={'web.yaml': 'kind: Deployment…'}):
+        %kubectl apply -f web.yaml
+
+What a magic cannot do, such as typing keys into `docker exec -it` or running in the background,
+becomes a call of `repeat.command`.
+
+The heading is read again later. Its ID tells the next Hand in that the notebook already has this
+command, and the grader takes the pause and any exit code from it (`grading.replay.pauses`).
+"""
 
 from __future__ import annotations
 
@@ -24,7 +39,7 @@ _IMPORT = "from labkit.commands.recording import repeat"
 _INPUT_FILE = ".typed-input"
 _UNKNOWN_DURATION_S = 10.0
 _DIFFERS_BY_LAB = re.compile(r"(\S+:)?\d{4,5}|\d+(\.\d+){3}|sha256:\w+|/\S+/\S+")
-"""A port, an address, a digest or a scratch directory."""
+"""A value that another lab will not share: a port, an address, a digest or a directory."""
 
 _Keys = list[tuple[float, bytes]]
 
@@ -40,11 +55,14 @@ def heading(step_id: str, pause_s: float = 0.0, status: int | None = 0) -> str:
 
 
 class CellSource:
-    """The cells for one command. A replay's directory needs `files`, and must not have `absent`.
+    """The source of the one or two cells that repeat a command.
 
-    `text` starts the command. It is "" if there is nothing to repeat, or if `omissions` say why it
-    cannot be repeated. `end_text` is "" unless later steps overlapped the command; it belongs where
-    the command ended. Without `uses_magics`, each command gets a process of its own.
+    `files` are written before the command runs, and the paths in `absent` are removed.
+
+    `text` is the cell that starts the command. It is "" if there is nothing to repeat, or if the
+    command cannot be repeated; `omissions` then has the reasons. `end_text` is a second cell that
+    ends a background command (see `timeline`), and otherwise "". Without `uses_magics`, as in an
+    exam, each command runs as a process of its own.
     """
 
     def __init__(
@@ -57,7 +75,7 @@ class CellSource:
     ) -> None:
         self._timed, self._command, self._line = timed, timed.command, timed.command.line
         self._absent, self._uses_magics = list(absent), uses_magics
-        # A pipe begins where its first command ran.
+        # In `A | B`, the cell runs with the directory and the variables of A, and this is B.
         self._outer = _Spelling(timed.producer or timed.command)
         self._own = _Spelling(timed.command)
         self._files: dict[str, FileVersion] = {}
@@ -92,13 +110,14 @@ class CellSource:
 
     @property
     def _is_session(self) -> bool:
-        """Whether its input was keystrokes for a program, rather than pasted text."""
+        """Whether the input was keystrokes for an interactive program, as in `exec -it`."""
         has_terminal = self._line.flags.get("tty") or self._line.program == "host"
         return self._command.stdin == "terminal" and bool(has_terminal)
 
     def _statements(self) -> list[str]:
         command, flags = self._command, self._line.flags
-        if command.edits or self._line.verb == "edit":  # the editor is no command to repeat
+        # `kubectl edit` is repeated as patches
+        if command.edits or self._line.verb == "edit":
             patches = [shlex.split(line) for line in command.edits]
             return [self._own.magic(patch) for patch in patches]
         argv = [self._own.portable(word) for word in command.argv]
@@ -128,7 +147,7 @@ class CellSource:
         return [line]
 
     def _pipe(self, producer: TypedCommand, magic: str) -> str:
-        """Return a line in which the consumer has its own directory and variables."""
+        """Return the line `PRODUCER | MAGIC`. Each side keeps its directory and variables."""
         consumer = f"labkit {magic[1:].removeprefix('lab ')}"
         own = self._command.environment
         if producer.environment != own:
@@ -141,7 +160,7 @@ class CellSource:
         return f"{self._outer.magic(producer.argv)} | {consumer}"
 
     def _process(self, argv: list[str], data: bytes) -> str:
-        """Return the call for a command that no magic can repeat."""
+        """Return a call of `repeat.command`, for a command that no magic can repeat."""
         command, overlapped_at = self._command, self._timed.overlapped_at
         self._outer = self._own  # it gets the recorded input instead of a pipe
         options: dict[str, Any] = {"status": command.status}
@@ -161,7 +180,10 @@ class CellSource:
         return f"repeat.command({self._own.literal(os.fsencode(padded))}, '.'{arguments})"
 
     def _keys(self, *, after_overlap: bool) -> _Keys:
-        """Return the lines typed before or after the next step began, each after its pause."""
+        """Return the typed lines, each with the seconds since the input before it.
+
+        `after_overlap` selects those that were typed after the next command or cell had started.
+        """
         lines: _Keys = []
         if not self._is_session:
             return lines
@@ -217,7 +239,11 @@ class CellSource:
 
 
 class _Spelling:
-    """A command's words and files as a cell spells them, so that they fit any lab and directory."""
+    """The translation of a command's arguments and files into text that works in any lab.
+
+    The exercise's absolute path becomes `$PWD`. If the notebook's variable `port` was 8123, then
+    `-p 8123:80` becomes `-p "{port}":80`, because the grader's lab may choose another port.
+    """
 
     def __init__(self, command: TypedCommand) -> None:
         self.command = command
@@ -234,7 +260,7 @@ class _Spelling:
         return shlex.quote(os.path.relpath(name, self.cwd))
 
     def portable(self, word: str) -> str:
-        """Return an argument whose path, if it leads outside the directory, names the copy."""
+        """Return an argument, with a path outside the exercise replaced by the cell's copy."""
         head, equals, value = word.rpartition("=")
         name = self.command.named.get(value)
         if name is not None and (name.startswith("..") or self.is_outside):
@@ -242,7 +268,7 @@ class _Spelling:
         return word
 
     def _pieces(self, text: str) -> list[tuple[str, str]]:
-        """Split text into pairs: plain text, and then the directory, a variable's value or ""."""
+        """Split text into pairs of plain text and the value to replace that follows it, or ""."""
         values = sorted(filter(None, [*self._names, self.command.root]), key=len, reverse=True)
         if not values:
             return [(text, "")]
@@ -264,7 +290,7 @@ class _Spelling:
         return " ".join([magic_line(argv[:1]), *map(self.word, argv[1:])])
 
     def literal(self, data: bytes, root: str = "") -> str:
-        """Return a Python expression for a file's content, as readable as the file if possible."""
+        """Return a Python literal for `data`: a readable string if possible, otherwise bytes."""
         text = data.decode(errors="surrogateescape")
         # IPython would take such lines for a pasted session, and remove their prompts.
         if not re.sub(r"[\n\t\r]", "", text).isprintable() or re.search(r">>>|In \[\d", text):
@@ -285,5 +311,5 @@ class _Spelling:
 
 
 def _inside(name: str) -> str:
-    """Return where the cell puts a file, which may come from outside the exercise's directory."""
+    """Return the path at which the cell writes a file. One from outside goes to `.typed/`."""
     return f".typed/{os.path.basename(name)}" if name.startswith("..") else name

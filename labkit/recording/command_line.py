@@ -1,4 +1,12 @@
-"""What a command reads and which of its arguments are secret, according to its flag table."""
+"""Analysis of a command line without running it: its effects, its files and its secrets.
+
+The arguments are parsed with the flag tables of labkit's own clients. For example:
+
+    docker run -e DB_PASSWORD=abc --env-file app.env redis
+
+Here `verb` is "container run", `only_prints` is False, `paths()` returns app.env, and `masked()`
+has `DB_PASSWORD=…`.
+"""
 
 from __future__ import annotations
 
@@ -57,7 +65,10 @@ def flagged_files(argv: Sequence[str]) -> Iterator[str]:
 
 
 class CommandLine:
-    """The command `labkit ARGV` or `helm …`. It `is_valid` unless labkit's parser refuses it."""
+    """A parsed command line, such as `["docker", "ps"]`, which may also be one of Helm.
+
+    `is_valid` is False if labkit's parser refuses it.
+    """
 
     def __init__(self, argv: Sequence[str]) -> None:
         self.argv = list(argv)
@@ -138,7 +149,7 @@ class CommandLine:
         is_dry_run = self.flags.get("dry-run", "none") != "none"
         if self.verb == "set env":
             return is_dry_run or bool(self.flags.get("list"))
-        has_verb = self.program not in ("host", "load")  # these begin with a name of the user's
+        has_verb = self.program not in ("host", "load")  # in these, the first operand is no verb
         is_listed = has_verb and self.verb.rpartition(" ")[2] in _ONLY_PRINTS
         return is_dry_run or (is_listed and not self.is_wait)
 
@@ -156,7 +167,7 @@ class CommandLine:
 
     @property
     def is_for_lab(self) -> bool:
-        """False for another engine or cluster, and for a login to a registry on the internet."""
+        """Whether the command addresses the lab, and not another engine, cluster or registry."""
         paths = LabPaths.from_environment()
         if self.program == "helm" and self.verb in ("registry", "repo"):
             return False
@@ -232,6 +243,6 @@ class CommandLine:
 
     @property
     def finds_files(self) -> bool:
-        """Whether it also reads files that no argument names, such as .env or a base."""
+        """Whether the command also reads files that no argument names, as Compose reads .env."""
         is_compose = self.program == "compose" or self.verb == "stack deploy"
         return is_compose or bool(self.flags.get("kustomize"))

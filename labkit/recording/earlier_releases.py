@@ -1,4 +1,4 @@
-"""The typed commands that 0.6.0 and 0.7.0 stored, in today's form."""
+"""Conversion of the typed commands that releases 0.6.0 and 0.7.0 stored to today's format."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ from labkit.world.real.cipher import AesGcm
 
 
 def earlier_command(start: Entry, end: Mapping[str, Any] | None) -> TypedCommand:
-    """Return a command of 0.7.0, which has a file of its own, or else what its entries say."""
+    """Read a command that 0.7.0 stored in a file of its own.
+
+    If that file is missing or cannot be decrypted, only the history's `start` and `end` are used.
+    """
     detail, paths = start.detail, LabPaths.from_environment()
     command = TypedCommand(start.step, detail["argv"], detail["at"], detail["root"], detail["cwd"])
     try:
@@ -51,9 +54,10 @@ def earlier_command(start: Entry, end: Mapping[str, Any] | None) -> TypedCommand
 
 
 def with_earlier_commands(entries: Sequence[Entry], code: str) -> list[Entry]:
-    """Return a history in which the commands of 0.6.0 that `code` lacks have entries of their own.
+    """Return a history with `command` and `end` entries added for the commands of 0.6.0.
 
-    That release stored a command's line with each of its requests, and no time.
+    That release stored no such entries and no times, only a command's line with each of its
+    requests. Commands that the notebook's `code` already contains are not converted.
     """
     converted, previous, step = [], "", ""
     for index, entry in enumerate(entries):

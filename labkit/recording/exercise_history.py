@@ -1,4 +1,21 @@
-"""The stage that records what each cell of an exercise does, and which IDs were pasted into it."""
+"""The history of an exercise: what each cell and each typed command did, in order.
+
+A saved notebook shows only the latest text of each cell. To find work that it lacks, labkit needs
+to know what really ran. The history is a file in the exercise's lab, kept by
+`client.ownership.record`. Each entry has a `kind`, and a `step`, which is the ID of the cell's run
+or of the typed command that it belongs to:
+
+    run       a cell started: its source, its ID and the time
+    command   a typed command started; its arguments are in the store (`typed_history`)
+    end       that command ended: its exit status, and the files that it wrote
+    request   an API request changed the lab (`client.ownership.history`)
+    effect    the objects, files and answers that changed in a run, or between two runs
+    restart   an incident was started again (`incident_restarts`)
+    offer     Hand in proposed cells to the student
+
+`ExerciseHistory` writes the `run` and `effect` entries around each cell. Check and Hand in also
+call it to compare the history with the notebook, which `unsaved_work` and `terminal_cells` do.
+"""
 
 from __future__ import annotations
 
@@ -62,7 +79,10 @@ def _code_cell(source: str, cell_id: str) -> dict[str, Any]:
 
 
 class ExerciseHistory(Stage):
-    """The stage of one shell, whose notebook belongs to `exercise`."""
+    """The pipeline stage that records an exercise's cells, and the reader of that history.
+
+    `labkit handin` runs outside a kernel, so it passes no `shell`, and only reads.
+    """
 
     slot = Slot.HISTORY
 
@@ -84,7 +104,7 @@ class ExerciseHistory(Stage):
         self._edition: Path | None = None
         self._cleans_exports = False
         self.has_lower_mark = False
-        """Whether the last hand-in got less than the lab, so that lost code is worth offering."""
+        """Whether the last hand-in earned less than Check. `offer` then proposes more code."""
 
     @property
     def _shell(self) -> InteractiveShell:
@@ -98,9 +118,9 @@ class ExerciseHistory(Stage):
         return self._edition or folder
 
     def install(self) -> None:
-        """Add the stage, and begin with the cell that loads labkit."""
+        """Add the stage to the pipeline, and record the running cell, which loads labkit."""
         entries = record.entries(self._owner)
-        # Placing a typed command among the cells needs the whole history, so it is then kept.
+        # Old entries are dropped, unless there is a typed command: placing it needs them all.
         if not any(entry.kind == "command" for entry in entries):
             record.forget(self._owner, entries[:-_MAX_ENTRIES])
         history.set_command(self._command)
@@ -156,7 +176,10 @@ class ExerciseHistory(Stage):
         return not {*saved.cells.values(), "%check", "%handin"}.issuperset(sources)
 
     def compare(self) -> tuple[list[Unsaved], list[dict[str, Any]]]:
-        """Return the work that the notebook lacks, and the records of the IDs in both."""
+        """Return the work that the notebook lacks, and the records of all pasted IDs.
+
+        `recorded_ids` explains those records.
+        """
         from labkit.recording.unsaved_work import current_cells, find_unsaved
 
         entries, saved, live = state = self._state()
@@ -176,7 +199,10 @@ class ExerciseHistory(Stage):
         return self._terminal_work(*self._state())
 
     def offer(self) -> TerminalWork:
-        """Return what Hand in offers: that work, and after a lower mark any overwritten code."""
+        """Return the cells that Hand in proposes to add, and record that they were proposed.
+
+        After a lower mark, they include the code of cells that were edited or deleted.
+        """
         from labkit.recording.terminal_cells import TerminalWork
 
         entries, saved, live = self._state()
@@ -189,7 +215,7 @@ class ExerciseHistory(Stage):
         return work
 
     def added_cells(self) -> list[str]:
-        """Return the IDs of the saved cells that Hand in has offered, unless they were edited."""
+        """Return the IDs of the saved cells that came from an offer, and were not edited since."""
         offers = [entry.detail for entry in record.entries(self._owner) if entry.kind == "offer"]
         added = []
         for cell_id, source in self._saved().cells.items():
@@ -235,7 +261,10 @@ class ExerciseHistory(Stage):
         return TerminalWork(entries, saved, live, self.path.parent)
 
     def _command(self) -> str | None:
-        """Return the running magic, or None between cells, where only cells' own threads act."""
+        """Return the running magic's line, under which the clients record their requests.
+
+        Between cells it is None, so that the requests of background threads are not recorded.
+        """
         if not self._run:
             return None
         return f"%{line}" if (line := running_magic()) else ""
@@ -252,7 +281,7 @@ class ExerciseHistory(Stage):
         detail = {"source": cell.source, "at": time.time(), "deleted": deleted, "pasted": pasted}
         self._add(self._run, "run", cell.id or "", self.path.name, detail)
         os.environ[history.RUN_VARIABLE] = f"{self._owner}/{self._run}"
-        if not running_exam():  # there, the statuses go to its journal
+        if not running_exam():  # an exam collects the statuses for its own journal
             self._statuses = self._cell.enter_context(collect_statuses())
         if pasted:
             metadata = {"labkit": {"pasted": pasted}}

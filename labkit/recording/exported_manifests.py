@@ -1,4 +1,9 @@
-"""Manifests from `kubectl get -o yaml` or `json`, which are bound to the student's own cluster."""
+"""Removal of the cluster-assigned fields from manifests that a student has exported.
+
+A student may run `kubectl get service web -o yaml > web.yaml`, edit the file and apply it. That
+works in their own cluster. The grader's cluster would refuse it, because `resourceVersion`, `uid`
+and `clusterIP` belong to another cluster's object.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +49,7 @@ def portable_data(data: bytes) -> bytes:
 
 
 def portable_file(file: Attachment) -> Attachment:
-    """Apply `portable_text` to a file. An export may have any name, but a program is none."""
+    """Apply `portable_text` to a file of any name, except to a Python program."""
     if file.path.endswith(".py"):
         return file
     return replace(file, data=portable_data(file.data))

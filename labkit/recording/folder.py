@@ -1,4 +1,8 @@
-"""The files of a lesson's directory that count as work, and their versions at one moment."""
+"""Listing and reading the files in a lesson's directory that may be a student's work.
+
+A file's *stamp* is a short text, made from its metadata, that changes whenever the file is written.
+Comparing stamps shows which files a cell or a command wrote, without reading them.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +41,7 @@ def work_files(root: Path, path: str = ".", skipped: Collection[str] = ()) -> It
 
 
 def stamps(root: Path, paths: Iterable[str] = (".",)) -> dict[str, str]:
-    """Return a value for each file at or below `paths`, which changes when the file does.
+    """Return the stamp of each file at or below `paths`, by its path relative to `root`.
 
     It stops at MAX_FILES files. A directory outside `root` is not entered.
     """

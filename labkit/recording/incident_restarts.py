@@ -1,8 +1,13 @@
-"""Starting an incident again, as an event in an exercise's history, and the work that it voids.
+"""The restarts of an incident in an exercise's history, and the earlier work that they cancel.
 
-A restart removes everything that is named after the incident's application. A request to such an
-object is therefore void. Any other earlier work may have an effect that outlives the restart, so a
-replay repeats it, and then the restart too (`terminal_cells`).
+An incident is a broken application that the student must repair (`practice.drills`). After a failed
+attempt, the student can click Start again, which removes the application and builds it anew. The
+replay must not be left with the damage of that attempt.
+
+Say the application is `shop`, and the student ran `docker rm -f shop-db` before the restart. The
+restart replaced every object whose name begins with `shop`, so that request is *void*: a replay can
+leave it out. The effect of `docker volume create backup` outlives the restart. A replay then
+repeats the attempt, followed by the restart (`terminal_cells`).
 """
 
 from __future__ import annotations
@@ -30,7 +35,7 @@ _NAMESPACE = re.compile(r"\w+ /apis?/.*?/namespaces/([^/]+)")
 
 @dataclass(frozen=True)
 class Restart:
-    """One restart. `app` begins the names of the objects that it removed."""
+    """One restart of an incident. It removed the objects whose names begin with `app`."""
 
     incident: str
     app: str
@@ -41,7 +46,7 @@ class Restart:
     """The SHA-256 digest of each of those files as it is given."""
     at: float = 0.0
     run: str = ""
-    """The run of the cell that caused it, or "" in a terminal."""
+    """The ID of the cell's run in which it happened, or "" if it was typed in a terminal."""
 
     def is_started_by(self, source: str) -> bool:
         """Return whether a cell has a line that builds this incident."""
@@ -49,7 +54,10 @@ class Restart:
         return any(self.incident in line["arguments"].split() for line in lines)
 
     def voids(self, request: Entry, names: Mapping[str, str]) -> bool:
-        """Return whether it removed the object of an earlier request. `names` are by ID."""
+        """Return whether the restart removed the object that an earlier request changed.
+
+        `names` maps IDs to names, for a request that addressed its object by ID.
+        """
         sent = request.detail["request"]
         if namespace := _NAMESPACE.match(sent):
             return namespace[1] in self.namespaces
@@ -79,7 +87,7 @@ def restart_line(incident: str, program: str = "%lab") -> str:
 
 
 def is_named_after(app: str, name: str) -> bool:
-    """Return whether an object's name is one of those that an application reserves."""
+    """Return whether `name` is `app`, or begins with it and a separator, like `shop-db`."""
     return re.match(rf"{re.escape(app)}([-_:/.]|$)", name) is not None
 
 
@@ -93,7 +101,7 @@ def note_restart(restart: Restart) -> None:
 
 
 def last_restarts(entries: Sequence[Entry]) -> dict[str, Restart]:
-    """Return the last restart of each incident, by its step. It voids the earlier ones."""
+    """Return each incident's last restart by its entry's step. Earlier ones no longer matter."""
     last = {entry.detail["incident"]: entry for entry in entries if entry.kind == KIND}
     return {entry.step: Restart(**entry.detail) for entry in last.values()}
 
@@ -115,9 +123,10 @@ def without_voided_requests(entries: Sequence[Entry]) -> list[Entry]:
 
 
 def voided_commands(entries: Sequence[Entry], waits: Collection[str]) -> set[str]:
-    """Return the IDs of the typed commands that no replay needs. `waits` change nothing.
+    """Return the IDs of the typed commands that a restart has made void.
 
-    An attempt's commands are void together or not at all: one whose effect may last, such as
+    `waits` are the IDs of the commands that only wait, and so send no request. The commands of one
+    attempt are void together or not at all, because one whose effect lasts, such as
     `docker commit`, depends on those before it.
     """
     names, voided = _names(entries), set[str]()

@@ -1,4 +1,4 @@
-"""The cluster that a typed command starts by itself, in a terminal as in a replay."""
+"""Starting the lab's Kubernetes cluster on demand, for a typed command and for its replay."""
 
 from __future__ import annotations
 

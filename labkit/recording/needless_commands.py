@@ -38,7 +38,7 @@ def needless_commands(history: Sequence[Entry], commands: Sequence[TypedCommand]
                 last_creations[entry.name] = entry.step
     by_id = {command.id: command for command in commands}
     needless = {command.id for command in commands if only_looks(command)}
-    attempt: list[str] = []  # a command that created objects, and the waits that followed it
+    attempt: list[str] = []  # a command that created objects, and the waits after it
     for entry in history:
         if entry.kind == "run" and entry.id != PANEL_CELL and is_work(entry.detail["source"]):
             attempt = []  # the cell may have used the objects
@@ -71,7 +71,8 @@ def _only_creates(
     for request in requests:
         if not _CREATION.fullmatch(request.detail["request"]):
             return False
-        # A program may have done its work over the network, unless the student had to repeat it.
+        # A container or a Job may have changed something over the network, which its removal does
+        # not undo. It counts as a failed attempt only if the student later created it again.
         is_repeated = last_creations[request.name] != command.id
         if request.detail["request"].endswith(_RUNS_ONCE) and not is_repeated:
             return False

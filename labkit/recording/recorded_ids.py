@@ -1,8 +1,17 @@
-"""Pasted IDs: the student's kernel records which object each names, and the replay finds its own.
+"""Translation of the IDs that a student pasted into a cell to the IDs in the grader's lab.
 
-A record is untrusted. All that it can do is to replace a word in the student's own cell by the ID
-of an object in the student's own sandbox, which that cell could also have looked up. A word
-is replaced only if the record identifies one object: a guess could make a wrong answer right.
+A student who copies `3f2a9c1b7d4e` from `docker ps` and runs `%docker rm -f 3f2a9c1b7d4e` has
+written a cell that fails in every other lab. So when that cell runs, `describe_pasted` looks the
+word up in the student's lab, and the kernel saves a record with the cell's output: this is the
+container named `web`. Before the grader runs the cell, `RecordedIds` finds the container `web` in
+its own lab, and substitutes that ID.
+
+Generated names, such as a Pod's, are treated alike. An object with a random name is described by
+its `group` and its `rank` instead (`judging.state.inventory.Item`).
+
+A record is untrusted. It can only replace a word in the student's own cell by the ID of an object
+in the student's own sandbox, which the cell could also have looked up. A word is replaced only if
+the record identifies one object, because a guess could make a wrong answer right.
 """
 
 from __future__ import annotations
@@ -56,16 +65,16 @@ def _words(source: str, host_names: Collection[str]) -> Iterator[re.Match[str]]:
 
 
 def without_replaced(known: Iterable[Item], live: Collection[Item]) -> list[Item]:
-    """Return `known` without each object whose name another has taken.
+    """Return `known` without the removed objects whose name now belongs to a newer one.
 
-    In a replay, its ID would be mapped to that other object.
+    A record of such an object would lead the replay to the newer one.
     """
     holders = {(item.kind, item.name): item.id for item in live if item.name}
     return [item for item in known if holders.get((item.kind, item.name), item.id) == item.id]
 
 
 def _is_identifiable(item: Item, items: Iterable[Item]) -> bool:
-    """Return False for a volume that nothing tells from another, or whose name a person chose."""
+    """Return False for an anonymous volume that a replay could not tell from the others."""
     if not item.kind.startswith("volume") or item.name:
         return True
     alike = [other for other in items if (other.kind, other.group) == (item.kind, item.group)]
@@ -79,7 +88,10 @@ def _is_replica(item: Item) -> bool:
 def describe_pasted(
     source: str, items: Collection[Item], chosen_names: Collection[str] = ()
 ) -> list[dict[str, Any]]:
-    """Return a record for each ID, prefix of one, and generated name in `source`."""
+    """Return a record for each word of `source` that is an ID, its prefix or a generated name.
+
+    `items` are the lab's objects. `chosen_names` were given by the student, and so need no record.
+    """
     by_name = {item.name: item for item in items}
     records = []
     host_names = {item.name for item in items if item.group == LAB_HOST}
@@ -146,7 +158,7 @@ class RecordedIds:
         return "".join([*pieces, source[position:]])
 
     def learn(self, source: str, replay_text: str) -> None:
-        """Do nothing: unlike `PastedIds`, this reads no output."""
+        """Do nothing. Only `PastedIds`, which has the same interface, needs a cell's output."""
 
     def _find(self, record: Mapping[str, Any], live: Mapping[str, Item]) -> Item | None:
         if record["id"] in self._mapped:
@@ -158,7 +170,8 @@ class RecordedIds:
             same = [item for item in of_kind if item.id[:12] + item.id[-4:] == record["id"]]
             named = [item for item in of_kind if item.name and item.name == record["name"]]
             grouped = [i for i in of_kind if i.group == record["group"] != "" and i.id not in taken]
-            # Any replica stands for another, but a container of the student's is only itself.
+            # The replicas of a workload are interchangeable. Any other container must have the same
+            # rank.
             grouped = [i for i in grouped if _is_replica(i) or i.rank == record["rank"]]
             grouped = [item for item in grouped if _is_identifiable(item, of_kind)]
             if candidates := same or named or grouped:

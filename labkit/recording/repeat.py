@@ -1,6 +1,7 @@
-"""The functions with which a notebook repeats a terminal's work.
+"""The functions that generated cells call to repeat a typed command.
 
-Handed-in notebooks call `as_typed`, `absolute`, `command` and `finish`, so those must keep working.
+`cell_source` writes those cells. Handed-in notebooks call `as_typed`, `absolute`, `command` and
+`finish`, so those must keep working.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ _MAX_UNFINISHED_S = 10.0
 _MAX_PAUSE_S = 1.0
 _POLL_S = 0.2
 _START_S = 3.0
-"""How much longer than for the student a client, or a container's program, may take to start."""
+"""The extra time that a replay allows for a client, or a container's program, to start."""
 
 
 @contextmanager
@@ -50,9 +51,10 @@ def as_typed(
     files: Mapping[str, str | bytes] | None = None,
     absent: Collection[str] = (),
 ) -> Iterator[None]:
-    """Give the block a command's directory, variables and files, without the paths in `absent`.
+    """Run the block with the directory, the variables and the files that a typed command had.
 
-    If that means changing one of the student's own files, the block runs in a copy of them.
+    `files` are written, and the paths in `absent` are removed, for the duration of the block. In
+    the student's own directory that would overwrite their work, so there the block runs in a copy.
     """
     changes: dict[str, bytes | None] = dict.fromkeys(stamps(Path.cwd(), absent))
     for name, content in (files or {}).items():
@@ -118,7 +120,7 @@ def _copy_missing(source: Path, destination: Path) -> None:
 def _changed(
     changes: Mapping[str, bytes | None], executables: Collection[str], absent: Collection[str]
 ) -> Iterator[None]:
-    """Write or delete files, and afterwards put back those that the block has not written."""
+    """Write or delete files for the block. Then restore those that the block has not written."""
     paths = {name: Path(name).absolute() for name in changes}
     with ExitStack() as stack:
         for name, path in paths.items():
@@ -135,10 +137,11 @@ def _changed(
 
 
 def _wait_for_readers(paths: Collection[Path]) -> None:
-    """Wait until the containers that mount these files have exited, or have finished starting.
+    """Wait until the containers that bind-mount these files are likely to have read them.
 
-    Nothing tells when a program has read its files for the last time. One that still uses the CPU
-    may not have got to them yet, and neither may a script that pauses for a moment.
+    `docker run -d` returns before its program has read anything, and the files are restored next.
+    There is no event for the last read, so this waits until those containers have exited, or have
+    used no CPU for `_START_S`.
     """
     previous: dict[str, int] = {}
     active_at = time.monotonic()
@@ -199,7 +202,7 @@ def write(path: str, data: bytes | None, *, is_executable: bool) -> None:
 
 @dataclass
 class _Client:
-    """A running command, and the status with which the student's ended."""
+    """A command that a replay has started. `status` is the exit status that the student got."""
 
     line: str
     status: int | None
@@ -212,7 +215,7 @@ class _Client:
             self.process.wait(seconds)
 
     def finish(self) -> None:
-        """End it as the student's ended, and show the end of its output."""
+        """Wait for the command, or interrupt it if the student did. Print the end of its output."""
         if self.status != INTERRUPTED:
             self.wait(_MAX_COMMAND_S)
         if self.process.poll() is None:
@@ -239,10 +242,14 @@ def command(
     seconds: float = 0.0,
     name: str = "",
 ) -> None:
-    """Run `labkit LINE` or Helm. Raises CommandError if it fails unlike the student's.
+    """Run `labkit LINE` or Helm as a process, the way in which it ran in a terminal.
 
-    `keys` were typed in a terminal, each after a pause. A command with a `name` or without a
-    `status` was still running after `seconds`, when the next step began. It is left running.
+    `status` is the exit status that the student got, or None if the command never ended. `keys` are
+    typed into a pseudo-terminal, each after its pause in seconds. A command with a `name` or
+    without a `status` is left running: this returns after about `seconds`, and `finish(name)` ends
+    it. One that the student interrupted is interrupted after about `seconds`.
+
+    Raises CommandError if it fails although the student's succeeded.
     """
     os.makedirs(cwd, exist_ok=True)
     program, *args = shlex.split(line)
@@ -277,7 +284,10 @@ def command(
 
 
 def finish(name: str, keys: Sequence[tuple[float, bytes]] = ()) -> None:
-    """Type the last `keys` of the command with this name, and end it. Raises as `command` does."""
+    """Type the remaining `keys` into the background command `name`, and end it.
+
+    Raises CommandError if it fails although the student's succeeded.
+    """
     if client := _background.pop(name, None):
         _type(client.keyboard, keys)
         client.finish()

@@ -1,4 +1,9 @@
-"""The store of recorded facts: a file that only grows, and that holds each content once."""
+"""The store of typed commands: an append-only file with one JSON object, a *fact*, per line.
+
+A command is a `command` fact, followed by facts with the same `id`, such as `input` and `end`.
+`typed_command.read_commands` assembles them. The contents of files are `content` facts, stored once
+under their digest however many commands have read them.
+"""
 
 from __future__ import annotations
 
@@ -25,8 +30,8 @@ _MAX_BYTES = 40 << 20
 class Store:
     """The facts in the file `path`. Its methods raise OSError.
 
-    With a `key_file`, everything is encrypted, because no pattern can tell what is secret. An
-    exam's journal has no key: it is handed in, and may have to move to another machine.
+    With a `key_file`, every fact is encrypted, because any argument or file may hold a secret. An
+    exam's journal is a store without a key: it is handed in, and may move to another machine.
     """
 
     def __init__(self, path: Path, key_file: Path | None = None) -> None:
@@ -69,7 +74,7 @@ class Store:
         return fact
 
     def facts(self) -> list[Fact]:
-        """Return the facts that can be read, oldest first, as the store had them at first use."""
+        """Return the readable facts, oldest first. The file is read only once per instance."""
         if self._key_file is None:
             return list(self._lines)
         facts = []
@@ -80,7 +85,7 @@ class Store:
         return facts
 
     def keep(self, data: bytes) -> str:
-        """Store a file's content unless it is there, and return its digest, or "" if it is full."""
+        """Store a file's content once, and return its digest, or "" if the store is full."""
         digest = hmac.digest(self._key, data, "sha256").hex()
         if digest not in self._contents:
             if self._path.exists() and self._path.stat().st_size > _MAX_BYTES:

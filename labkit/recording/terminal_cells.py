@@ -1,8 +1,20 @@
-"""The cells that repeat a student's work in a terminal and an editor, and their places.
+"""The cells that Hand in offers to add to a notebook, and their positions.
 
-The grader runs each cell once, from the top. So a command follows the lowest cell that had run
-before it, and a cell that changed the lab again after a command is copied below that command.
-An incident's restart is placed in the same way, below the work that it has undone.
+The grader runs each cell once, from the top, but a student goes back and forth between cells and a
+terminal. This module walks through the history (`exercise_history`), and inserts cells so that the
+order from the top is the order in which things happened:
+
+    the student                                the notebook after Hand in
+    runs cell A: %docker build -t app .        A
+    runs cell B: %docker run --name web app    B
+    types docker rm -f web                     new: %docker rm -f web
+    runs cell B again                          new: a copy of B
+
+A command goes below the lowest cell that had run before it. Without the copy of B, the replay would
+end with no container, although the student's lab has one.
+
+The same walk places an incident's restart (`incident_restarts`). A file that was changed in the
+editor gets a `%%writefile` cell, if an earlier cell would otherwise overwrite it.
 """
 
 from __future__ import annotations
@@ -55,33 +67,41 @@ _COMPOSE_FILE = re.compile(r"(docker-)?compose(\.override)?\.ya?ml")
 
 @dataclass
 class _Cursor:
-    """The place in the notebook that a walk through the history has reached.
+    """The state of the walk through the history.
 
-    The cells down to `lowest`, and those offered so far, repeat the history up to here. A new cell
-    goes below it.
+    The notebook's cells down to the index `lowest`, together with the cells offered so far, repeat
+    the history up to this point. The next new cell goes below them.
     """
 
     lowest: int = 0
     passed: set[str] = field(default_factory=set)
-    """The cells that a command has followed since they ran. To act again, they need a copy."""
+    """The IDs of the cells that stand above a typed command, and have not run since.
+
+    If one of them changes the lab again, like B in the module's example, it needs a copy.
+    """
     undone: set[str] = field(default_factory=set)
-    """The cells above a restart whose effect it undoes. To run again, they need a copy."""
+    """The IDs of the cells whose effect a restart has undone. If one runs again, it is copied."""
     copies: int = 0
-    """The number of copies at the end of the offered cells, which no command follows yet."""
+    """The number of copies that were offered since the last command."""
     last_command: int | None = None
-    """The cell that the latest command follows, or is in."""
+    """The index of the cell that contains the latest command, or that it was placed below."""
     endings: dict[str, list[str]] = field(default_factory=dict)
-    """The cells that belong at the end of each command."""
+    """The cells to offer when the walk reaches a command's end, by the command's ID."""
 
 
 class TerminalWork:
-    """What the notebook in `directory` lacks. `live` has the IDs of the lab's objects.
+    """The work that the notebook in `directory` lacks, and the cells that would repeat it.
 
-    `offered` has each new cell after the ID of the cell above it. `unsaved` has the same commands
-    with their secrets masked, and the `omissions`, which are the steps that no cell can repeat.
-    `with_overwritten` also offers the code of cells that were changed or deleted after their run,
-    and the commands that seemed needless.
-    With `only_restarts`, no new code is offered, so the student need not be asked.
+    `live` has the IDs of the objects in the lab. The results are:
+
+    - `offered`: for each new cell, the ID of the cell to insert it below, and its source.
+    - `omissions`: a sentence for each command that no cell can repeat.
+    - `unsaved`: both of these for display, with their secrets masked.
+
+    `with_overwritten` is for the second offer, after a hand-in has earned less than Check. It adds
+    the code of cells that were edited or deleted after they ran, and the commands that
+    `needless_commands` would leave out. `only_restarts` offers only the restarts of incidents,
+    which hold no secret and are packed without asking the student.
     """
 
     def __init__(
@@ -124,7 +144,7 @@ class TerminalWork:
         self._by_cells = self._versions_written_by(run.step for run in self._runs)
         self._outputs = self._edited_outputs(commands)
         self._reproduced = self._versions_written_by(self._timeline)
-        """The versions of files that a replay writes by itself."""
+        """The name and the stamp of each file version that replayed code will write again."""
         for run in filter(self._has, self._runs):
             # A file that a cell does not name may have been saved by a person while the cell ran.
             words = set(re.findall(r"[\w.-]+", run.detail["source"]))
@@ -143,6 +163,7 @@ class TerminalWork:
             self._place()
 
     def _has(self, run: Entry) -> bool:
+        """Return whether a cell of the notebook still has the source that this run had."""
         return run.detail["source"] in self._sources
 
     def _stamp(self, name: str) -> str:
@@ -157,7 +178,7 @@ class TerminalWork:
         return versions
 
     def _edited_outputs(self, commands: Sequence[TypedCommand]) -> dict[str, str]:
-        """Return the files that a command wrote and a person then edited, with its ID."""
+        """Return the files that a command wrote and the student then edited, with its ID."""
         written = self._by_cells | self._versions_written_by(command.id for command in commands)
         last_writers = {}
         for command in commands:
@@ -189,14 +210,17 @@ class TerminalWork:
         return names
 
     def _position(self, step: str) -> int | None:
-        """Return where an earlier hand-in has put a step."""
+        """Return the index of the cell whose heading has this ID, from an earlier Hand in."""
         for index, source in enumerate(self._sources):
             if re.search(rf"(?m)^# .* \[{re.escape(step)}\]", source):
                 return index
         return None
 
     def _missing_commands(self) -> set[str]:
-        """Return the IDs of the commands to offer: all that the notebook lacks, or none."""
+        """Return the IDs of the commands that the notebook lacks, unless none of them matters.
+
+        They are offered all together as soon as one has a lasting effect.
+        """
         commands = [timed.command for timed in self._timeline.values()]
         missing = [command for command in commands if self._position(command.id) is None]
         while missing and self._was_moved_to_cell(missing[-1]):
@@ -207,6 +231,7 @@ class TerminalWork:
         return set()
 
     def _was_moved_to_cell(self, command: TypedCommand) -> bool:
+        """Return whether the student has copied a command into a cell after typing it."""
         line = code_units(magic_line(command.argv))[0]
         for run in self._runs:
             if run.detail["at"] < command.began_at and line in code_units(run.detail["source"]):
@@ -215,7 +240,7 @@ class TerminalWork:
         return any(line in code_units(source) for source in own_cells)
 
     def _place(self) -> None:
-        """Go through the history, and offer each missing step where it happened."""
+        """Walk through the history, and offer each missing cell where its work happened."""
         cursor = _Cursor()
         for entry in self._history:
             if entry.kind == "command" and entry.step in self._timeline:
@@ -238,7 +263,8 @@ class TerminalWork:
         if (position := self._position(command.id)) is not None:
             cursor.lowest = max(cursor.lowest, position)
         elif command.id in self._missing:
-            # The cell with a file's first version may apply it too.
+            # The command goes below a `%%writefile` cell of a file that it names, because that cell
+            # may also apply the file.
             for name in self._writers.keys() & command.named.values():
                 cursor.lowest = max(cursor.lowest, self._ids.index(self._writers[name]))
             cursor.endings[command.id] = self._offer(timed, self._ids[cursor.lowest])
@@ -271,12 +297,13 @@ class TerminalWork:
             self._add(cursor, source)
 
     def _acts_again(self, run: Entry, cursor: _Cursor) -> bool:
+        """Return whether a run must be repeated further down than its cell stands."""
         if starts_again(run.detail["source"]):  # `_place_restart` finds its place
             return False
         return run.id in cursor.undone or (run.id in cursor.passed and bool(self._requests(run)))
 
     def _place_restart(self, step: str, cursor: _Cursor) -> None:
-        """Put a restart below the work that came before it, unless the replay has none."""
+        """Offer a restart below the work that preceded it, if the replay repeats any such work."""
         restart = self._restarts[step]
         start = next((n for n, s in enumerate(self._sources) if restart.is_started_by(s)), None)
         if start is None:
@@ -320,7 +347,10 @@ class TerminalWork:
         return bool(self._requests(run)) or has_written or has_other_client
 
     def _cells_about(self, restart: Restart, positions: Iterable[int]) -> set[str]:
-        """Return those cells that stand above the next incident, or that name this one."""
+        """Return the IDs of the cells at `positions` that belong to the restarted incident.
+
+        Those are the cells above the next incident, and any later one that names the application.
+        """
         ids, is_in_section = set(), True
         for position in positions:
             source = self._sources[position]
@@ -345,7 +375,11 @@ class TerminalWork:
         return [entry for entry in self._entries[run.step] if entry.kind == "request"]
 
     def _lost_removals(self, run: Entry) -> str:
-        """Return a cell for what a deleted cell removed, which may be a command's mistake."""
+        """Return a cell that repeats the removals in a run whose code is gone, or "".
+
+        The student may have removed a mistyped command's container in a cell, and then deleted that
+        cell. The replay repeats the mistake, so it needs the removal too.
+        """
         removals = filter(is_removal, self._requests(run))
         lines = dict.fromkeys(request.detail["command"] for request in removals)
         if self._has(run) or not any(lines) or self._position(run.step) is not None:
@@ -356,7 +390,10 @@ class TerminalWork:
         return any(entry.detail.get("has_failed") for entry in self._entries[run.step])
 
     def _counts(self, run: Entry) -> bool:
-        """Return False for a run that a later one has corrected, or whose cell is gone."""
+        """Return whether a run stands for its cell in the walk.
+
+        It does not if the cell is gone, or if a later run has corrected it.
+        """
         if run.id not in self._cells or not is_work(run.detail["source"]):
             return False
         later = [r for r in self._runs if r.id == run.id and r.detail["at"] > run.detail["at"]]
@@ -386,7 +423,7 @@ class TerminalWork:
         return ending
 
     def _needs_copy(self, command: TypedCommand, name: str, file: FileVersion) -> bool:
-        """Return whether the replay may lack the version of a file that a command saw."""
+        """Return whether a command's cell must carry a file, because the replay's may differ."""
         if name.startswith(".."):
             return True
         is_reproduced = (name, file.stamp) in self._reproduced and name not in self._outputs
@@ -407,7 +444,10 @@ class TerminalWork:
         return 0 < len(file.data or b"") < _SMALL_BYTES and (is_named or is_rewritten)
 
     def _absent(self, command: TypedCommand) -> list[str]:
-        """Return the topmost paths that a replay may have, and that a command did not see."""
+        """Return the paths to hide from a command, because they did not exist when it ran.
+
+        Of a directory that did not exist, only the directory itself is listed.
+        """
         scope = [path for path in (*command.reads, *command.mounts) if not path.startswith("..")]
         existed: set[str] = set()
         for name in (*command.files, *command.named.values(), *command.mounts, command.cwd):

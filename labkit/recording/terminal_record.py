@@ -1,4 +1,8 @@
-"""What a learner has typed in a chapter's terminal, from the record that exercises use too."""
+"""The tutor's view of the commands that a learner types during a chapter.
+
+With it, the tutor accepts a step whose commands were typed in a terminal, and can name a command
+that has changed the lab.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +41,7 @@ class TerminalRecord:
         return [command for command in commands.values() if command.status is not None]
 
     def failure_remarks(self) -> list[Remark]:
-        """Point out that the last command failed, which a terminal does not show."""
+        """Return a remark if the last command failed. A shell does not show its exit status."""
         commands = self.finished()
         if not commands or not commands[-1].status:
             return []
@@ -45,7 +49,10 @@ class TerminalRecord:
         return [Remark(sentence, shlex.join(commands[-1].line.masked()))]
 
     def has_run(self, source: str, variables: Mapping[str, Any]) -> bool:
-        """Return whether each of a cell's lines only prints, or has succeeded in the terminal."""
+        """Return whether the learner has successfully typed every command of a cell.
+
+        Lines that only print need not have been typed, but at least one line must have been.
+        """
         typed = [command.argv for command in self.finished() if not command.status]
         if not typed:
             return False

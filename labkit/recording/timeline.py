@@ -1,4 +1,15 @@
-"""How typed commands relate in time: their pauses, their overlaps and their pipes."""
+"""The relations in time between typed commands: pauses, overlaps and pipes.
+
+Each command is recorded by its own process, with its start and its end. Usually a replay runs them
+one after the other. There are two exceptions:
+
+- The student starts `labkit load web` in one terminal, and meanwhile updates `web` in another. The
+  point of that is the overlap, so the load test gets `overlapped_at`. The replay starts it in the
+  background, runs the update, and ends the test in a later cell. A build or a pull never waits for
+  another command, so it simply runs to its end first.
+- In `docker exec old tar c /data | docker exec -i new tar x`, both commands record the same pipe,
+  so the replay joins them again in one line.
+"""
 
 from __future__ import annotations
 
@@ -16,10 +27,11 @@ _NEVER_WAITS = ("build", "pull", "push", "save", "image load", "export", "import
 
 @dataclass
 class TimedCommand:
-    """A command with its place on the timeline. `producer` is the command that was piped into it.
+    """A typed command with its relations to the others. `producer` was piped into it.
 
-    `pause_s` is the time since a command last began or ended. One that must go on running beside
-    later steps has `overlapped_at`, when the first of them began, and the pause before its end.
+    `pause_s` is the time before its start during which no command started or ended. For a
+    background command, `overlapped_at` is when the next command or cell started, and
+    `pause_before_end_s` is the like pause before its end.
     """
 
     command: TypedCommand
@@ -32,7 +44,10 @@ class TimedCommand:
 def timeline(
     commands: Collection[TypedCommand], cell_starts: Collection[float]
 ) -> dict[str, TimedCommand]:
-    """Return the commands by ID. The producer of a pipe is part of its consumer."""
+    """Return the commands by ID, given the times at which cells started.
+
+    The producer of a pipe is not listed: it is the `producer` of its consumer.
+    """
     timed = {command.id: TimedCommand(command) for command in commands}
     for producer, consumer in _pipes(commands):
         timed[consumer.id].producer = timed.pop(producer.id).command
@@ -76,7 +91,10 @@ def _can_finish_first(step: TimedCommand) -> bool:
 
 
 def _pipes(commands: Iterable[TypedCommand]) -> list[tuple[TypedCommand, TypedCommand]]:
-    """Return the pairs that a replay connects. Any other consumer gets its recorded input."""
+    """Return the (producer, consumer) pairs that a replay connects with a pipe.
+
+    Any other consumer is given its recorded input.
+    """
     writers, readers = defaultdict(list), defaultdict(list)
     for command in commands:
         writers[command.stdout].append(command)

@@ -16,10 +16,11 @@ from labkit.recording.store import Fact
 
 @dataclass
 class TypedCommand:
-    """One command. Its paths are relative to `root`, the lesson's directory at that time.
+    """One typed command, with everything that is needed to repeat it.
 
-    It has a `status` exactly if its end was recorded. A file within `reads` or `mounts` that is
-    not among `files` did not exist when it began.
+    Its paths are relative to `root`, the lesson's directory at that time. `status` is None if its
+    end was not recorded. `files` has the version of each file within `reads` and `mounts` when it
+    started, so a file that is missing from `files` did not exist then.
     """
 
     id: str
@@ -29,20 +30,21 @@ class TypedCommand:
     cwd: str = "."
     environment: dict[str, str] = field(default_factory=dict)
     variables: dict[str, str] = field(default_factory=dict)
-    """Those of the lesson, whose values may differ in the grader's lab."""
+    """The notebook's variables at that time, such as `port`. The grader's may differ."""
     named: dict[str, str] = field(default_factory=dict)
-    """The paths among its arguments, by their spelling."""
+    """Each argument that is a path, mapped to that path relative to `root`."""
     reads: list[str] = field(default_factory=list)
+    """The files and directories that it may have read directly."""
     mounts: list[str] = field(default_factory=list)
     """The paths that it may have read through a container's bind mount."""
     files: dict[str, FileVersion] = field(default_factory=dict)
     stdin: str = ""
     stdout: str = ""
-    """Each is "terminal", "pipe:[N]", "file:PATH", "append:PATH" or ""."""
+    """`stdin` and `stdout` are "terminal", "pipe:[N]", "file:PATH", "append:PATH" or ""."""
     inputs: list[tuple[float, bytes]] = field(default_factory=list)
     """What it read from its standard input, and when."""
     edits: list[str] = field(default_factory=list)
-    """The lines of `kubectl patch` that do what was saved in an editor."""
+    """For `kubectl edit`: the `kubectl patch` commands that make the same changes."""
     login: tuple[str, str] | None = None
     """The user and the password that were typed at its prompts."""
     omissions: list[str] = field(default_factory=list)
@@ -61,7 +63,7 @@ class TypedCommand:
         return name if kind in ("file", "append") else ""
 
     def add(self, fact: Fact) -> None:
-        """Take in a fact that was recorded after the command began."""
+        """Update the command with a fact that was recorded after its start."""
         if fact["kind"] == "input":
             self.inputs.append((fact["at"], b64decode(fact["data"])))
         elif fact["kind"] == "edit":

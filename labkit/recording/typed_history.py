@@ -1,7 +1,8 @@
-"""The commands of a lesson's terminals, in its store and in its history.
+"""Writing a lesson's typed commands to its store and its history, and reading them back.
 
-The history (`labkit.client.ownership.history`) is not encrypted. So it has only a command's place
-among the cells, its status and the stamps of the files that it wrote. The store has the rest.
+The history (`exercise_history`) is not encrypted. So it has only a command's position among the
+cells, its exit status and the stamps of the files that it wrote. The store (`store`) has the rest,
+under the same ID.
 """
 
 from __future__ import annotations
@@ -80,9 +81,11 @@ def record_typed(
     is_installed: bool,
     objects: Collection[Item] | None = (),
 ) -> int:
-    """Run a command, and record it for the lesson whose files are in `root`.
+    """Call `run`, record it as the command `line`, and return its exit status.
 
-    `objects` are those of the lab, or None in a chapter, whose commands are never replayed.
+    `owner` names the lesson's history, and `root` is its directory. `is_installed` marks a client
+    other than labkit's, whose API requests cannot be recorded. `objects` are those in the lab. They
+    are None in a chapter, which is never replayed, so no files or variables are stored.
     """
     store, command_id = Store.of_lesson(owner), os.urandom(8).hex()
     try:
@@ -123,7 +126,10 @@ def _warn(error: Exception) -> None:
 
 
 def _surroundings(line: CommandLine, root: Path, objects: Collection[Item], store: Store) -> Fact:
-    """Return what a command is about to see, and store the contents of its files."""
+    """Return the streams, variables and files that a command starts with, as fields of a fact.
+
+    The contents of the files are added to the store.
+    """
     stdin, stdout = stream(0, root), stream(1, root)
     named = {name: os.path.relpath(name, root) for name in line.paths() if name != "/dev/stdin"}
     reads = list(named.values())
@@ -167,7 +173,7 @@ def _results(
     outputs = list(created)
     if start["stdout"].startswith(("file:", "append:")):
         outputs.append(start["stdout"].partition(":")[2])
-    # What changes during any other command was saved in an editor.
+    # Only these commands write files. A change during any other one came from an editor.
     if line.verb.endswith(("exec", "run", "cp", "save", "export")) and status != INTERRUPTED:
         outputs += [*start["named"].values(), *start["mounts"]]
     before = {name: stamp for name, (stamp, *_) in start["files"].items()}

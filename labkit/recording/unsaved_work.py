@@ -1,11 +1,17 @@
-"""The work that a lab holds and its notebook does not, which the grader therefore cannot repeat.
+"""Detection of work that is in the student's lab but not in the notebook, and so is not replayed.
 
-The history (`labkit.client.ownership.history`) has an entry for each `request` that changed the
-lab, for each `run` of a cell, and for the `effect` of each run and of each pause between two. A
-terminal's `command` is left to `terminal_cells`.
+For example, a student runs `%docker volume create data`, and then types the next command over it in
+the same cell. The volume exists, so Check passes, but the grader's lab will not have it. This
+module finds such work in the history (`exercise_history`):
 
-Work is reported only if it was recorded, if its effect may still be in the lab, and if no cell
-holds its code. What a replay makes of the notebook is found by handing it in.
+- code that ran in a cell which was edited or deleted since;
+- changes that another program made between two cells;
+- a file that a cell wrote and the student then edited, which the replay would overwrite;
+- cells that change the same object, and ran in another order than they stand in.
+
+Work is reported only if it was recorded, its effect may still be in the lab, and no cell has its
+code. That does not prove that it costs points: only the replay at Hand in shows that. Typed
+commands are handled by `terminal_cells`.
 """
 
 from __future__ import annotations
@@ -39,7 +45,7 @@ class SavedNotebook:
 
 @dataclass
 class _Period:
-    """One run of a cell, or the pause between two, whose `source` is None."""
+    """One run of a cell, or the interval between two runs, for which `source` is None."""
 
     source: str | None = None
     step: str = ""
@@ -67,7 +73,7 @@ class _Period:
         return [i for i, (name, *_) in self.names.items() if target == name or i.startswith(target)]
 
     def objects(self, requests: Sequence[Entry]) -> tuple[str, ...]:
-        """Return the names of the objects of these requests."""
+        """Return the names of the objects that these requests addressed."""
         return tuple(sorted({self.name_of(request.name) for request in requests if request.name}))
 
 
@@ -103,7 +109,7 @@ def find_unsaved(
 def overwritten_code(
     history: Sequence[Entry], saved: SavedNotebook, live: Collection[str]
 ) -> dict[str, str]:
-    """Return, by run, the code that no cell holds any more and whose effect may last."""
+    """Return the code that is no longer in any cell and may have a lasting effect, by run ID."""
     comparison = _Comparison(_periods(history), current_cells(history, saved), saved, live)
     codes = {}
     for period, lost in comparison.overwritten():
@@ -115,7 +121,10 @@ def overwritten_code(
 def lasting_commands(
     history: Sequence[Entry], saved: SavedNotebook, live: Collection[str]
 ) -> dict[str, tuple[str, ...]]:
-    """Return by ID the objects of each typed command whose effect may still be in the lab."""
+    """Return the typed commands whose effect may still be in the lab.
+
+    Each command's ID maps to the names of the objects that it changed.
+    """
     periods = _periods(history)
     comparison = _Comparison(periods, current_cells(history, saved), saved, live)
     lasting = {}
@@ -128,7 +137,7 @@ def lasting_commands(
 
 
 def _periods(history: Sequence[Entry]) -> list[_Period]:
-    """Return the runs and the pauses in order. The last one is the pause that has not ended."""
+    """Split a history into runs and the intervals between them. The last one has not ended."""
     periods: dict[str, _Period] = {}
     requests_of: dict[str, list[Entry]] = {}
     pause = _Period()
@@ -160,7 +169,7 @@ def code_units(source: str) -> list[str]:
 
 
 def _normal(code: str) -> str:
-    """Return code without layout, and a command alike for a cell and a terminal."""
+    """Return code without extra spaces and prefixes, so that `%docker ps` equals `docker ps`."""
     return " ".join(code.split()).lstrip("%! ").removeprefix("labkit ")
 
 
@@ -188,7 +197,7 @@ class _Comparison:
         for period in periods:
             self._answered_by.update(dict.fromkeys(period.answers, period))
             self._targets.update(request.name for request in period.requests)
-            # A restart and a Check replace objects of which the replay has counterparts.
+            # The replay has its own versions of the objects that a restart or a check created.
             if not period.has_restart and (period.source is None or is_work(period.source)):
                 created.update(period.created)
             # Of two runs of one cell that both created objects, the replay repeats one.
@@ -197,6 +206,7 @@ class _Comparison:
         self._never_replayed = created.difference(*last_created.values()).union(periods[0].names)
 
     def _is_held(self, code: str | None) -> bool:
+        """Return whether the notebook still has every line of this code, in any of its cells."""
         return code is not None and self._units.issuperset(code_units(code))
 
     def missing(self) -> Iterator[Unsaved]:
@@ -251,7 +261,8 @@ class _Comparison:
             objects = period.objects(requests)
             if not is_held and not any(_repeats(other, command, objects) for other in later):
                 lost[command] = objects
-        # No single command stands for what another client created, or for an answer.
+        # An object that a Python client created, and a recorded answer, have no command line of
+        # their own. Repeating them needs the whole cell.
         names = []
         for id_, title in period.created.items():
             if title and id_ in self._live and not (period.requests or period.has_restart):
@@ -338,13 +349,19 @@ class _Comparison:
 
 
 def _repeats(period: _Period, command: str, objects: Collection[str]) -> bool:
-    """Return whether a run had the same command on these objects, as a corrected manifest does."""
+    """Return whether a run sent the same command to one of these objects.
+
+    That happens when a student corrects a manifest and applies it again.
+    """
     requests = [request for request in period.requests if request.detail["command"] == command]
     return bool(requests) and not set(objects).isdisjoint(period.objects(requests))
 
 
 def _extends(later: str, source: str) -> bool:
-    """Return whether a cell magic ran again with more manifests. Unchanged ones send no request."""
+    """Return whether `later` is the same cell magic as `source`, with more manifests added.
+
+    `_repeats` misses that case, because applying an unchanged manifest sends no request.
+    """
     magic, _, body = source.partition("\n")
     return magic.startswith("%%") and later.startswith(f"{magic}\n") and body in later
 

@@ -60,7 +60,7 @@ class Attempt(World):
         self.last_error = ""
         """The whole output of the check's last command, if that has failed."""
         self.succeeded: list[str] = []
-        """The commands that have run for the check without an error."""
+        """The commands that the check has run successfully."""
 
     @property
     def output(self) -> str:

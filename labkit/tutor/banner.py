@@ -39,7 +39,7 @@ def show(displayable: object, metadata: dict[str, Any] | None = None) -> None:
 
 
 def notice(text: str, *more: str) -> Note:
-    """Return a note with one or more remarks that are no verdict on an answer."""
+    """Return a note with one or more remarks. Unlike a card, it does not judge an answer."""
     remarks = (text, *more)
     html = "".join(f'<div class="lk-spoken">{as_code(remark)}</div>' for remark in remarks)
     return Note("\n".join(f"→ {remark}" for remark in remarks), note_card(html))
@@ -78,7 +78,7 @@ def _listed_parts(lesson: Lesson, part: Part) -> list[Part]:
 
 
 def _place(part: Part, listed: list[Part]) -> str:
-    """Return "Part 1 of 2". After skipped parts, the heading's number is no count, so "Part 4"."""
+    """Return "Part 1 of 2", or only "Part 4" if the route skips parts, so that 4 is no count."""
     total = f" of {len(listed)}" if listed[-1].number == len(listed) else ""
     return f"Part {part.number}{total}"
 
@@ -130,7 +130,8 @@ def finish_text(lesson: Lesson, number: int) -> str:
     optional = [part for part in unfinished if part not in remaining and part.number > number]
     if remaining:
         part = next((part for part in remaining if part.number > number), remaining[0])
-        # The link would lead past the cells below the task, which the next part runs out of sight.
+        # If cells remain below the task, say so: the link would skip them, and the next part would
+        # then run them unseen.
         lead = "Next" if is_at_end else "Run its remaining cells below. Then"
         text = f"**✓ {place} is finished.** {lead}: {_link(part)}."
         if task := open_task(lesson, part, done):

@@ -15,7 +15,7 @@ def note_card(html: str) -> str:
 
 
 def verdict_card(html: str, outcome: Literal["met", "wrong", "not judged"], name: str) -> str:
-    """Return a card that says how something has turned out. `name` is a further class."""
+    """Return a card that shows a verdict. `name` is an additional CSS class."""
     return _styled(f'<div class="lk-box lk-verdict {name}" data-outcome="{outcome}">{html}</div>')
 
 

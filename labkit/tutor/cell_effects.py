@@ -28,7 +28,10 @@ def without_views(source: str) -> str:
 
 
 def only_looks(step: Step) -> bool:
-    """Return whether no later step can depend on this one. If in doubt, one can."""
+    """Return whether a step only reads the lab, so that no later step can depend on it.
+
+    `%docker ps` does. Python code and unknown commands are assumed to change something.
+    """
     for line in logical_lines(step.source):
         is_code = line.strip() and not line.startswith("#")
         if is_code and not (line.startswith(("%", "!")) and command_only_looks(line[1:])):

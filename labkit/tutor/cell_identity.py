@@ -47,7 +47,10 @@ class CellMatcher:
         """The first URI under which VS Code ran each cell since the part began, by cell ID."""
 
     def id_in_file(self, sent: str | None, metadata: Mapping[str, Any], source: str) -> str | None:
-        """Return the cell ID behind one of VS Code's URIs if the request has it, else `sent`."""
+        """Return a cell's ID in the notebook file, given the ID that the front end has `sent`.
+
+        Only VS Code's differs: it sends a URI, and the real ID is in the request's metadata.
+        """
         ours = metadata.get("labkit")
         if not (sent and sent.startswith("vscode-notebook-cell:") and isinstance(ours, Mapping)):
             return sent

@@ -61,7 +61,7 @@ class StepChecks:
         mark = check(title=title, wait_s=wait_s, stop=stop, **options)
 
         def add(function: _Requirement) -> _Requirement:
-            # The mark goes on a wrapper, because a bound method takes no attributes.
+            # `@check` sets an attribute, which a bound method cannot take, so it gets a wrapper.
             self.checks.append(check_of(mark(wraps(function)(partial(function)))))
             self.wrong += [WrongAnswer(_unindented(typed), title) for typed in wrong]
             return function

@@ -1,4 +1,12 @@
-"""The state of a chapter's objects: undoing one step, and restoring the start of a part."""
+"""The state of a chapter's objects: undoing one step, and restoring the start of a part.
+
+Every object that a chapter's cell creates is recorded with that step's ID (`client.ownership`). So
+when `%docker run --name web nginx` runs a second time, the first `web` is removed beforehand, and
+the learner's own objects are not touched.
+
+A learner may also begin with any part. Its starting state is built by running, out of sight, those
+cells of the earlier parts that have the tag `keep`.
+"""
 
 from __future__ import annotations
 
@@ -61,10 +69,11 @@ def describe_failure(failure: BaseException | tuple[str, int] | None) -> str:
 
 
 class ChapterState:
-    """What one kernel knows about the state of the lab, and its means of repairing it.
+    """One kernel's record of the state of a chapter's lab, and the operations that restore it.
 
-    It lasts as long as the kernel, and a part's first cell builds it again after any mistake.
-    Chapters without `#| lab: own` rely on that; the others use `PersistentState`.
+    The record ends with the kernel. If any step of a part went wrong, the next part's first cell
+    builds the state anew. That is how chapters without `#| lab: own` work; the others use the
+    subclass `PersistentState`.
     """
 
     is_persistent = False
@@ -140,7 +149,7 @@ class ChapterState:
             self.journal.missing_images = list(extension.session.missing_images)
 
     def announce(self) -> None:
-        """Say where the chapter runs, once."""
+        """Run `%lab chapter`, which says where the chapter runs, unless it has run already."""
         if os.environ.get(CHAPTER_VARIABLE) != self.lesson.number:
             self.shell.run_line_magic("lab", f"chapter {self.lesson.number}")
 
@@ -170,7 +179,7 @@ class ChapterState:
 
     @contextlib.contextmanager
     def watching_own_cell(self) -> Iterator[None]:
-        """Notice if the block, a cell of the learner's, changes the chapter's objects."""
+        """Mark the state as disturbed if the block, a learner's own cell, changes it."""
         before = None if self.is_disturbed else self._take_fingerprint()
         yield
         if before is None or before != self._take_fingerprint():
@@ -186,7 +195,10 @@ class ChapterState:
             return None
 
     def note_kernel_changes(self, *, by_chapter: bool) -> None:
-        """Attribute new background jobs and changed client settings to the cell that just ran."""
+        """Record the background jobs and client variables that the last cell started or changed.
+
+        If the cell was the chapter's, they are reverted when the state is built again.
+        """
         jobs, variables = self._all_jobs(), _client_variables()
         for name in {*variables, *self._seen_variables}:
             if variables.get(name) == self._seen_variables.get(name):

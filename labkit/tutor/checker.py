@@ -136,7 +136,7 @@ class Checker:
             elif self.verdicts.terminal.has_run(skipped.source, self.shell.user_ns):
                 self.state.advance(skipped)
             if not self._is_solved(skipped):
-                break  # a later gap's requirements may hold only because nothing has happened
+                break  # a later gap could pass merely because this step was not done
 
     def accept_work_done_elsewhere(self) -> None:
         """Judge the open gaps that the learner has reached in the part that they are leaving.

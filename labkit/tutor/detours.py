@@ -67,11 +67,14 @@ class Detours:
 
     @property
     def faults(self) -> list[Effect]:
-        """The experiments that stop any step."""
+        """The experiments that would break any step, such as a node that is switched off."""
         return [effect for effect in self.experiments if effect.breaks]
 
     def cancel(self, effect: Effect) -> Effect | None:
-        """Forget the experiments that an action reverses, and return what else it has changed."""
+        """Forget the experiments that an action reverses, such as a cut link that it mends.
+
+        Return what else the action has changed, or None if that is nothing.
+        """
         earlier, undo = self.experiments, dict(effect.undo)
         remaining = []
         for experiment in earlier:
@@ -84,7 +87,11 @@ class Detours:
         return Effect(effect.did, effect.breaks, undo) if undo or not effect.undo else None
 
     def note_run(self, step: Step) -> None:
-        """Note that a step's cell begins to run. The learner thereby accepts the cells' order."""
+        """Record that a step's cell starts to run.
+
+        The learner has then accepted any skipped cells above it, so those hold back no later step.
+        If the step has run before, the finished steps below it become outdated.
+        """
         journal = self._state.journal
         if self._is_at_stake(step) or journal.is_inherited:
             journal.passed_over |= {skipped.id for skipped in self.skipped(step)}
@@ -117,11 +124,11 @@ class Detours:
         return [s for s in above if s.id in self._state.journal.outdated and not only_looks(s)]
 
     def _outdated_for(self, step: Step) -> list[Step]:
-        """Return the outdated steps that are reason enough to hold a new step back."""
+        """Return the outdated steps above a step that justify holding back its first run."""
         journal = self._state.journal
         if step.id in journal.attempted:
             return []
-        # A cell that has only failed to run twice has seldom harmed what its first run did.
+        # If a cell's second run has failed, the result of its first run is usually still there.
         may_stall = waits_for_lab(step)
         return [
             other
@@ -175,7 +182,10 @@ class Detours:
         return ""
 
     def _is_at_stake(self, step: Step) -> bool:
-        """Return whether a step could stall or mislead, or a later gap depends on it."""
+        """Return whether it matters that the lab is as a step assumes.
+
+        It does if the step judges, explains or waits, or if it changes the lab for a later gap.
+        """
         if step.question or step.explanation or step.gap or step.premises or waits_for_lab(step):
             return True
         steps = self._steps_of(step.part)
@@ -220,7 +230,7 @@ class Detours:
         return Card("not checked", first.sentence, remarks=remarks)
 
     def deeds(self, step: Step) -> list[Remark]:
-        """Return what the learner has done beside the path that leads to a step."""
+        """Return a sentence on each kind of detour that the learner has taken before a step."""
         journal, deeds = self._state.journal, []
         if experiments := [effect.did for effect in self.experiments]:
             count = len(experiments) - _NAMED_MAX

@@ -1,4 +1,4 @@
-"""The view that a part keeps beside the lesson, from its cell `%lab view NAME --dock` on."""
+"""The view that stays beside the lesson during a part, opened by `%lab view NAME --dock`."""
 
 from __future__ import annotations
 
@@ -14,20 +14,23 @@ _DOCKS = re.compile(r"^%lab view .*--dock\b.*", re.MULTILINE)
 
 
 class DockedView:
-    """The keeper of a part's view: it goes when the part is left, and returns with the learner."""
+    """A part's docked view. It is closed when the learner leaves the part, and reopened later."""
 
     def __init__(self, state: ChapterState) -> None:
         self._state = state
         self._part = 0
 
     def reopen(self, step: Step) -> None:
-        """Show the view again that belongs above `step`, if the lab's replacement has closed it."""
+        """Open the view that `step` assumes, if it was closed when the lab was replaced."""
         if not docked:
             self._part = 0
         self.follow(step.part, step)
 
     def follow(self, part: int, step: Step | None = None) -> None:
-        """Show the view that belongs to `part` before `step`, or where the learner has left it."""
+        """On a change of part, close the old part's view, and open the one that this part had.
+
+        That is the view of the last finished step with `--dock`, above `step` if one is given.
+        """
         if part == self._part:
             return
         if self._part:

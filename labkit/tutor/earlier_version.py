@@ -1,8 +1,8 @@
 """Running a learner's notebook of an earlier version of a chapter.
 
 Its cells have the IDs of today's steps but other code, so the tutor would misjudge them, and would
-restore a state that they do not expect. They only act for the chapter, so that their
-cleanup removes what they created and nothing of the learner's.
+restore a state that they do not expect. They therefore run without the tutor. Their objects are
+still recorded as the chapter's, so that the chapter's cleanup removes those and no others.
 """
 
 from __future__ import annotations
@@ -60,7 +60,10 @@ def start_if_earlier(number: str, *, is_kept: bool) -> bool:
 
 
 class _EarlierChapter(Stage):
-    """The stage that lets the chapter's own cells act for it. Without a front end, all cells do."""
+    """The stage that records the objects of the chapter's cells as the chapter's.
+
+    Without a front end there are no cell IDs, and every cell counts as the chapter's.
+    """
 
     slot = Slot.EARLIER_CHAPTER
 

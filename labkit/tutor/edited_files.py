@@ -37,7 +37,7 @@ def answer_from_file(step: Step) -> str:
         name = edit[1]
         commands = commands_of(step)
         if parse_writefile(step.source):
-            commands = commands[-1:]  # the others stand in for the editor
+            commands = commands[-1:]  # the earlier ones make the edit, in place of a learner
         header = " && ".join(filter(None, [f"%%writefile {name}", *commands]))
     elif (written := parse_writefile(step.source)) and not written.appends:
         name, header = written.name, written.header
@@ -51,9 +51,10 @@ def answer_from_file(step: Step) -> str:
 
 @contextmanager
 def keeping_file(step: Step, outdated: Sequence[Step]) -> Iterator[None]:
-    """Keep the file in which a learner is answering a step, while the block replaces all files.
+    """Preserve the file in which the learner is answering `step`, while the block resets files.
 
-    It is left to the trash if it may lack the change that one of the `outdated` steps had made.
+    It is not preserved if one of the `outdated` steps names it, because it may lack that step's
+    change. The learner then finds it in the trash.
     """
     answer = parse_writefile(answer_from_file(step)) if step.gap is not None else None
     content = None

@@ -25,10 +25,10 @@ def wrong_answer_card(
     *,
     causes: Sequence[Remark] = (),
 ) -> Card:
-    """Return the card with the most specific hint, and other possible `causes` than the answer.
+    """Return the card for a wrong answer, with one hint and any other possible `causes`.
 
-    That hint is a known mistake, then the requirement's hint, and last the commands' general
-    `advice`, which knows nothing of the task.
+    The hint is the most specific one that exists: the explanation of a known `mistake`, else the
+    unmet requirement's hint, else the commands' general `advice`, which does not know the task.
     """
     unmet = report.first_unmet if report else None
     hint = next(filter(None, [mistake, *(unmet.hints if unmet else ()), *advice]), "")

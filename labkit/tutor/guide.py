@@ -83,7 +83,11 @@ class _WaitInterrupted(KeyboardInterrupt):
 
 
 class Guide(Stage):
-    """The tracker of one kernel's progress through one chapter."""
+    """The pipeline stage that follows one kernel through one chapter.
+
+    `tells` is true in a learner's copy, where the guide judges answers and reveals explanations. It
+    is false in the original chapter, which already contains both.
+    """
 
     slot = Slot.CHAPTER
 
@@ -280,7 +284,10 @@ class Guide(Stage):
             run.recording = run.exit_stack.enter_context(record(self.shell, advice=advice))
 
     def _holding_card(self, run: StepRun, step: Step) -> Card | None:
-        """Return the card that stops a step that the lab is not ready for, but not twice."""
+        """Return the card to show in place of a step that the lab is not ready for, or None.
+
+        If the learner runs the cell again and would get the same card, the cell runs.
+        """
         held, self._held = self._held, None
         is_guided = self.tells and self.state.is_persistent and has_frontend()
         is_learners_own = step.gap is None and step.is_changed(without_marks(run.source))
@@ -299,7 +306,11 @@ class Guide(Stage):
                 self._wait(step, wait)
 
     def _wait(self, step: Step, wait: Wait) -> None:
-        """Run a wait. One that may never end, as after a wrong answer, is short and not fatal."""
+        """Run one of a step's waits. Raises WaitTimeoutError.
+
+        After a wrong answer, or if the step runs despite a warning, the awaited state may never
+        come. The wait is then short, and the cell goes on when it runs out.
+        """
         unsolved, run = self.verdicts.unsolved_above(step), self.verdicts.run
         follows_wrong_answer = unsolved is not None and unsolved.id in self.state.journal.attempted
         if not (follows_wrong_answer or (run is not None and run.is_doubtful)):
@@ -440,7 +451,7 @@ def guide_of(shell: InteractiveShell) -> Guide | None:
 
 
 def read_along(shell: InteractiveShell, number: str) -> None:
-    """Let `%hint` follow a chapter that another kernel runs. This guide sees no cells."""
+    """Let `%hint` work in a spare kernel, from the journal of the kernel that runs the chapter."""
     guide = guide_of(shell) or Guide(shell, load_lesson(number), tells=True)
     guide.state.journal = Journal.read(journal_path(guide.state.owner)) or Journal()
     setattr(shell, _ATTRIBUTE, guide)

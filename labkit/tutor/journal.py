@@ -34,8 +34,11 @@ class Journal:
     is_inherited: bool = False
     """Whether an earlier release began the chapter, and no step has run since the upgrade."""
     attempted: set[str] = field(default_factory=set)
+    """The steps that have run, successfully or not."""
     done: set[str] = field(default_factory=set)
+    """The steps that have succeeded."""
     wrong: set[str] = field(default_factory=set)
+    """The gaps whose last answer was refused."""
     last_step: str = ""
     last_gap: str = ""
     answers: dict[str, str] = field(default_factory=dict)
@@ -54,15 +57,15 @@ class Journal:
     """The containers that were stopped because an earlier part needed their port, by ID."""
 
     experiments: list[dict[str, Any]] = field(default_factory=list)
-    """The `Effect` of each action in a view that no step asked for, until it is undone."""
+    """The view actions that no step asked for and that are not undone, each as an `Effect`."""
     passed_over: set[str] = field(default_factory=set)
-    """The steps that the learner has gone past without running them, although they were told."""
+    """The skipped steps that the learner was warned about, and has chosen to go on without."""
     outdated: set[str] = field(default_factory=set)
     """The steps whose result may be gone: they failed, or a cell above them has run again."""
     repeated: str = ""
     """The last step that changes the lab and was run a second time."""
     prepared: set[str] = field(default_factory=set)
-    """The gaps in `done` that labkit has filled with the chapter's answer, to get past them."""
+    """The gaps in `done` that labkit has filled with the model answer, to reach a later step."""
 
     @classmethod
     def read(cls, path: Path) -> Journal | None:
@@ -121,7 +124,8 @@ class Journal:
     def current_gap(self, lesson: Lesson, *, prefers_task: bool = False) -> Step | None:
         """Return the gap or task that the learner is working on.
 
-        That is the one tried last, until it is solved and they have reached or approach another.
+        That is the one tried last, while it is unsolved. Once it is solved, it stays current until
+        another open gap is the next step, or the learner has run a further cell.
         """
         tried = next((step for step in lesson.steps if step.id == self.last_gap), None)
         if tried and tried.id not in self.done:

@@ -1,4 +1,8 @@
-"""Causes of a failure that lie outside the learner's answer, and their remedies."""
+"""Causes of a failure that lie outside the learner's answer, and their remedies.
+
+For example, a correct `docker run -p 8080:80` fails if another program holds port 8080. The learner
+is then told so, and the attempt does not count as a mistake.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +42,7 @@ class Obstacle(NamedTuple):
 
     reason: str
     remedy: str = ""
-    """Without one, the card offers the way back to the step."""
+    """Without a remedy, the card has the button that leads back to the step (`way_back`)."""
     is_certain: bool = True
     """Whether it explains the failure. Otherwise the answer may be wrong too."""
 
@@ -91,7 +95,8 @@ def missing_package(lesson: Lesson, evidence: str) -> Obstacle | None:
 
 def _taken_port(world: Attempt, lesson: Lesson, step: Step, evidence: str) -> Obstacle | None:
     match = _TAKEN_PORT.search(evidence)
-    # A lesson's container starts on a spare port then, and the cell's request goes astray.
+    # If another program holds a lesson's port, the container gets a spare one without an error. The
+    # cell's request then reaches the other program.
     ports = [str(world.variables.get(name)) for name in re.findall(r"\{(\w+)\}", step.source)]
     foreign = [port for port in spare_ports() if str(port) in ports]
     if match and match[2]:

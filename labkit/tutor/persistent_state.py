@@ -1,4 +1,10 @@
-"""The state of a chapter with the mark `#| lab: own`, which outlasts parts and kernels."""
+"""The state of a chapter with the mark `#| lab: own`, which outlasts parts and kernels.
+
+Such a chapter has a lab to itself, so a learner can stop in the middle of a part and continue the
+next day. The objects are still in the lab. What the old kernel knew is in the `journal`: the steps
+that have run, and the variables with plain values. The rest, such as the definition of a class, is
+restored by running the cells with the tag `resume` again.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +54,7 @@ class PersistentState(ChapterState):
     def __init__(self, shell: InteractiveShell, lesson: Lesson) -> None:
         super().__init__(shell, lesson)
         self.reopened = 0
-        """A part that was already begun when its first cell ran, until the next step runs."""
+        """The number of a part whose first cell has just run again, until the next step; else 0."""
         self._journal_stamp: str | None = None
         self._daemon_stamp = ""
         self._in_kernel: set[str] = set()
@@ -95,8 +101,9 @@ class PersistentState(ChapterState):
         if not recorded or (self.entry.lab and not any(creating)):
             return Journal()
         ran = set(steps_done(self.lesson.number))
-        # After the retired `%lab leave` has run, the progress is that of an earlier visit.
-        # Other steps are retired too, so that alone does not show that the visit has ended.
+        # Earlier releases ended a chapter with `%lab leave`, a step that is now retired. If a
+        # retired step has run and the last part is finished, the progress is that of an earlier
+        # visit, and only the steps whose objects are recorded show how far this one has come.
         is_finished = self.lesson.parts[-1].id in parts_done(self.lesson.number)
         reached = creating if is_finished and ran & self.lesson.retired else creating | ran
         part = max((step.part for step in self.lesson.steps if step.id in reached), default=1)
@@ -111,7 +118,7 @@ class PersistentState(ChapterState):
 
     def save(self) -> None:
         path = journal_path(self.owner)
-        # Otherwise another kernel, a reset or the trash has replaced what this kernel knows.
+        # If the file has changed, another kernel or a reset has replaced it, and ours is outdated.
         if self._is_selected and files.stamp(str(path)) == self._journal_stamp:
             self._note_variables()
             if self.entry.lab:
@@ -263,9 +270,10 @@ class PersistentState(ChapterState):
         return False
 
     def _catch_up(self, required: list[Step]) -> None:
-        """Run the last `keep` cells if the learner skipped them on the way to the part's task.
+        """Run the `keep` cells that the learner has skipped, if they have tried the part's task.
 
-        An earlier one could overwrite what a later one did.
+        Only the last of the `required` cells can be run in this way: an earlier one could overwrite
+        the result of a later one.
         """
         journal = self.journal
         steps = [step for step in self.lesson.steps if step.part == journal.part]
@@ -282,7 +290,10 @@ class PersistentState(ChapterState):
                 print(f"The next part needs {step.title}, so it was run for you.")
 
     def _run_closing_cells(self) -> None:
-        """Run the skipped cells below the task of the part that is left: they free its names."""
+        """Run the skipped cells at the end of the part that the learner is leaving.
+
+        They remove the part's objects, whose names the next part may use.
+        """
         journal = self.journal
         steps = [step for step in self.lesson.steps if step.part == journal.part]
         tasks = {step.id for step in steps if step.task}

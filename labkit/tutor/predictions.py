@@ -29,7 +29,7 @@ class Question:
         self.question = question
         self.choices = tuple(choices)
         self.verdicts: dict[str, str] = {}
-        """What follows each choice at once. A prediction leaves that to its experiment."""
+        """The feedback to show at once on each choice. A prediction has none."""
         self._widget: Any = None
 
     def _repr_mimebundle_(self, **_: Any) -> dict[str, Any]:

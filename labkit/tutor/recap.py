@@ -36,7 +36,7 @@ DEEDS = (
     (("ee2a8e60", "a Pod with a sidecar"), ("da0e5cd2", "its web server, which came back")),
     (("8c11c35c", "a replica, as the control plane"), ("3ff1fbae", "a node of that cluster")),
 )
-"""What each of the workshop's chapters builds and breaks, after the ID of the step that does it."""
+"""What each workshop chapter builds and breaks, each with the ID of the step that does it."""
 
 
 class _Answer(NamedTuple):

@@ -76,15 +76,15 @@ class StepRun:
     is_repeat: bool = False
     """Whether the step had succeeded before."""
     is_doubtful: bool = False
-    """Whether the learner runs it although they were told that the lab is not ready for it."""
+    """Whether the learner runs it despite the warning that the lab is not ready for it."""
     instead: Callable[[], None] | None = None
     """What happens in place of the cell's code."""
     advice: list[str] = field(default_factory=list)
-    """The commands' advice on an answer, until a card has taken it."""
+    """The commands' advice on a failure. It is held back for the card, which may have better."""
 
 
 class Verdicts:
-    """The judge of one chapter's cells. It explains only with `tells`, in a learner's copy."""
+    """The judge of one chapter's cells. `Guide` explains `tells`."""
 
     def __init__(self, state: ChapterState, *, tells: bool) -> None:
         self.state, self.shell, self.lesson = state, state.shell, state.lesson
@@ -101,9 +101,10 @@ class Verdicts:
         """A part that was just finished, until that has been shown."""
 
     def begin_step(self, actions: int = 0) -> None:
-        """Forget the learner's own cells and commands, which belong to the step before.
+        """Forget the cells that the learner added and the commands that they typed until now.
 
-        `actions` of those commands are the new step's own, and ran in a view.
+        Any such command marks the state as disturbed, apart from the number of `actions` that a
+        view has run for the new step.
         """
         if len(self.terminal.finished()) > actions:
             self.state.mark_disturbed()
@@ -111,9 +112,11 @@ class Verdicts:
         self.added_cells.clear()
 
     def judge_trial(self, step: Step, source: str) -> Checklist | None:
-        """Return the report if the same code has solved the gap in an added cell or a terminal.
+        """Return the results if the learner has already solved the gap with this very code.
 
-        A second run would fail, or even reverse the first, as `rollout undo` does.
+        A *trial* is such a run in an added cell or a terminal, before the code was copied into the
+        gap. The step's cell is then not run: a second `docker run --name web` would fail, and a
+        second `kubectl rollout undo` would reverse the first.
         """
         if step.gap is None or not self.tells:
             return None
@@ -297,7 +300,7 @@ class Verdicts:
         return False
 
     def _is_repaired(self, step: Step) -> bool:
-        """Return whether `step` looks for a cause, and a later cell of its diagnosis has run."""
+        """Return whether `step` asks for a fault's cause, although its repair may have run."""
         later = self.lesson.steps[self.lesson.steps.index(step) + 1 :]
         repair = [other.id for other in later if other.is_diagnosis and other.part == step.part]
         is_deciding = step.is_diagnosis and bool(step.question)
@@ -369,7 +372,10 @@ class Verdicts:
 
 
 def evidence_of(report: Checklist, world: Attempt) -> str:
-    """Return the errors behind a report. What it expected is no evidence of their cause."""
+    """Return the errors and observations in a report, in which to search for an obstacle.
+
+    The expected values are left out, because they say nothing about what went wrong.
+    """
     problems = [result.problem for result in report.results]
     observed = [loss.found for result in report.results for loss in result.losses]
     return "\n".join([*problems, *observed, world.last_error])

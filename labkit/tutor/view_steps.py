@@ -1,16 +1,22 @@
-"""The steps that a learner takes in a view instead of in their cell.
+"""The steps that a learner does by clicking in a view, instead of running their cell.
 
-For example, this step of part 11.4 can be taken with the leader's power button:
+A step may mark some of its commands as available in a view. For example, part 11.4 has:
 
     #| action: chaos kill leader
     %lab chaos kill leader
     %lab raft --short
 
-After the click, JupyterLab still runs the cell, because that is what judges the prediction and
-shows the explanation. But its first line prints the click's output, and kills no second leader.
+The learner clicks the leader's power button, and the view runs that command as an *action*:
 
-An action stands for a command of the next step only if the lab was ready for that step. Any other
-action is an experiment, which `detours.py` records.
+1. `before_action` finds that the command matches a pattern of the next step. If the step's
+   prediction is unanswered, it asks the learner to predict first.
+2. `after_action` stores the command's result. Once every pattern has an action, it returns the
+   step's ID, and JupyterLab runs the cell, which judges the prediction and shows the explanation.
+3. The cell must not kill a second leader. So `without_taken` replaces its first command with a call
+   of `replay`, which prints the stored output. `%lab raft --short` runs as usual.
+
+An action counts for a step only if the lab was ready for that step. Any other action that changes
+the lab is an *experiment*, which `detours` records.
 """
 
 from __future__ import annotations
@@ -39,16 +45,18 @@ _PREDICT_FIRST = (
 
 @dataclass(eq=False)
 class _Taken:
+    """An action that a view has run, and that may stand for a command of a step."""
+
     result: ActionResult
     effect: Effect | None
     step: str
-    """The step of whose commands it is one."""
+    """The ID of that step."""
     is_shown: bool = False
     """Whether that step's cell has run since."""
 
 
 class ViewSteps:
-    """The actions that stand for commands of the next step, or of the one that ran last."""
+    """The record of the actions that were taken for the next step, or for the last one."""
 
     def __init__(self, state: ChapterState, detours: Detours) -> None:
         self._state = state
@@ -59,7 +67,10 @@ class ViewSteps:
         """The step that the running action fits, if its premises held when the action began."""
 
     def before_action(self, command: str) -> str:
-        """Hold an action back, once, if the question about it has no answer yet."""
+        """Return a message to show instead of running an action, or "" to let it run.
+
+        An action is refused only once, and only if its step's prediction is unanswered.
+        """
         step, self._ready_step = self._state.journal.next_step(self._state.lesson), None
         if step is None or not any(matches(text, command) for text in self._patterns(step)):
             return ""
@@ -73,7 +84,7 @@ class ViewSteps:
         return ""
 
     def after_action(self, result: ActionResult, effect: Effect | None) -> str:
-        """Record an action. Return the ID of the next step if this was the last that it needs."""
+        """Record an action. Return the next step's ID if its cell can now run, or else ""."""
         step, has_changed_lab = self._ready_step, effect is not None and not result.status
         effect = self._detours.cancel(effect) if effect and has_changed_lab else None
         if step is not None and not self._detours.faults:
@@ -99,15 +110,16 @@ class ViewSteps:
         return bool(self._pending)
 
     def _abandon_step(self) -> None:
-        """Count the actions of a step that was begun and not finished as experiments."""
+        """Record the actions of an unfinished step as experiments, because it will not use them."""
         self._detours.experiments += [taken.effect for taken in self._pending if taken.effect]
         self._taken = [taken for taken in self._taken if taken.is_shown]
 
     def has_taken(self, step: Step) -> bool:
-        """Return whether a step's cell can go on from the actions that the view has run for it."""
-        with actions.running:  # the learner may not have waited for it
+        """Return whether a view has run commands of this step, which its cell must not repeat."""
+        with actions.running:  # wait for an action that is still running
             count = len(self._claims(step))
-        # Of two equal patterns, we cannot tell for which line of the cell one action stands.
+        # If a step has `chaos kill *` twice and only one action was taken, we cannot tell which of
+        # the two lines it stands for.
         is_ambiguous = count < len(step.actions) > len(set(step.actions))
         if is_ambiguous or (not count and not only_looks(step)):
             self._abandon_step()
@@ -172,8 +184,9 @@ class ViewSteps:
     def _claims(self, step: Step) -> dict[int, _Taken]:
         """Return the action that stands for each of a step's patterns, by the pattern's index.
 
-        Commands of one program may come in any order. Another program's, such as a capture after
-        a change, counts only if it followed them.
+        Consecutive patterns of one program, such as two of `chaos kill`, may be taken in any order.
+        An action of the next program counts only if it came after them: a `capture` from before a
+        link was cut does not show the effect of the cut.
         """
         claims: dict[int, _Taken] = {}
         patterns, start = self._patterns(step), 0

@@ -22,7 +22,7 @@ def why_html(why: Why) -> str:
 
 
 class WhyQuestion(Question):
-    """The learner may try every choice, and the first one counts for the review."""
+    """A why question. The learner may try every choice, but only the first counts for review."""
 
     def __init__(self, why: Why, key: str = "") -> None:
         super().__init__(key or why.question, why.question, why.choices)

@@ -1,4 +1,9 @@
-"""Work that loses points only to goals which its incident did not have in the student's labkit."""
+"""Work that loses points only to goals which were added after the student did it.
+
+Say that a student repaired an incident with labkit 0.8.0 and saw 4 of 4 points, and that 0.9.0
+added a goal which this repair does not meet. The replay then gives less, through no fault of the
+student's. The submission is listed for review, and the instructor is offered the earlier mark.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +43,7 @@ def list_added_goals(result: Result, report: Report, release: str) -> None:
 
 
 def explains_shortfall(result: Result, seen: Iterable[float]) -> bool:
-    """Return whether added goals account for every higher mark that the student has `seen`."""
+    """Return whether added goals explain the whole difference to each score that was `seen`."""
     if result.score is None or result.saved_score is None:
         return False
     earlier = (visible_score(result) or 0) + result.saved_score - result.score

@@ -1,4 +1,7 @@
-"""How many replays a machine has room for. They mostly wait, so that is more than its CPUs."""
+"""The number of replays that a machine can run at once.
+
+A replay mostly waits for its lab, so that number can exceed the number of CPUs.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ _LAB_BYTES = 512 << 20
 
 
 class Capacity:
-    """Room for one replay for each CPU, and for more while CPUs and memory are unused."""
+    """The admission rule: one replay per CPU, and more while CPU time and memory are free."""
 
     def __init__(self, memory_bytes: int, clock: Callable[[], float] = time.monotonic) -> None:
         self._cpus = {f"cpu{number}" for number in os.sched_getaffinity(0)}
@@ -31,7 +34,10 @@ class Capacity:
         self.max_jobs = max(self._cores, min(fitting, jobs_per_core * self._cores))
 
     def has_room(self, running: int) -> bool:
-        """Return whether another replay may start. Each sample admits one at most."""
+        """Return whether another replay may start.
+
+        Beyond one per CPU, at most one starts per sample, so that the next sample shows its load.
+        """
         has_own_cpu, age_s = running < self._cores, self._clock() - self._sampled_at
         if not has_own_cpu and age_s < _SAMPLE_S:
             return False

@@ -17,7 +17,7 @@ _EPSILON = 1e-4
 
 
 def compare_with_earlier_checks(result: Result, seen: float) -> None:
-    """Note how a mark differs from the one `seen` with earlier checks. Only a fall is listed."""
+    """Note a difference from the mark `seen` with earlier checks. List a lower mark for review."""
     score = visible_score(result)
     if score is None or result.score is None or abs(score - seen) < _EPSILON:
         return

@@ -33,11 +33,11 @@ _FAILURE = re.compile(r"^exit code \d+$", re.MULTILINE)
 def first_difference(
     notebook: Notebook, replayed: Iterable[tuple[int, list[dict[str, Any]]]]
 ) -> ReviewEvidence:
-    """Compare the replay's outputs, by cell number from 1, with the saved ones.
+    """Return the first cell whose replayed output differs, and the first that fails only here.
 
-    A cell that fails only in the replay is the likeliest cause, so it follows an earlier one that
-    merely prints something else. The given cells above all answers count only if they fail. A
-    cell that the student never ran has no result from which the replay could differ.
+    `replayed` has the outputs by cell number, from 1. The two may be the same cell. Words that vary
+    between any two runs, such as IDs and times, are ignored. So is a cell that the student never
+    ran, and the given cells above the first answer count only if they fail.
     """
     saved_by_source, unrun = saved_outputs(notebook), unrun_sources(notebook)
     cells: list[CellDifference] = []
@@ -93,7 +93,10 @@ def _is_alike(saved: str, replay: str) -> bool:
 
 
 def _essence(text: str, ignored: Collection[str] = ()) -> list[list[str]]:
-    """Return the stable words of each line. The order of lines depends on names and timing."""
+    """Return the words of each line that do not vary between runs, with the lines sorted.
+
+    Their order depends on random names and on timing.
+    """
     rows = []
     for line in text.splitlines():
         words = [w for w in line.split() if w not in ignored and not _NOISY_WORD.search(w)]

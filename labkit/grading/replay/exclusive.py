@@ -1,4 +1,4 @@
-"""Admission of replays: in parallel while processors are idle, or alone once the others end."""
+"""The lock that lets replays run in parallel, or gives one of them the whole machine."""
 
 from __future__ import annotations
 

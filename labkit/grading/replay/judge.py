@@ -19,15 +19,21 @@ _MAX_LINGER_S = 90.0
 _BELOW_SAVED_S = 15.0
 _OVERLOADED = 4.0
 _STARVED = 8.0
-"""From this slowdown on, the load may also cause what is usually a student's mistake."""
+"""The slowdown from which any failed cell or expired wait may be the machine's fault.
+
+From `_OVERLOADED` on, only the clearer symptoms are: see `Judge.overload`.
+"""
 
 
 @dataclass
 class Judge:
-    """The keeper of a replay's best report, so that cleaning up after `%check` costs nothing.
+    """The evaluation of one replay's checks, which keeps the best report.
 
-    Reports are compared whole: points earned at different moments do not add up. `saved_scores`
-    are the results of `%check` in the student's own lab, in the notebook's order.
+    Cleaning up after `%check` therefore costs nothing. Reports are compared whole: points that were
+    earned at different moments do not add up.
+
+    `saved_scores` are the results of `%check` in the student's own lab, in the notebook's order.
+    They earn nothing. They only tell the judge to wait a little longer when it finds less.
     """
 
     checks: Sequence[Check]
@@ -38,19 +44,20 @@ class Judge:
     _latest: Report | None = None
     _checkpoints: int = 0
     receipt_score: float | None = None
-    """The visible points that handing in gave to the same file, with all its waits."""
+    """The visible points that Hand in's replay gave to the same file, if it has a receipt."""
     is_up_to_date: bool = False
     """True if no code has run since the lab was last judged."""
     _has_waited_in_vain: bool = False
+    """Whether a check has waited until its time ran out."""
 
     @property
     def has_full_marks(self) -> bool:
-        """Return whether every check has passed at once, so that nothing later matters."""
+        """Whether every check has passed in one report, so that nothing later matters."""
         return self.best is not None and self.best.passed
 
     @property
     def is_confirmed(self) -> bool:
-        """Return whether the best report is as good as any that the student can have seen."""
+        """Whether the best report has full marks, or at least the best saved `%check`'s points."""
         score = self.best.visible().score if self.best else -1.0
         return self.has_full_marks or score >= max(self.saved_scores, default=math.inf)
 
@@ -87,7 +94,8 @@ class Judge:
         self.judge(0.0 if self._checkpoints else max(self.saved_scores, default=0.0))
         assert self.best is not None
         assert self._latest is not None
-        # An early report is no mark for later work that could not be judged.
+        # If the last evaluation could not judge, later cells may have earned more than the best
+        # report shows. Returning the undecided report withholds the mark.
         return self._latest if self._latest.undecided and not self.is_confirmed else self.best
 
     def checkpoint(self) -> None:
@@ -114,7 +122,11 @@ class Judge:
         self._has_waited_in_vain |= waits.elapsed_s > 0
 
     def _matches_receipt(self) -> bool:
-        """Judge without waiting. Return whether only what handing in has waited for is lost."""
+        """Evaluate the checks without waiting, and return whether the result is the receipt's.
+
+        Hand in's replay has already waited in vain for the checks that fail. If the same points are
+        missing here, the instructor's replay need not wait for them again.
+        """
         visible_max = sum(check.points for check in self.checks if not check.hidden)
         if self.receipt_score is None or self.receipt_score >= visible_max:
             return False
@@ -127,6 +139,7 @@ class Judge:
         return report.passed or math.isclose(report.visible().score, self.receipt_score)
 
     def _judge_until_stable(self, saved_score: float) -> None:
+        """Evaluate the checks, and repeat those that fail while the lab is still changing."""
         report = self._evaluate_all()
         if self.settler is None:
             return

@@ -1,6 +1,8 @@
-"""Mapping of the random IDs that a student pasted from saved outputs to those of the replay.
+"""Translation of pasted IDs in notebooks of 0.2.0 and earlier, which have no record of them.
 
-It guesses from text, and serves only notebooks of 0.2.0 and earlier, which recorded no IDs.
+`recording.recorded_ids` explains the problem, and solves it for later notebooks. This module has to
+guess: if a cell printed one ID for the student and another in the replay, later cells get the
+second in place of the first.
 """
 
 from __future__ import annotations
@@ -21,8 +23,8 @@ _MAX_IDS = 1000
 class PastedIds:
     """The IDs of one replay, learned by comparing each cell's output with its saved output.
 
-    `docker ps` lists the newest container first, so its order identifies them. Other IDs that only
-    their order tells apart, as in `docker volume ls -q`, stay.
+    `docker ps` lists the newest container first, so its IDs are paired in order. Other lists, such
+    as that of `docker volume ls -q`, have no such order, and their IDs are not replaced.
     """
 
     def __init__(self, saved_texts: dict[str, list[str]], given_text: str = "") -> None:

@@ -1,8 +1,19 @@
-"""The student's pauses between typed commands, which only a second run makes.
+"""The student's pauses between typed commands, which a second run repeats where they mattered.
 
-Most pauses are thought, so a first run leaves them all out. A command may then come before what the
-student had waited for, such as a database's start. To try it again in that lab could change the
-result, if it had half succeeded. So the second run, in a new lab, waits before it instead.
+A student starts a database, and uses it 20 seconds later:
+
+    # Typed in a terminal [a1]
+    %docker run -d --name db redis
+
+    # Typed in a terminal [b2], after a pause of 20 s
+    %docker exec db redis-cli set votes 0
+
+Nothing records whether the student was waiting for Redis or just thinking. Most pauses are not
+needed, so the first run skips them all. Here the second command may then fail, although its heading
+shows that it had succeeded. Such a command is called *early*.
+
+Retrying it in the same lab could change the result, if it had partly succeeded. So the grader
+starts a second run in a new lab, and sleeps for the 20 seconds before that command.
 """
 
 from __future__ import annotations
@@ -20,7 +31,10 @@ _RUNS_PROGRAM = re.compile(r"\b(exec|run|cp|host|finish)\b")
 
 
 def early_commands(notebook: Notebook, failed_cells: Collection[int]) -> set[str]:
-    """Return the IDs of the commands in these cells, numbered from 1, that had not failed."""
+    """Return the IDs of the typed commands that succeeded for the student but failed here.
+
+    `failed_cells` are the numbers, from 1, of the cells that failed in the replay.
+    """
     ids = set()
     for number, cell in enumerate(notebook.cells, 1):
         for heading in HEADING_LINE.finditer(cell.source):
@@ -30,10 +44,12 @@ def early_commands(notebook: Notebook, failed_cells: Collection[int]) -> set[str
 
 
 def plan_pauses(notebook: Notebook, early: Collection[str], limits: Limits) -> dict[str, float]:
-    """Return the seconds to wait before commands, by ID: at most a cell's and a notebook's limit.
+    """Return the seconds to sleep before typed commands in a second run, by their IDs.
 
-    A command in `early` makes up for all the pauses since the last wait. If there is none, one may
-    have succeeded with another result, so those that use a container share one cell's limit.
+    An `early` command gets the sum of all pauses since the previous sleep, up to a cell's time
+    limit. If no command failed, one may still have run too early and given another result. Then
+    each command that runs a program gets its pauses, and these share one cell's time limit. The
+    total never exceeds the notebook's time limit.
     """
     headings, awaited = [], set(early)
     for cell in notebook.code:
@@ -53,7 +69,10 @@ def plan_pauses(notebook: Notebook, early: Collection[str], limits: Limits) -> d
 
 
 def with_pauses(source: str, pauses: dict[str, float]) -> tuple[str, float]:
-    """Return a cell with a wait before its commands, and their sum. Each pause is used up."""
+    """Return a cell with a sleep after each heading that has a pause, and their total seconds.
+
+    Those pauses are removed from `pauses`, so that a copy of the cell does not sleep again.
+    """
     total_s = 0.0
     for heading in reversed(list(HEADING_LINE.finditer(source))):
         if wait_s := pauses.pop(heading["id"], 0.0):

@@ -22,6 +22,6 @@ def showing_progress() -> Iterator[None]:
 
 
 def report_progress(text: str) -> None:
-    """Say what the replay begins now."""
+    """Report what the replay does next, if it runs within `showing_progress`."""
     if _IS_SHOWN.get():
         print(PREFIX + text, file=sys.stderr, flush=True)

@@ -1,4 +1,7 @@
-"""The comparison of a replay with the mark that handing in showed to the student."""
+"""The comparison of a replay with the receipt: the mark that Hand in showed to the student.
+
+The receipt is in the handed-in file, where a student can edit it, so it never earns points.
+"""
 
 from __future__ import annotations
 

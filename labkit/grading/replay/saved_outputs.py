@@ -22,7 +22,7 @@ class SavedCheck:
     scores: dict[str, float] = field(default_factory=dict)
     """The points of each check, by its name."""
     warnings: tuple[str, ...] = ()
-    """The work that the student's lab had recorded, and that the notebook lacked."""
+    """The work that Check found missing from the notebook (`recording.unsaved_work`)."""
     objects: dict[str, tuple[str, ...]] = field(default_factory=dict)
     """For each warning, the names of the objects that the lab recorded for that work."""
     judged_by: JudgedBy = field(default_factory=JudgedBy)

@@ -1,4 +1,7 @@
-"""Waiting between replayed cells until the lab has settled, as the student did, up to a limit."""
+"""Waiting between replayed cells until the lab has settled, as a student would.
+
+A lab has settled when no certain transition (`transitions`) is left.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ _CONFIRM_S = 0.1
 _MAX_POLL_S = 0.5
 _MAX_SETTLE_S = 120.0
 _USUAL_SLOWDOWN = 2.0
-"""The timeouts allow for this much, which the lab's own processes can cause."""
+"""The slowdown that the lab's own processes can cause, for which the timeouts already allow."""
 _MAX_STRETCH = 4.0
 
 
@@ -32,8 +35,9 @@ class Observer(Protocol):
 class Settler:
     """The waits of one replay, which last at most `budget_s` together.
 
-    A transition's timeout runs from its first observation or its last progress, so one that never
-    ends delays the replay once, not after every cell. On a busy machine, certain ones get longer.
+    A transition's timeout starts when it is first observed, and again whenever it makes progress.
+    So one that never ends delays the replay once, not after every cell. On a busy machine, the
+    timeouts of the transitions that are `is_certain` get longer.
     """
 
     observer: Observer
@@ -42,12 +46,12 @@ class Settler:
     clock: Callable[[], float] = time.monotonic
     sleep: Callable[[float], None] = time.sleep
     was_active: bool = False
-    """True if anything in the lab ever depended on time."""
+    """Whether the lab ever had a transition or a cluster, so that timing may have mattered."""
     _first_observed: dict[str, tuple[int, float]] = field(default_factory=dict)
     """Each transition's greatest progress, and the time when that was first observed."""
     slowdown: Callable[[], float] = lambda: 1.0
     abandoned: str = ""
-    """The first certain transition that the replay did not see to its end."""
+    """The name of the first certain transition for which the wait ran out, or ""."""
     min_stretch: float = 1.0
 
     def stretch(self) -> float:
@@ -74,7 +78,10 @@ class Settler:
                 return
 
     def linger(self, timeout_s: float, *, at_least_until: float) -> bool:
-        """Wait up to `timeout_s` while any transition is left. Return whether it waited."""
+        """Wait up to `timeout_s` while any transition is left, even an uncertain one.
+
+        Until the time `at_least_until`, wait without one too. Return whether it has waited.
+        """
         deadline, has_waited = self.clock() + timeout_s, False
         while self.clock() < deadline and (self.clock() < at_least_until or self.pending()):
             if not self._pause(_MAX_POLL_S):

@@ -1,4 +1,8 @@
-"""The given cells that run before any of the student's. Their failure is never the student's."""
+"""Failures in the given cells that run before the student's first one.
+
+If such a cell fails, for example because it cannot build an incident, the run says nothing about
+the student's work, and gives no mark.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,7 @@ SETUP_TAG = "labkit-setup"
 
 @dataclass(frozen=True)
 class SetupFailure:
-    """A setup cell that failed. Unless it `has_raised`, one of its commands did."""
+    """A setup cell that failed. Without `has_raised`, a command in it exited with an error."""
 
     source: str
     error: str
@@ -49,10 +53,10 @@ def setup_failures(
 
 
 def setup_problem(failures: Collection[SetupFailure], intended: Collection[str] | None) -> str:
-    """Return why a run is void, or "".
+    """Return the reason why these failures leave a run without a mark, or "".
 
-    A setup may break something on purpose. `intended` are the cells that fail for the solution
-    too, or None if that has not run.
+    A setup cell may fail on purpose. `intended` are those that fail for the solution too. It is
+    None if the solution has not run, and then only an exception counts.
     """
     for failure in failures:
         if failure.has_raised if intended is None else failure.source not in intended:

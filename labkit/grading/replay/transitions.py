@@ -1,7 +1,9 @@
 """The changes that are under way in a lab, derived from its API objects.
 
-What only the student can repair is no transition: an image that cannot be pulled, a pod or task
-that fits no node, an unhealthy container, managers without a quorum.
+A *transition* is a change that will end by itself, such as a Pod that is starting, or an election
+of a leader. A replay waits for those. It does not wait for what only the student can repair: an
+image that cannot be pulled, a Pod or task that fits no node, an unhealthy container, or managers
+without a quorum.
 """
 
 from __future__ import annotations
@@ -38,8 +40,8 @@ _MOUNTED = (("configMap", "configmaps", "name"), ("secret", "secrets", "secretNa
 class Transition:
     """A change under way, worth waiting for until `timeout_s` after it was first observed.
 
-    If `is_certain` is false, the change may never come (a liveness probe that could fail, a job
-    that could end), so only checks that lose points wait for it.
+    One that `is_certain` is awaited before every cell. Any other may never happen, such as the
+    failure of a liveness probe, and is awaited only while a check loses points.
     """
 
     name: str

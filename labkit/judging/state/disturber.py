@@ -18,7 +18,7 @@ _TRIAL_S = 60
 
 
 class Disturber:
-    """A source of everyday events. Each method ignores an object that is already gone."""
+    """The changes that a check may make, such as a restart. Each ignores a missing object."""
 
     def __init__(self, docker: BoundedHttpClient, lab: Callable[[], BoundedHttpClient]) -> None:
         self._docker = docker

@@ -40,9 +40,11 @@ _RESOURCES = ("pods", "deployments.apps", "statefulsets.apps", "services", "conf
 
 
 class Item(NamedTuple):
-    """One object. `group` describes one whose name is random, and `rank` counts from its newest.
+    """One object in a lab.
 
-    `version` changes when a command changes the object. A controller creates one that `is_managed`.
+    An object with a generated name has a `group`, which describes it in a way that holds in any
+    lab, and a `rank`, its position in that group from the newest. `version` changes when a command
+    changes the object. It `is_managed` if a controller has created it.
     """
 
     kind: str

@@ -12,15 +12,18 @@ from dataclasses import dataclass
 _POLL_S = 0.3
 _RECENT_S = 10.0
 _MIN_WAIT_S = 3.0
-"""A check may wait for the effect of its own request, such as a line in a log."""
+"""The least that a wait lasts, because a check may await the effect of its own request."""
 
 
 @dataclass
 class SharedWaits:
-    """The waits of checks that watch the same lab. None lasts longer than `limit_s`.
+    """A time budget for the checks of one evaluation, which all watch the same lab.
 
-    While one wait runs out, the lab has that time for everything else too, so later waits are
-    shorter by it. A wrong answer then costs its longest wait, and not the sum of all.
+    Say that three checks each wait up to 30 s for a Pod that will never start. While the first wait
+    runs out, the lab has had those 30 s for the other two as well, so their waits are shortened by
+    that time. A wrong answer then costs its longest wait, not the sum of all.
+
+    No wait lasts longer than `limit_s`.
     """
 
     limit_s: float = math.inf
