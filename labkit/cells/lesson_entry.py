@@ -40,14 +40,15 @@ def current_directory() -> Path | None:
 
 
 class LessonEntry:
-    """The way back into the lesson of one notebook, from wherever its kernel is.
+    """The lab and the directory of a notebook's lesson, to which its kernel returns for each cell.
 
-    A lesson may change directory itself, so a cell runs where the lesson's last cell ended.
+    A learner's own cell may have changed either. The lesson may also change directory itself, so
+    its cell runs where its previous cell ended.
     """
 
     def __init__(self, notebook_directory: Path) -> None:
         self._path = notebook_directory
-        self._descriptor = os.open(notebook_directory, os.O_RDONLY)  # it follows a rename
+        self._descriptor = os.open(notebook_directory, os.O_RDONLY)  # stays valid after a rename
         weakref.finalize(self, os.close, self._descriptor)
         self._last = Path()
         """Where the lesson's last cell ended, relative to the notebook if it is below it."""
@@ -58,7 +59,7 @@ class LessonEntry:
         self._owner = ""
         """The lesson for which `lab` was chosen."""
         self.needs_copy = False
-        """Whether the lesson runs on temporary files and in a temporary lab, also for a person."""
+        """Whether to use temporary files and a temporary lab even if a person runs the cells."""
 
     def attach(self, shell: InteractiveShell) -> None:
         """Use this entry for every lesson that `shell` runs."""

@@ -1,4 +1,9 @@
-"""The pipeline that runs a cell: labkit's hooks in IPython, and the stages that they call."""
+"""The pipeline that runs a cell: labkit's hooks in IPython, and the stages that they call.
+
+Several features act around each cell: the lab must be running, an exercise records the cell, and a
+chapter judges it. Each is a `Stage`. They depend on each other's order, so only the pipeline
+registers with IPython, and it calls the stages in the order of `Slot`.
+"""
 
 from __future__ import annotations
 
@@ -150,7 +155,10 @@ class Pipeline:
             self._call(stage.start_cell, cell)
 
     def visit(self, tree: ast.Module) -> ast.Module:
-        """Reject or empty the cell if a stage has asked for that. IPython's events cannot."""
+        """Reject or empty the cell if a stage has asked for that.
+
+        This is an AST transformer, because IPython's event callbacks cannot stop a cell.
+        """
         cell = self._running[-1] if self._running else None
         if cell and cell.rejection:
             raise cell.rejection

@@ -1,7 +1,8 @@
 """The exit statuses of a cell's commands, and their advice.
 
-A magic reports a failure and returns, so a cell succeeds whatever its commands do. They report
-their status here, for the tutor.
+If `%docker run` fails, the magic prints the error and returns, so IPython counts the cell as
+successful. Each command therefore reports its exit status here, where the tutor and the recorders
+collect it.
 """
 
 from __future__ import annotations

@@ -37,7 +37,7 @@ def logical_lines(source: str) -> list[str]:
 
 
 def action_lines(patterns: Sequence[str], source: str) -> dict[int, int]:
-    """Return the position among `logical_lines` of each pattern's command, by the pattern's."""
+    """Map each pattern's index to the index in `logical_lines` of the command that it matches."""
     positions: dict[int, int] = {}
     for index, pattern in enumerate(patterns):
         for position, line in enumerate(logical_lines(source)):

@@ -57,9 +57,10 @@ def answers_directory(*, or_last_copy: bool) -> Path:
 
 
 def prepare_copy(folder: Path, *, is_new: bool) -> None:
-    """Give the home's answers to the lab's first copy and to those of earlier releases.
+    """Copy the answers in LABKIT_HOME to a course copy, if it should inherit them.
 
-    A further copy starts without any: it may be another course, or meant for another person.
+    The first copy that a lab is used with does, and so does a copy made by an earlier release. Any
+    further copy starts without answers: it may be another course, or meant for another person.
     """
     if (folder / SOURCE).is_dir():
         return

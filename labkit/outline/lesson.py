@@ -139,10 +139,10 @@ class Wait:
 
 @dataclass(frozen=True, slots=True)
 class Premise:
-    """Something that a step assumes of the lab, and that a learner's experiment can end.
+    """A condition on the lab that a step assumes, and that a learner's experiment can break.
 
     `need` completes the sentence "This step needs …". `holds` receives an `Attempt`, and must be
-    true as soon as the step above has finished: what takes time is for a `Wait`.
+    true as soon as the step above has finished; use a `Wait` for what takes time.
     """
 
     need: str

@@ -98,7 +98,7 @@ class Navigation:
 
     @property
     def _way_on(self) -> Route | None:
-        """The route that follows a selection of parts: the first one of whole chapters."""
+        """The route to suggest after a workshop-like one: the first route of whole chapters."""
         whole = [route for route in self.course.routes.values() if not route.is_excerpt]
         return whole[0] if self.route.is_excerpt and whole else None
 
@@ -114,7 +114,10 @@ class Navigation:
         return tuple(p for p in lesson.parts if p.number in listed) or lesson.required_parts
 
     def has_signpost(self, lesson: Lesson, part: Part) -> bool:
-        """Return whether a cell at the end of a part leads on, because the route leaves there."""
+        """Return whether the route leaves the chapter's order after this part.
+
+        A *signpost* then follows the part: a generated cell that links to the route's next part.
+        """
         if part == lesson.parts[-1] and not self.route.is_excerpt:  # the chapter's ending leads on
             return False
         taken = [other.number for other in self.required_parts(lesson)]
@@ -156,7 +159,7 @@ class Navigation:
         return {**document, "cells": cells}
 
     def _add_signposts(self, chapter: Chapter, cells: list[Any]) -> None:
-        """Lead past the skipped parts. They stay, because they may hold the learner's work."""
+        """Insert the signposts. Skipped parts stay, because they may hold the learner's work."""
         lesson = lesson_of(chapter)
         taken = self.required_parts(lesson)
         for part, following in zip_longest(lesson.parts, lesson.parts[1:]):
@@ -220,7 +223,10 @@ class Navigation:
         return [*lines, *(f"- **{title}:** {step}" for title, step in steps.items())]
 
     def _continuation(self, route: Route, number: str) -> str:
-        """Return the sentence that leads on. A chapter off the route leads back to it."""
+        """Return the sentence that links to what follows a chapter.
+
+        After a chapter that is not on the route, that is the next one that is.
+        """
         order = route.chapters if number in route.chapters else tuple(self.chapters)
         for later in order[order.index(number) + 1 :]:
             if later in route.chapters and later in self.chapters:

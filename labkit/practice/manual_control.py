@@ -69,7 +69,7 @@ TABLE = Tree(
 )
 OFF = "The ReplicaSet controller and the scheduler are off. Their work is now yours."
 _DAY = (1, None, 2, None, 0)
-"""The replicas to ask for, relative to the number at the start. None deletes a Pod."""
+"""The events of `churn`: a number of replicas relative to the original, or None to delete a Pod."""
 _CHECK_S = 0.2
 _CATCH_UP_S = 2.0
 _PATIENCE_S = 300.0
@@ -123,7 +123,10 @@ def bind(call: Call) -> None:
 
 
 def churn(call: Call) -> None:
-    """Run `control churn`: a busy day for the learner, and the same for the controllers."""
+    """Run `control churn`: scale a ReplicaSet and delete Pods while the learner keeps up.
+
+    If the learner then switches the controllers on, they get the same events for comparison.
+    """
     with contextlib.closing(_manual_client(call)) as api:
         moves = _moves(call, api)
         replica_set = moves.replica_set("".join(call.args))
@@ -138,7 +141,10 @@ def churn(call: Call) -> None:
 
 
 def _busy_day(call: Call, api: KubeApi, key: str, original: int) -> None:
-    """Disturb a ReplicaSet, and print the result. The day ends early if its player changes."""
+    """Apply the events of `_DAY` to a ReplicaSet, and print the result.
+
+    It ends early if the controllers are switched on or off.
+    """
     was_manual = is_manual(api)
     for change in _DAY:
         due_at, moves = time.monotonic() + DAY_S / len(_DAY), _moves(call, api)

@@ -244,10 +244,11 @@ def record_mark(
 def record_checks(
     directory: Path, exercise: str, scores: Mapping[str, float | None], points: Mapping[str, float]
 ) -> None:
-    """Record the sum of each check's latest score, so that the stages add up.
+    """Store the scores of the checks that have just run, and the exercise's total.
 
-    `scores` has the checks that have just run, and `points` what every check is worth, by name.
-    A score of None leaves its check out of the maximum, so that the learner can finish without it.
+    The total uses each check's latest score, so stages that are checked one by one add up. `points`
+    has what every check is worth, by name. A score of None marks a check that this machine cannot
+    run. It is left out of the maximum, so that the learner can finish without it.
     """
     if copy := _copy_with(directory, exercise):
         with answers_of_copy(copy), suppress(LabkitError):
@@ -301,7 +302,10 @@ def stored_predictions() -> dict[str, object]:
 
 
 def settle_prediction(key: str) -> None:
-    """Record the prediction that stood when the result was first shown."""
+    """Record the current prediction as the one that counts, when its result is first shown.
+
+    The learner can still change their choice afterwards, but that does not affect the review.
+    """
     if (choice := expected_for(key)) and _COUNTED + key not in read_answers(answers_file()):
         record(_COUNTED + key, choice)
 

@@ -424,7 +424,7 @@ def _contents(course: Course) -> set[str]:
 
 
 def _report_changes(call: Call, changes: list[Change]) -> int:
-    """Print each file once, although it has hidden originals. Return their number."""
+    """Print the changed files, and return their number. A hidden original counts as its file."""
     listed = {change.listed_as: change for change in changes}
     width = max(map(len, listed), default=0)
     for name, change in sorted(listed.items()):

@@ -37,7 +37,7 @@ def record_ids(course: Course) -> None:
 
 
 def record_own_exercise(course: Course, name: str) -> None:
-    """Let a published chapter bring the instructor's copy of its exercise instead of labkit's."""
+    """Record that a published chapter now comes with the instructor's exercise, not labkit's."""
     record = read_released(course.root)
     if record.get(name[:2], {}).pop(NO_OWN_EXERCISE, None) is not None:
         _write(course, record)

@@ -43,7 +43,7 @@ def record_command(command: str, status: int, output: str) -> None:
 
 @contextmanager
 def recording() -> Iterator[list[RecordedCommand]]:
-    """Collect the commands of a block in a list of their own, which the check does not get."""
+    """Collect the block's commands in a separate list, not in the running check's evidence."""
     commands: list[RecordedCommand] = []
     token = _RECORD.set(commands)
     try:

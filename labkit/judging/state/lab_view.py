@@ -277,5 +277,5 @@ class LabView(EngineView):
 
 
 def obstacle_of(world: object) -> Obstacle | None:
-    """Return what the machine lacks for the work that a check's world shows."""
+    """Return what this machine lacks, if that may explain why a check on `world` is unmet."""
     return world._obstacle() if isinstance(world, LabView) else None

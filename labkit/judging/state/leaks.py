@@ -1,6 +1,6 @@
 """The places where a secret can be read in clear, for requirements with "nowhere".
 
-Ask with the value that the application uses now: the learner may have chosen a new one.
+Pass the value that the application uses now, because the learner may have replaced the original.
 """
 
 from __future__ import annotations

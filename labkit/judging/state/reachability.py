@@ -1,7 +1,8 @@
 """The peers that NetworkPolicies allow beyond the intended ones, for requirements with "only".
 
-A connection tests one side. These functions read every policy that selects a pod, and try each rule
-on the pods that exist and on those that anyone could create. They change nothing in the cluster.
+A test connection shows that `web` can reach `db`, but not that nothing else can. So these functions
+read every policy that selects a pod, and try each rule on the pods that exist and on those that
+could be created. They change nothing in the cluster.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
-"""Removal of a drill: what it recorded, and what the learner put in its place as their repair.
+"""Removal of a drill: its recorded objects, and those with which the learner has replaced them.
 
-A repair replaces objects, or adds to the drill's namespace, from a terminal that records nothing.
-So before it starts, a drill reserves its names, which have a random part and must be unused. An
-object under exactly such a name is an answer to the drill; any other object is left alone.
+A learner may repair a drill by removing its container and running a new one of the same name, from
+a terminal that records nothing. So before it starts, a drill reserves its names, which have a
+random part and must be unused. An object with exactly such a name is taken for part of the repair,
+and is removed. Any other object is left alone.
 """
 
 from __future__ import annotations

@@ -136,7 +136,7 @@ class Drill:
 
     @property
     def injected(self) -> list[Fault | Variant]:
-        """The faults with a cause to find, which a build-it task has not."""
+        """The faults without any build-it task, which breaks nothing."""
         return [fault for fault in self.faults if not isinstance(fault, BuildTask)]
 
     @property
@@ -156,13 +156,13 @@ class Drill:
 
     @property
     def is_in_state(self) -> bool:
-        """Whether the faults are only in the running state."""
+        """Whether a fault is only in the running objects, and in none of the learner's files."""
         in_state = (isinstance(fault, Fault) and fault.in_state for fault in self.faults)
         return not self.shows_all_files and any(in_state)
 
     @property
     def is_by_hand(self) -> bool:
-        """Whether the learner lacks deploy.sh, which would give away or undo the faults."""
+        """Whether deploy.sh is withheld, because it would reveal the faults or undo them."""
         return self.is_in_state and DEPLOY_SCRIPT in self.scenario.files
 
     @property
@@ -287,9 +287,9 @@ class Drill:
     def judge_all(
         self, world: World, *, wait_s: float = 0.0, optional: Collection[Goal] = ()
     ) -> Judgement:
-        """Judge every goal. Then cause each disturbance, and judge those that were met again.
+        """Judge every goal. Then cause each disturbance, and judge the goals that were met again.
 
-        A disturbance is skipped unless a fault is repaired and only `optional` goals are unmet.
+        A disturbance happens only if a fault is repaired, and every unmet goal is `optional`.
         """
         goals, broken = self.requirements, {fault.breaks for fault in self.faults}
         results = self.evaluate(world, goals, wait_s).results

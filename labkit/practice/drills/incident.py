@@ -248,5 +248,8 @@ def debrief(name: str, drill: Drill) -> str:
 
 
 def _can_be_practised(drill: Drill) -> bool:
-    """Return whether `--like` has the incident. It would show an instructor's solutions."""
+    """Return whether `drill start --like` offers the incident.
+
+    It does not offer an instructor's own, because a drill can show its solution.
+    """
     return drill.incident is not None and drill.incident.file is None

@@ -209,9 +209,10 @@ def _exercise_name() -> str:
 
 @contextmanager
 def _files_set_aside(directory: Path) -> Iterator[None]:
-    """Hide the student's version of a directory while the fault is deployed from the original.
+    """Move the student's version of a directory away while the fault is deployed from the original.
 
-    It exists after Start again, on another computer, and in the grader. Raises SystemFailure.
+    The student has such a version after Start again, on another computer, and in the grader. Raises
+    SystemFailure.
     """
     aside = directory.with_name(f".{directory.name}.yours")
     try:

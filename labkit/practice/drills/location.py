@@ -1,7 +1,8 @@
-"""The lab that a drill or an exam is in.
+"""The lab in which a drill or a practice exam runs.
 
-It starts in the selected lab, because a command cannot move the script that runs it. Notebooks and
-labkit's interactive shells select `practice` first. Later commands follow the stored state.
+It starts in the selected lab, because a command cannot change the environment of the shell or
+script that runs it. Notebooks and labkit's interactive shells select the lab `practice` first. The
+lab's name is stored with the drill, and later commands use that lab.
 """
 
 from __future__ import annotations

@@ -114,11 +114,12 @@ class Disturbance:
 
 @dataclass(frozen=True)
 class Relapse:
-    """How to put back a fault that a stop of the lab heals.
+    """The way to inject a fault again after a stop of the lab has removed it. See `relapse`.
 
-    `carrier` prints the IDs of the container or the Pods that have the fault, and is empty if
-    something else has it. `script` runs while the `files` have their broken content. A fault that
-    `is_resumed` heals only in the learner's own lab, which starts as Docker does.
+    The script `carrier` prints the IDs of the container or the Pods that have the fault; it is ""
+    if neither has it. `script` injects it, and runs while the `files` have their broken content. A
+    fault that `is_resumed` survives in a lesson's lab, which resumes its containers as they were.
+    It is lost only in the learner's own lab, which starts as Docker does.
     """
 
     carrier: str
@@ -133,22 +134,36 @@ class Relapse:
 
 @dataclass(frozen=True)
 class Fault:
-    """One way to break a drill's scenario. The order of its fields was released.
+    """One way to break a drill's scenario. Released code depends on the order of its fields.
 
-    `edit` holds pairs of texts: one that occurs once in the scenario's files, and its replacement.
-    `extra` is appended to the main file first, and the script `after` runs once it is deployed.
-    The output of `diagnose` matches the regular expression `shows`. Without a `repair` script, the
-    repair is to deploy again with the edit `healthy`, usually none, in place of `edit`. A fault
-    that is `alone` needs the rest of the application intact. `domain` is its part of the exam.
-    `keeps` are further requirements, which deleting the faulty object would violate. `cancels`
-    names the faults whose symptom this one would remove. `needs_memory_limit` adds "memory"
-    to its `needs`. A fault without `has_history` leaves no room for the scenario's `history`.
+    For example, `edit=("PORT=<api_port>\\n", "")` deletes a variable, so that the API listens on
+    its default port. The fault `breaks` the goal that visitors get the page. Its `diagnose` is
+    `docker exec <api> netstat -ltn`, and that `shows` `:8000`.
 
-    `report` is what a user says about it, in place of the requirement's symptom. It must stay true
-    if another fault masks this one. With `spares_web`, the web tier keeps answering, if only with
-    an error, and with `spares_proxy` the proxy does. With `spares_api`, visitors get a page, but a
-    wrong one. A fault `in_state` is in no file that the learner gets: its `edit` is deployed and
-    then taken out of the files. A `disturbance` follows the scenario's.
+    Injection and repair:
+
+    - `edit` has pairs of texts: one that occurs once in the scenario's files, and its replacement.
+      `extra` is appended to the main file first. The script `after` runs after the deployment.
+    - With `in_state`, the `edit` is deployed and then taken out of the learner's files.
+    - `repair` is a script. Without one, the repair is to deploy again with the edit `healthy`,
+      usually none, in place of `edit`.
+    - The output of the script `diagnose` matches the regular expression `shows`.
+    - `keeps` are further goals, which deleting the faulty object would violate. `disturbance` is
+      caused after the scenario's own.
+
+    What the learner sees:
+
+    - `report` is a user's complaint, shown in place of the goal's symptom. It must stay true if
+      another fault masks this one.
+    - With `spares_web`, the web tier still answers, if only with an error, and with `spares_proxy`
+      the proxy does. With `spares_api`, visitors get a page, but a wrong one.
+
+    Where it can be used:
+
+    - A fault that is `alone` needs the rest of the application intact. `cancels` names the faults
+      whose symptom this one would remove.
+    - Without `has_history`, the scenario's `history` script is not run.
+    - `domain` is its part of the exam. `needs_memory_limit` adds "memory" to its `needs`.
     """
 
     name: str

@@ -1,8 +1,12 @@
 """The record with which a drill's faults are put back after a stop of the lab.
 
-Most faults are stored, and outlast a stop. A few live in a process, which the stop replaces just as
-a repair would. The record identifies that process's container or Pods, its *carrier*, in a way that
-only the learner's commands change. If the carrier is the same after a stop, it was not repaired.
+Most faults are in files or settings, and outlast a stop. A few are in a running process, such as a
+server that was sent SIGSTOP. A stop of the lab restarts that process just as the repair would, so
+the drill would seem solved.
+
+So the record identifies the container or the Pods that have the fault, its *carrier*, in a way that
+the learner's commands change and a stop does not. If the carrier is the same after a stop, the
+learner has not repaired the fault, and it is injected again.
 """
 
 from __future__ import annotations
@@ -55,14 +59,20 @@ class RelapseRecord:
             self._write("", {fault.name: _ANY for fault in self.faults})
 
     def has_lost_parts(self) -> bool:
-        """Return whether `after_stop` is due. It is until `take_healed`."""
+        """Return whether the lab has stopped, so that the scene's `after_stop` script must run.
+
+        `take_healed` resets this.
+        """
         records = read_records(self._paths, self._drill.values["app"])
         if not (self.after_stop and records):
             return False
         return bool(records[0].get("complete_in") != self._boot()["boot"])
 
     def take_healed(self) -> list[Fault | Variant]:
-        """Return the faults that a stop has healed. They stay due until the next `watch`."""
+        """Return the faults that a stop has removed, and that must be injected again.
+
+        Every call returns them until `watch` records that they are back.
+        """
         records = read_records(self._paths, self._drill.values["app"])
         is_due = records and is_interrupted(records[0], self._boot()["boot"])
         if not (is_due or self.has_lost_parts()):

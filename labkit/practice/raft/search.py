@@ -41,7 +41,8 @@ class _Run(NamedTuple):
 def examine(call: Call, stage: Stage, edition: int = EDITION) -> History:
     """Return a short history that breaks a property, or else a typical one of this stage.
 
-    A broken rule is the result only if no short run shows the harm that it does.
+    A run that only breaks a rule of figure 2 teaches less than one that shows the harm, such as two
+    leaders in a term. So it is returned only if there is no short run of the second kind.
     """
     broken_rule = None
     for scenario in scenarios_of(stage, edition):

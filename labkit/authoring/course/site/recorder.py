@@ -158,7 +158,7 @@ class _Recorder:
         for _ in range(_MAX_SETTLE_ROUNDS):
             if snapshot is None or not snapshot["is_live"]:
                 break
-            if widget == self._docked and snapshot["replies"]:  # its news are messages, not traits
+            if widget == self._docked and snapshot["replies"]:  # it reports changes as messages
                 self._send(widget, {"type": "beat", "view": "recorder"})
             self._wait(_SETTLE_S)
             previous, snapshot = snapshot, self._snapshot(widget) or snapshot

@@ -22,9 +22,9 @@ _FORMAT = "2"
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """A view after a cell, and the messages that it has sent since its previous moment.
+    """A snapshot of a view after a cell, with the messages that it sent since the previous one.
 
-    Each message follows the seconds at which it arrived.
+    Each message is paired with its time of arrival, in seconds.
     """
 
     cell: str

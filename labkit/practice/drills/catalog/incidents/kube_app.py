@@ -391,7 +391,7 @@ NEW_PODS = Disturbance("All of this holds after the Pods are replaced", _replace
 
 
 def once_serving(goal: Goal) -> Goal:
-    """Return a requirement that is judged only while the shop works, as it could name the fault."""
+    """Return a goal that is judged only once the shop works, lest its verdict name the fault."""
 
     def judge(app: App) -> Iterator[Verdict]:
         works = ROLLED_OUT.verdict(app).passed and _visit(app).passed

@@ -47,7 +47,7 @@ _SHOW_FDB = "bridge fdb show dev tunnel0"
 
 
 def _draw(random: Random, values: Mapping[str, str]) -> dict[str, object]:
-    """The fault is on the node `near`, which is either of the two."""
+    """Draw the nodes' addresses and the tunnel's settings. The fault is on the node `near`."""
     nodes = {side: f"{values['app']}-{side}" for side in _NODES.values()}
     left_ip, right_ip, wrong_ip = (f"203.0.113.{n}" for n in random.sample(range(2, 255), 3))
     addresses = {"left": left_ip, "right": right_ip}
