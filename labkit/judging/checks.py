@@ -46,6 +46,7 @@ __all__ = [
     "Verdict",
     "check",
     "check_of",
+    "describe_exception",
     "evaluate",
     "eventually",
     "expect",
@@ -452,7 +453,7 @@ def _evaluate_once(one: Check, world: object) -> CheckResult:
         return CheckResult(one, "broken", 0.0, tuple(verdicts), problem)
     except Exception as error:  # noqa: BLE001 - a check is foreign code; its fault is reported, not hidden
         if not unanswered:
-            return CheckResult(one, "broken", 0.0, tuple(verdicts), _describe_error(error))
+            return CheckResult(one, "broken", 0.0, tuple(verdicts), describe_exception(error))
         return _ended_early(one, verdicts, _failure_of(unanswered[0]))
     finally:
         UNANSWERED.reset(token)
@@ -530,7 +531,8 @@ def _scored(one: Check, verdicts: tuple[Verdict, ...]) -> CheckResult:
     return CheckResult(one, state, round(one.points * share, 6), verdicts)
 
 
-def _describe_error(error: Exception) -> str:
+def describe_exception(error: Exception) -> str:
+    """Return an exception's type and message, and its line in an author's checks file."""
     frames = traceback.extract_tb(error.__traceback__)
     check_frame = next((f for f in reversed(frames) if f.filename.endswith("checks.py")), None)
     location = (

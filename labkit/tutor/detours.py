@@ -25,7 +25,7 @@ from enum import Enum
 
 from labkit.base.listing import join_names
 from labkit.judging.card import Card, Remark
-from labkit.judging.checks import Missing
+from labkit.judging.checks import Missing, describe_exception
 from labkit.outline.lesson import Premise, Step
 from labkit.recording.terminal_record import TerminalRecord
 from labkit.tutor.attempt import Attempt
@@ -53,6 +53,8 @@ class Detours:
     def __init__(self, state: ChapterState, terminal: TerminalRecord) -> None:
         self._state = state
         self._terminal = terminal
+        self._premise_errors: dict[str, list[tuple[Premise, Exception]]] = {}
+        """The premises that raised when they were last evaluated, by their step's ID."""
 
     # -- the record ------------------------------------------------------------------------------
 
@@ -142,7 +144,12 @@ class Detours:
     # -- what a step needs -------------------------------------------------------------------------
 
     def unmet_premise(self, step: Step) -> Premise | None:
-        """Return the first of a step's premises that does not hold now."""
+        """Return the first of a step's premises that does not hold now.
+
+        One that raises anything but `Missing` holds no step back: the lab may not have answered, or
+        the premise may have a bug. `take_premise_errors` reports it.
+        """
+        errors = self._premise_errors[step.id] = []
         if step.gap is not None and step.id in self._state.journal.attempted:
             return None  # an earlier answer has changed the lab on purpose
         for premise in step.premises:
@@ -151,9 +158,18 @@ class Detours:
                     return premise
             except Missing:
                 return premise
-            except Exception:  # noqa: BLE001, S112 - what we cannot read holds no step back
-                continue
+            except Exception as error:  # noqa: BLE001 - an author's code; the error is reported
+                errors.append((premise, error))
         return None
+
+    def take_premise_errors(self, step: Step) -> list[Card]:
+        """Return a card for each of a step's premises that has raised, and forget those errors."""
+        cards = []
+        for premise, error in self._premise_errors.pop(step.id, ()):
+            result = f"This step needs {premise.need}. It runs, but labkit could not check that."
+            reason = Remark("The error:", describe_exception(error), is_folded=True)
+            cards.append(Card("not checked", result, remarks=[reason]))
+        return cards
 
     def unmet_need(self, step: Step) -> str:
         """Return a sentence on what a step certainly lacks, or ""."""

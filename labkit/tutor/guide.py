@@ -268,6 +268,8 @@ class Guide(Stage):
             if card := self._holding_card(run, step):
                 run.instead, run.is_held = lambda: show(card, {"labkit": {"held": True}}), True
                 return
+            for card in self.verdicts.detours.take_premise_errors(step):
+                show(card, {"labkit": {"premise_error": card.text}})  # for `course check --run`
             run.is_repeat = step.id in self.state.journal.done
             self.verdicts.detours.note_run(step)
             self.verdicts.evidence.pop(step.id, None)

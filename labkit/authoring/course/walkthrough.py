@@ -105,6 +105,7 @@ class Walkthrough:
         typed = attempt.typed
         self.answers += 1
         shown = self.run(_fill(step, typed), step.id, f"mistake {typed[:60]!r} in {step.id}")
+        self._expect_working_premises(step, shown)
         unmet = re.search(rf"(?m)^  ✗ (.*){NOT_MET}$", shown.text.rpartition(NOT_YET)[2])
         if NOT_YET not in shown.text or CORRECT in shown.text:
             self.complain(f"the wrong answer {typed!r} is not refused", shown, step)
@@ -120,6 +121,7 @@ class Walkthrough:
                 self.complain("skipped, but not with one sentence", shown, step)
             self.skipped += 1
             return SKIPPED
+        self._expect_working_premises(step, shown)
         result = RESULT.search(shown.text)
         if step.gap is not None and CORRECT not in shown.text:
             self.complain(f"the right answer {typed!r} is refused", shown, step)
@@ -130,6 +132,11 @@ class Walkthrough:
         elif step.explanation not in shown.text:
             self.complain("the explanation is missing", shown, step)
         return None
+
+    def _expect_working_premises(self, step: Step, shown: Shown) -> None:
+        for output in shown.outputs:
+            if error := output.get("metadata", {}).get("labkit", {}).get("premise_error"):
+                self.complain("a premise raises an exception", Shown(error), step)
 
     def run(self, source: str, cell_id: str, _action: str) -> Shown:
         """Run a cell. The last argument says why, for a subclass that keeps a log."""

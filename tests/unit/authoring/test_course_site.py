@@ -6,6 +6,7 @@ import re
 import socket
 from html.parser import HTMLParser
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -15,9 +16,10 @@ from labkit.authoring.course.site.chapter import ChapterText
 from labkit.authoring.course.site.outputs import output_html
 from labkit.authoring.course.site.pages import Pages
 from labkit.authoring.course.site.privacy import MachineMask
+from labkit.authoring.course.site.recorder import _Recorder
 from labkit.authoring.course.site.route import cells_of_parts
 from labkit.authoring.course.site.run import Moment, Run, keep_run, kept_run
-from labkit.base.errors import Conflict, LabkitError
+from labkit.base.errors import CommandError, Conflict, LabkitError
 from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.course_directory import builtin_course
 from labkit.coursefiles.markup import source_of
@@ -209,6 +211,23 @@ def test_a_run_is_kept_until_the_code_changes(own_course, tmp_path):
     assert kept_run(CHAPTER, tmp_path) == run
     CHAPTER.write_text(CHAPTER.read_text().replace("A=last", "A=other"))
     assert kept_run(CHAPTER, tmp_path) is None
+
+
+def record_step(*outputs):
+    """Return what the site keeps of a cell with these outputs."""
+    recorder = _Recorder(SimpleNamespace(client=None))
+    recorder._execute = lambda cell_id, source: list(outputs)
+    recorder.record_cell({"id": "step", "source": "%docker logs job"})
+    return recorder.run.outputs["step"]
+
+
+def test_a_step_fails_by_the_tutors_verdict_and_not_by_the_words_that_it_prints():
+    log = {"text": "the backup was not run: it did not go as planned\n"}
+    met = {"data": {"text/plain": "Correct."}, "metadata": {"labkit": {"verdict": "met"}}}
+    assert record_step(log, met) == [log, met]
+    broken = {"data": {"text/plain": "Hm."}, "metadata": {"labkit": {"verdict": "not judged"}}}
+    with pytest.raises(CommandError, match="this cell failed"):
+        record_step(broken)
 
 
 def test_what_a_container_printed_or_served_stays_text():

@@ -298,3 +298,18 @@ def test_a_run_passes_the_template_and_finds_a_check_that_accepts_a_wrong_answer
     assert "✔ chapter 30-first: 2 answers" in output
     assert "✘ chapter 31-walrus" in output
     assert "is not refused" in output
+
+
+@pytest.mark.long
+@pytest.mark.namespaces
+def test_a_run_names_the_line_of_a_premise_that_raises(capsys):
+    change("course.toml", "2020-01-06", "2020-01-06\nexercises = []")
+    change(CHECKS, "import Chapter,", "import Chapter, Premise,")
+    premises = 'premises=[Premise("a container", lambda world: world.contaners())]'
+    change(CHECKS, 'step("twice"', f'step("twice", {premises}')
+    change(CHECKS, 'step("Task 30.1"', f'step("Task 30.1", {premises}')
+    assert course("check --run 30") == 1
+    output = capsys.readouterr().out
+    assert output.count("PROBLEM") == output.count("a premise raises an exception") == 2
+    assert "has no attribute 'contaners' (30-first.checks.py, line 4)" in output
+    assert "Traceback" not in output

@@ -126,9 +126,24 @@ def test_another_change_matters_only_if_it_ends_a_premise(holds):
     assert chapter.detours.repair(step) is Repair.START_AGAIN
 
 
-def test_a_premise_that_cannot_be_read_holds_no_step_back():
+def test_a_premise_that_raises_holds_no_step_back_and_is_reported_once():
     step = replace(CRASH, premises=(Premise("a leader", lambda world: 1 / 0),))
-    assert Chapter(step).card(step) == ""
+    chapter = Chapter(step)
+    chapter.click("labkit chaos kill a")
+    assert chapter.card(step) == ""
+    [card] = chapter.detours.take_premise_errors(step)
+    assert card.text.splitlines() == [
+        "→ This step needs a leader. It runs, but labkit could not check that.",
+        "The error:",
+        "    ZeroDivisionError: division by zero",
+    ]
+    assert chapter.detours.take_premise_errors(step) == []
+
+
+def test_a_premise_that_raises_does_not_hide_a_later_one_that_is_unmet():
+    premises = Premise("a leader", lambda world: 1 / 0), Premise("a link", lambda world: False)
+    step = replace(CRASH, premises=premises)
+    assert "This step needs a link." in Chapter(step).card(step)
 
 
 def test_only_a_skipped_cell_that_changes_the_lab_is_pointed_out_and_only_once():
