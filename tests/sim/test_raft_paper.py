@@ -109,8 +109,8 @@ def test_3_4_the_vote_is_on_disk_before_the_answer_leaves() -> None:
     effects = hand.take()
     assert effects.hard_state == (1, 2)
     assert effects.must_sync
-    repeated = Hand(term=1, vote=2)
-    assert not repeated.asked(1, 3, 0, 0).granted, "remembered through a restart"
+    restarted = Hand(term=1, vote=2)
+    assert not restarted.asked(1, 3, 0, 0).granted, "remembered through a restart"
 
 
 def test_3_4_a_candidate_follows_a_leader_of_its_term() -> None:

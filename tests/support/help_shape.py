@@ -20,8 +20,8 @@ def without_prose(text: str) -> str:
         return text
     usage, _, _ = help_shape(text)
     heads = [match.group() for match in _FLAG.finditer(text)]
-    args = [f"  {match.group(1)}" for match in _COMMAND.finditer(text)]
+    commands = [f"  {match.group(1)}" for match in _COMMAND.finditer(text)]
     parts = [*usage]
-    parts += ["Commands:", *(f"{arg}  …" for arg in args)] if args else []
+    parts += ["Commands:", *(f"{command}  …" for command in commands)] if commands else []
     parts += ["Options:", *(f"{head}  …" for head in heads)] if heads else []
     return "\n".join(parts) + "\n"

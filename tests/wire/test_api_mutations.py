@@ -162,12 +162,12 @@ def _line(rng: random.Random) -> tuple[str, str, bytes | None]:
             query = {}
     if rng.random() < 0.05:
         path = path.replace("keep", quote(str(rng.choice(ODD))[:3000], safe="", errors="replace"))
-    args = [f"{quote(str(k), errors='replace')}={quote(str(v)[:9000], errors='replace')}" for k, v in query.items()]  # fmt: skip  # noqa: E501
+    pairs = [f"{quote(str(k), errors='replace')}={quote(str(v)[:9000], errors='replace')}" for k, v in query.items()]  # fmt: skip  # noqa: E501
     data = None if body is None else json.dumps(body).encode()
     if data and rng.random() < 0.05:
         cut = rng.randrange(len(data))
         data = data[:cut] + rng.choice((b"", b"\xff\xfe", b"]", b'"', b"NaN")) + data[cut + 2 :]
-    return method, path + ("?" + "&".join(args) if args else ""), data
+    return method, path + ("?" + "&".join(pairs) if pairs else ""), data
 
 
 def ask(lab: Lab, method: str, path: str, data: bytes | None) -> tuple[int, str]:

@@ -105,14 +105,14 @@ def project_objects(lab: Lab, project: str) -> dict[str, Any]:
     """Containers, networks and volumes of a project by name, in comparable words."""
     label = f"label=com.docker.compose.project={project}"
     objects: dict[str, Any] = {}
-    for kind, listing, args in (
+    for kind, listing, describe in (
         ("container", ["ps", "-aq"], container_words),
         ("network", ["network", "ls", "-q"], network_words),
         ("volume", ["volume", "ls", "-q"], volume_words),
     ):
         names = lab.ok(*listing, "--filter", label).split()
         for item in json.loads(lab.ok(kind, "inspect", *names)) if names else []:
-            objects[f"{kind} {item['Name'].lstrip('/')}"] = args(item)
+            objects[f"{kind} {item['Name'].lstrip('/')}"] = describe(item)
     return objects
 
 

@@ -30,8 +30,8 @@ def client(lab: Lab) -> Iterator[Any]:
 
 
 def create(client: Any, name: str, **more: Any) -> Any:
-    expected = {"command": ["sleep", "1d"], "stop_grace_period": 10**8, **more}
-    return client.services.create("busybox", name=name, **expected)
+    options = {"command": ["sleep", "1d"], "stop_grace_period": 10**8, **more}
+    return client.services.create("busybox", name=name, **options)
 
 
 def change(obj: Any, act: Callable[[], Any]) -> None:

@@ -238,8 +238,8 @@ def test_volume_mounts_emit_events(volumes: Lab) -> None:
     volumes.ok("start", "-a", identifier)
     volumes.ok("rm", identifier)
     volumes.ok("volume", "rm", "told")
-    expected = quote(json.dumps({"volume": ["told"]}))
-    _, text = volumes.request("GET", f"/events?since=1&until={time.time():.9f}&filters={expected}")
+    filters = quote(json.dumps({"volume": ["told"]}))
+    _, text = volumes.request("GET", f"/events?since=1&until={time.time():.9f}&filters={filters}")
     events = [json.loads(line) for line in text.splitlines()]
     assert [event["Action"] for event in events] == ["create", "mount", "unmount", "destroy"]
     assert events[1]["Actor"]["Attributes"] == {

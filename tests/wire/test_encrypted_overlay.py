@@ -14,8 +14,8 @@ from tests.wire.test_swarm_nodes import Cluster
 @pytest.mark.skipif(not os.path.exists("/dev/net/tun"), reason="no /dev/net/tun here")
 def test_encrypted_traffic_flows_while_the_daemon_is_down() -> None:
     with private_lab() as lab:
-        expected = {"managers": 1, "workers": 1, "clock": "fast"}
-        status, answer = lab.request("POST", "/v1/swarm", expected, lab=True)
+        spec = {"managers": 1, "workers": 1, "clock": "fast"}
+        status, answer = lab.request("POST", "/v1/swarm", spec, lab=True)
         assert status == 200, answer
         cluster = Cluster(lab)
         cluster.at("manager-1", "network", "create", "-d", "overlay", "--attachable",

@@ -57,12 +57,10 @@ def a_controller_of_ones_own_keeps_pods_there(lab, kubectl):
     """The function is a learner's; what calls it is what calls labkit's own controllers."""
 
     def reconcile(view, key, now):
-        expected = view.value(key)
+        pod_set = view.value(key)
         existing = {pod.key for pod in view.every("pods", "pods/default/own-")}
-        names = [
-            f"own-{number}" for number in range(expected["spec"]["replicas"] if expected else 0)
-        ]
-        spec = expected["spec"]["template"]["spec"] if expected else None
+        names = [f"own-{number}" for number in range(pod_set["spec"]["replicas"] if pod_set else 0)]
+        spec = pod_set["spec"]["template"]["spec"] if pod_set else None
         missing = [name for name in names if f"pods/default/{name}" not in existing]
         ended = sorted(existing - {f"pods/default/{name}" for name in names})
         return [

@@ -289,8 +289,8 @@ def test_a_pod_that_outgrows_its_volume_is_evicted(kubectl):
     script = "dd if=/dev/zero of=/v/x bs=1M count=3; exec sleep 1d"
     kubectl("apply", "-f", "-", stdin=pod("filler", script, mount, volumes=volumes))
     message = ("get", "pod", "filler", "-o", "jsonpath={.status.message}")
-    args = 'Usage of EmptyDir volume "v" exceeds the limit "1Mi". '
-    assert until(lambda: kubectl(*message), 60) == args
+    expected_message = 'Usage of EmptyDir volume "v" exceeds the limit "1Mi". '
+    assert until(lambda: kubectl(*message), 60) == expected_message
     kubectl("delete", "pod", "filler", "--now")
 
 

@@ -373,12 +373,12 @@ def test_completion_offers_commands_kinds_and_object_names(
 def test_a_custom_resource_is_validated_applied_listed_and_deleted(kubectl):
     kubectl("apply", "-f", "-", stdin=BOOKS)
     kubectl("wait", "--for", "condition=established", "crd/books.lab.test")
-    for wrong, args in (
+    for wrong, message in (
         ("many", 'spec.pages in body must be of type integer: "string"'),
         ("0", "spec.pages in body should be greater than or equal to 1"),
     ):
         manifest = "---\n" + BOOK.replace("635", wrong)
-        assert args in kubectl("apply", "-f", "-", stdin=manifest, rc=1)
+        assert message in kubectl("apply", "-f", "-", stdin=manifest, rc=1)
     for verb in ("created", "unchanged"):
         assert kubectl("apply", "-f", "-", stdin="---\n" + BOOK) == f"book.lab.test/moby {verb}\n"
     assert kubectl("get", "bk") == "NAME   PAGES\nmoby   635\n"

@@ -32,11 +32,11 @@ def pull(lab: Lab, image: str) -> None:
 @pytest.mark.parametrize("image", FACTS)
 def test_a_stand_in_matches_the_facts_of_the_official_image(facts_lab: Lab, image: str) -> None:
     pull(facts_lab, image)
-    expected = FACTS[image]
-    lacks = [*(expected.lacks or {}), *expected.without.split()]
+    facts = FACTS[image]
+    lacks = [*(facts.lacks or {}), *facts.without.split()]
     labels = json.loads(facts_lab.ok("inspect", "-f", "{{json .Config.Labels}}", image))
     # What neither this machine nor its apt has; the pull has named it.
-    here = set(expected.programs.split()) - set(labels.get(f"{STAND_IN_LABEL}.lacks", "").split())
+    here = set(facts.programs.split()) - set(labels.get(f"{STAND_IN_LABEL}.lacks", "").split())
     # Prints a line for each thing that is not as the table says.
     script = "\n".join(
         [
@@ -44,13 +44,13 @@ def test_a_stand_in_matches_the_facts_of_the_official_image(facts_lab: Lab, imag
             *(f"command -v {name} >/dev/null && echo has {name}" for name in lacks),
             *(
                 f"ls -d {location} >/dev/null || echo no {location}"
-                for location in expected.places.split()
+                for location in facts.places.split()
             ),
             *(
                 f"[ $(id -u {name}):$(id -g {name}) = {uid}:{gid} ] || echo {name} is not {uid}"
-                for name, uid, gid in (word.split(":") for word in expected.accounts.split())
+                for name, uid, gid in (word.split(":") for word in facts.accounts.split())
             ),
-            *(f'[ -n "${name}" ] || echo no ${name}' for name in expected.variables.split()),
+            *(f'[ -n "${name}" ] || echo no ${name}' for name in facts.variables.split()),
             ":",
         ]
     )
@@ -58,12 +58,12 @@ def test_a_stand_in_matches_the_facts_of_the_official_image(facts_lab: Lab, imag
     assert facts_lab.ok(*shell, timeout_s=120) == ""
     config = json.loads(facts_lab.ok("inspect", "-f", "{{json .Config}}", image))
     command = [*(config.get("Entrypoint") or []), *(config.get("Cmd") or [])]
-    assert " ".join(command) == expected.command
-    assert " ".join(config.get("ExposedPorts") or {}) == expected.ports
-    assert " ".join(config.get("Volumes") or {}) == expected.volumes
-    assert (config.get("StopSignal") or "") == expected.stop_signal
-    if expected.folder:
-        assert config["WorkingDir"] == expected.folder
+    assert " ".join(command) == facts.command
+    assert " ".join(config.get("ExposedPorts") or {}) == facts.ports
+    assert " ".join(config.get("Volumes") or {}) == facts.volumes
+    assert (config.get("StopSignal") or "") == facts.stop_signal
+    if facts.folder:
+        assert config["WorkingDir"] == facts.folder
 
 
 def start_postgres(lab: Lab, volume: str, image: str) -> subprocess.CompletedProcess[str]:

@@ -70,8 +70,8 @@ def test_ps_works_with_a_new_proc(lab):
 
 
 def test_a_hundred_clients_follow_one_log(lab):
-    args = "echo one; until [ -e /go ]; do sleep 0.2; done; echo two"
-    lab.ok("run", "-dt", "--name=followed", "busybox", "sh", "-c", args)
+    script = "echo one; until [ -e /go ]; do sleep 0.2; done; echo two"
+    lab.ok("run", "-dt", "--name=followed", "busybox", "sh", "-c", script)
     path = "/containers/followed/logs?follow=1&stdout=1"
     with ThreadPoolExecutor(100) as clients:
         answers = [clients.submit(lab.request, "GET", path) for _ in range(100)]
@@ -136,8 +136,8 @@ def test_the_machines_loopback_is_unreachable(lab):
 def test_folders_of_the_machine_can_be_read_and_written_where_they_are_mounted(lab, tmp_path):
     (tmp_path / "word").write_text("seen")
     tmp_path.chmod(0o755)
-    args = "cat /m/word && echo written > /m/answer"
-    assert lab.ok("run", "--rm", "-v", f"{tmp_path}:/m", "busybox", "sh", "-c", args) == "seen"
+    script = "cat /m/word && echo written > /m/answer"
+    assert lab.ok("run", "--rm", "-v", f"{tmp_path}:/m", "busybox", "sh", "-c", script) == "seen"
     assert (tmp_path / "answer").read_text() == "written\n"
 
 
@@ -148,8 +148,8 @@ def test_a_volume_that_binds_a_folder_of_the_machine_can_be_written(lab, tmp_pat
 
 
 def test_a_mounted_folder_may_contain_the_labs_own_directories(lab):
-    args = "touch /m/written && ls /m/run"
-    output = lab.ok("run", "--rm", "-v", f"{lab.folder}:/m", "busybox", "sh", "-c", args)
+    script = "touch /m/written && ls /m/run"
+    output = lab.ok("run", "--rm", "-v", f"{lab.folder}:/m", "busybox", "sh", "-c", script)
     assert "docker.sock" in output
     assert (lab.folder / "written").exists()
     socket_too = ("-v", "/var/run/docker.sock:/var/run/docker.sock")
@@ -279,9 +279,9 @@ def test_state_outlives_a_killed_daemon(lab):
 
 def test_a_command_run_under_uml_writes_only_to_writable_directories(lab, tmp_path):
     (tmp_path / "open").mkdir()
-    args = "echo said; touch open/file; touch closed && exit 1; exit 7"
+    script = "echo said; touch open/file; touch closed && exit 1; exit 7"
     result = subprocess.run(
-        [sys.executable, "-m", "labkit.daemon.uml.run", "--writable", "open", "sh", "-c", args],
+        [sys.executable, "-m", "labkit.daemon.uml.run", "--writable", "open", "sh", "-c", script],
         cwd=tmp_path,
         env=lab.env,
         capture_output=True,
@@ -310,8 +310,8 @@ def test_the_kernel_goes_on_after_many_threads_and_filters(lab):
 
 
 def test_two_concurrent_commands_each_receive_their_stop_signal(lab):
-    args = "trap 'echo told; exit 9' TERM; echo ready; sleep 600 >/dev/null 2>&1 & wait"
-    command = [sys.executable, "-m", "labkit.daemon.uml.run", "sh", "-c", args]
+    script = "trap 'echo told; exit 9' TERM; echo ready; sleep 600 >/dev/null 2>&1 & wait"
+    command = [sys.executable, "-m", "labkit.daemon.uml.run", "sh", "-c", script]
     runs = [subprocess.Popen(command, env=lab.env, stdout=subprocess.PIPE) for _ in range(2)]
     ready = [run.stdout.readline() for run in runs]
     for run in runs:
@@ -354,7 +354,7 @@ def test_the_system_tests_pass_under_the_own_kernel(lab, folder):
         "test_services.py::test_a_virtual_ip_and_a_node_port_balance_over_all_backends[False]",
     )
     ours = sorted({str(ROOT), sys.prefix, sys.base_prefix, str(need_kernel().parent)})
-    args = f"""
+    script = f"""
         set -e
         for kept in {shlex.join(item for item in ours if item.startswith("/tmp/"))}; do
             mkdir -p "$TMPDIR${{kept#/tmp}}"; mount --bind "$kept" "$TMPDIR${{kept#/tmp}}"
@@ -363,7 +363,7 @@ def test_the_system_tests_pass_under_the_own_kernel(lab, folder):
     """
     result = subprocess.run(
         [
-            *(sys.executable, "-m", "labkit.daemon.uml.run", "sh", "-c", args, "sh"),
+            *(sys.executable, "-m", "labkit.daemon.uml.run", "sh", "-c", script, "sh"),
             *(sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"),
             *("-m", "not slow", f"tests/{folder}"),
             *(f"--deselect=tests/system/host/network/{test}" for test in need_iptables),

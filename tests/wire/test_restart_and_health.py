@@ -26,8 +26,8 @@ def inspect_field(lab: Lab, template: str, name: str) -> str:
 
 
 def events(lab: Lab, name: str) -> list[str]:
-    expected = quote(json.dumps({"container": [inspect_field(lab, "{{.Id}}", name)]}))
-    _, text = lab.request("GET", f"/events?since=1&until={time.time():.9f}&filters={expected}")
+    filters = quote(json.dumps({"container": [inspect_field(lab, "{{.Id}}", name)]}))
+    _, text = lab.request("GET", f"/events?since=1&until={time.time():.9f}&filters={filters}")
     lines = [json.dumps(text)] if isinstance(text, dict) else str(text).splitlines()
     return [json.loads(line)["Action"] for line in lines]
 
@@ -60,10 +60,8 @@ def test_on_failure_restarts_up_to_its_maximum_retry_count(clean_lab: Lab) -> No
 def test_the_waits_between_restarts_double(clean_lab: Lab) -> None:
     clean_lab.ok("run", "-d", "--name", "c1", "--restart", "always", "busybox", "false")
     eventually(lambda: int(inspect_field(clean_lab, "{{.RestartCount}}", "c1")) >= 4)
-    expected = quote(json.dumps({"container": [inspect_field(clean_lab, "{{.Id}}", "c1")]}))
-    _, text = clean_lab.request(
-        "GET", f"/events?since=1&until={time.time():.9f}&filters={expected}"
-    )
+    filters = quote(json.dumps({"container": [inspect_field(clean_lab, "{{.Id}}", "c1")]}))
+    _, text = clean_lab.request("GET", f"/events?since=1&until={time.time():.9f}&filters={filters}")
     rows = [json.loads(line) for line in str(text).splitlines()]
     dies = [row["timeNano"] for row in rows if row["Action"] == "die"]
     starts = [row["timeNano"] for row in rows if row["Action"] == "start"]

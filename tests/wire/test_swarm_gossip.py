@@ -17,8 +17,8 @@ SHAPE = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
 @pytest.fixture
 def cluster() -> Iterator[Cluster]:
     with private_lab() as lab:
-        expected = {"managers": 1, "workers": 2, "clock": "fast"}
-        status, answer = lab.request("POST", "/v1/swarm", expected, lab=True)
+        spec = {"managers": 1, "workers": 2, "clock": "fast"}
+        status, answer = lab.request("POST", "/v1/swarm", spec, lab=True)
         assert status == 200, answer
         yield Cluster(lab)
         lab.request("DELETE", "/v1/swarm", lab=True)

@@ -58,10 +58,12 @@ class Cluster:
     def managers(self, node: str) -> dict[str, str]:
         shape = "{{.Hostname}}={{.Status}} {{.ManagerStatus}}"
         rows = self.at(node, "node", "ls", "--format", shape).split("\n")
-        return {name: args.strip() for name, _, args in (row.partition("=") for row in rows if row)}
+        return {
+            name: status.strip() for name, _, status in (row.partition("=") for row in rows if row)
+        }
 
     def ready(self, node: str) -> list[str]:
-        return [name for name, args in self.managers(node).items() if args.startswith("Ready")]
+        return [name for name, status in self.managers(node).items() if status.startswith("Ready")]
 
     def spread(self, node: str, service: str) -> Counter[str]:
         shape = "{{.Node}} {{.CurrentState}}"
@@ -83,8 +85,8 @@ class Cluster:
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
     with private_lab() as lab:
-        expected = {"managers": 3, "workers": 2, "clock": "fast"}
-        status, answer = lab.request("POST", "/v1/swarm", expected, lab=True)
+        spec = {"managers": 3, "workers": 2, "clock": "fast"}
+        status, answer = lab.request("POST", "/v1/swarm", spec, lab=True)
         assert status == 200, answer
         instance = Cluster(lab)
         instance.at("manager-1", "swarm", "update", "--dispatcher-heartbeat", "2s")

@@ -79,10 +79,10 @@ def line_cases(seed: int) -> list[str]:
     cases, rng = [], random.Random(seed)
     for args in (shlex.split(line) for line in _LINES if line[:1].isalpha()):
         has_subcommand = args[0] in ("create", "set")
-        argv = 1 + has_subcommand + (has_subcommand and args[1] in ("secret", "service"))
+        command_length = 1 + has_subcommand + (has_subcommand and args[1] in ("secret", "service"))
         mutated = [
             shlex.join([*args[:index], *replacement, *args[index + 1 :]])
-            for index in range(argv, len(args))
+            for index in range(command_length, len(args))
             for replacement in ((), *zip(_mistakes(args[index])))
         ]
         cases += [shlex.join(args), *rng.sample(mutated, min(len(mutated), _MUTATIONS_PER_LINE))]

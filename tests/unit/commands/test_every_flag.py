@@ -167,8 +167,10 @@ def test_every_kubectl_flag_runs_without_a_crash(command, kubeconfig, tmp_path, 
                 # Never listen elsewhere; the bind would resolve a wrong value.
                 option = "--address=127.0.0.1"
             # -k excludes -f.
-            args = line.partition(" -f ")[0] if option.startswith("--kustomize") else line
-            code, surface = sandbox.run(args, *dry_run, option, surface=InterruptingSurface())
+            command_line = line.partition(" -f ")[0] if option.startswith("--kustomize") else line
+            code, surface = sandbox.run(
+                command_line, *dry_run, option, surface=InterruptingSurface()
+            )
             check(f"{line} {option}", code, surface, is_plausible=is_plausible)
 
 

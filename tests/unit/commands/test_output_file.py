@@ -39,12 +39,12 @@ def test_a_special_file_is_not_replaced(tmp_path: Path) -> None:
     pipe, link = tmp_path / "pipe", tmp_path / "link"
     os.mkfifo(pipe)
     link.symlink_to("elsewhere")
-    for target, args in (
+    for target, message in (
         (pipe, "a named pipe"),
         (link, "a symbolic link"),
         (tmp_path, "a directory"),
     ):
-        with pytest.raises(CommandError, match=f"cannot write to {args}"):
+        with pytest.raises(CommandError, match=f"cannot write to {message}"):
             _written(target)
     assert pipe.is_fifo()
     with pytest.raises(CommandError, match=r"invalid output path: stat .*no such file"):

@@ -189,21 +189,21 @@ def test_links_lead_to_endpoints_and_volumes_and_missing_ones_are_marked():
 def test_history_is_refetched_when_a_template_references_new_objects():
     class Client:
         def json(self, _method, _path, query):
-            asked_.append(query)
-            keys = ["configmaps/default/old"] if len(asked_) > 1 else []
+            queries.append(query)
+            keys = ["configmaps/default/old"] if len(queries) > 1 else []
             return {
                 **RECORDED,
                 "changes": [],
                 "around": {"keys": keys, "first": keys, "changes": []},
             }
 
-    asked_ = []
+    queries = []
     past = WorkloadHistory(Client(), ["one"])
     assert past()["around"]["first"] == []
     assert past()["around"]["first"] == ["configmaps/default/old"]
-    assert [query.get("after") for query in asked_] == [None, RECORDED["revision"], 0]
+    assert [query.get("after") for query in queries] == [None, RECORDED["revision"], 0]
     past()
-    assert len(asked_) == 4
+    assert len(queries) == 4
 
 
 def test_references_of_an_earlier_revision_are_not_shown_as_missing():

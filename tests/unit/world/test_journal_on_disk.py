@@ -47,10 +47,10 @@ def test_a_crash_loses_only_unsynced_records(tmp_path: Path) -> None:
     disk.write(b"lost")
     assert list(disk.records()) == [b"kept", b"lost"]
     disk.close()
-    repeated = SqliteDisk(tmp_path / "j")
-    assert list(repeated.records()) == [b"kept"]
+    reopened = SqliteDisk(tmp_path / "j")
+    assert list(reopened.records()) == [b"kept"]
     assert (tmp_path / "j").stat().st_mode & 0o077 == 0
-    repeated.close()
+    reopened.close()
 
 
 def test_many_writes_are_one_transaction(tmp_path: Path) -> None:

@@ -171,13 +171,13 @@ async def test_a_killed_push_can_be_repeated(our_registry: Any, tmp_path: Path, 
     process.wait()
     process.stdout.close()
     sound(our_registry.root)
-    repeated = ImageStore(folder)
+    reopened = ImageStore(folder)
     try:
-        assert repeated.verify("busybox") == []
-        await pushed(repeated, name)
-        assert repeated.verify("busybox") == []
+        assert reopened.verify("busybox") == []
+        await pushed(reopened, name)
+        assert reopened.verify("busybox") == []
     finally:
-        repeated.close()
+        reopened.close()
     assert sound(our_registry.root) == 3
 
 
@@ -192,8 +192,8 @@ async def test_a_push_completes_after_the_registry_is_killed_and_restarted(
             our_registry.stop(signal.SIGKILL)
             our_registry.start()
             break
-    args = [str(line.get("status")) async for line in lines]
-    assert any(arg.startswith("1: digest: sha256:") for arg in args)
+    statuses = [str(line.get("status")) async for line in lines]
+    assert any(status.startswith("1: digest: sha256:") for status in statuses)
     assert sound(our_registry.root) == 3
 
 

@@ -107,12 +107,12 @@ async def test_a_killed_engine_recovers_every_acknowledged_operation(
     print(f"LABKIT_TEST_SEED={seed - attempt}")
     await lab.close()
     acknowledged = await kill_at_random(lab.paths, image_store, seed)
-    repeated = await open_lab(lab.paths, image_store)
+    reopened = await open_lab(lab.paths, image_store)
     try:
-        await settle(repeated, acknowledged)
-        check(repeated, acknowledged)
+        await settle(reopened, acknowledged)
+        check(reopened, acknowledged)
     finally:
-        await repeated.close()
+        await reopened.close()
 
 
 async def settle(lab: Lab, acknowledged: Acknowledged) -> None:

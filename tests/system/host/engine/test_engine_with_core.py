@@ -227,15 +227,15 @@ async def test_running_containers_survive_a_new_engine(lab: Lab, image_store: Pa
     pid = (await lab.engine.containers.inspect("long"))["State"]["Pid"]
     await lab.close()
     await asyncio.sleep(0.7)
-    repeated = await open_lab(lab.paths, image_store)
-    state = (await repeated.engine.containers.inspect("quick"))["State"]
+    reopened = await open_lab(lab.paths, image_store)
+    state = (await reopened.engine.containers.inspect("quick"))["State"]
     assert (state["Status"], state["ExitCode"]) == ("exited", 8)
-    assert await repeated.logs("quick") == "before\nafter\n"
-    assert (await repeated.engine.containers.inspect("long"))["State"]["Pid"] == pid
-    assert (await repeated.exec("long", "true"))[0] == 0
-    await repeated.engine.containers.stop("long", timeout=0)
-    assert (await repeated.engine.containers.inspect("long"))["State"]["ExitCode"] == 137
-    await repeated.close()
+    assert await reopened.logs("quick") == "before\nafter\n"
+    assert (await reopened.engine.containers.inspect("long"))["State"]["Pid"] == pid
+    assert (await reopened.exec("long", "true"))[0] == 0
+    await reopened.engine.containers.stop("long", timeout=0)
+    assert (await reopened.engine.containers.inspect("long"))["State"]["ExitCode"] == 137
+    await reopened.close()
 
 
 async def test_top_lists_what_runs_inside_with_the_machines_pids(lab: Lab) -> None:

@@ -70,8 +70,8 @@ async def test_a_blob_of_another_repository_is_mounted(
     for repository in ("one", "two"):
         store.tag("busybox", f"{real_registry}/{repository}/app")
     await pushed(store, f"{real_registry}/one/app")
-    args = [line.get("status") for line in await pushed(store, f"{real_registry}/two/app")]
-    assert "Mounted from one/app" in args
+    statuses = [line.get("status") for line in await pushed(store, f"{real_registry}/two/app")]
+    assert "Mounted from one/app" in statuses
 
 
 async def test_skopeo_agrees_with_every_digest(

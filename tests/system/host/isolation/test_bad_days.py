@@ -90,8 +90,8 @@ async def test_a_nursery_that_is_killed_is_replaced(host: Host, short_tmp: Path)
     first = await host.start(host.spec("sleep", "100"))
     for pid in host.runtime.helpers:
         os.kill(pid, signal.SIGKILL)
-    repeated = await host.run("echo", "well")
-    assert repeated.stdout == "well\n"
+    next_run = await host.run("echo", "well")
+    assert next_run.stdout == "well\n"
     assert not first.has_exited
     assert process_state(first.init_pid)
 

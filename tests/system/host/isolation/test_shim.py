@@ -359,9 +359,9 @@ async def test_killing_the_shim_kills_its_container(host: Host) -> None:
     status = await asyncio.wait_for(shim.wait(), 5)
     assert (status.code, status.error) == (137, "shim died")
     await wait_gone(shim.init_pid)
-    repeated = await host.runtime.recover(shim.directory)
-    assert isinstance(repeated, ExitStatus)
-    assert repeated.code == 137
+    recovered = await host.runtime.recover(shim.directory)
+    assert isinstance(recovered, ExitStatus)
+    assert recovered.code == 137
 
 
 async def test_killing_the_shim_kills_a_held_container(host: Host) -> None:

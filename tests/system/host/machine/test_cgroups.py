@@ -128,8 +128,10 @@ def test_a_child_joins_by_the_handles_it_inherits(driver: CgroupDriver) -> None:
         pytest.skip("v2: joining is CLONE_INTO_CGROUP, which Python cannot do")
     group = driver.create("six", ResourceLimits())
     with group.join() as handles:
-        args = " ".join(f"echo 0 >&{fd};" for fd in handles.tasks)
-        process = subprocess.Popen(["bash", "-c", f"{args} exec sleep 60"], pass_fds=handles.tasks)
+        joining = " ".join(f"echo 0 >&{fd};" for fd in handles.tasks)
+        process = subprocess.Popen(
+            ["bash", "-c", f"{joining} exec sleep 60"], pass_fds=handles.tasks
+        )
         deadline = time.monotonic() + 60
         while not group.pids() and time.monotonic() < deadline:
             time.sleep(0.01)
@@ -165,11 +167,11 @@ def test_groups_of_an_earlier_daemon_are_found_and_cleaned(
     driver.create("kept").remove()
     first, second = driver.create("first"), driver.create("second")
     first.add(sleeper.pid)
-    repeated = CgroupDriver(driver.instance)
-    assert repeated.names() == ["first", "second"]
-    assert repeated.open("first").pids() == [sleeper.pid]
-    assert repeated.clean(keep=["first"]) == ["second"]
+    reopened = CgroupDriver(driver.instance)
+    assert reopened.names() == ["first", "second"]
+    assert reopened.open("first").pids() == [sleeper.pid]
+    assert reopened.clean(keep=["first"]) == ["second"]
     assert not second.exists
     first.kill(timeout_s=0.05)
     sleeper.wait(timeout=60)
-    assert repeated.clean() == ["first"]
+    assert reopened.clean() == ["first"]

@@ -39,7 +39,7 @@ def test_an_ordinary_users_host_gets_a_route_or_a_reason(
                     for line in process.stdout.read().splitlines()
                     if line[:3] != b"lo "
                 ]
-                assert any(len(args) > 2 for args in others), others
+                assert any(len(fields) > 2 for fields in others), others
             assert (
                 start_outbound(lab_paths, "default", host.anchor_pid).found == "already configured"
             )

@@ -316,7 +316,7 @@ def test_a_mount_shows_its_files_under_mapped_ids(oci: Runtime) -> None:
 
 
 def test_unsupported_settings_are_refused_by_name(oci: Runtime) -> None:
-    for change, args in (
+    for change, message in (
         (lambda c: c["process"].update(apparmorProfile="x"), "apparmor not supported"),
         (lambda c: c["process"].update(selinuxLabel="x"), "selinux is disabled"),
         (lambda c: c["process"].update(cwd="relative"), "Cwd must be an absolute path"),
@@ -328,7 +328,7 @@ def test_unsupported_settings_are_refused_by_name(oci: Runtime) -> None:
         oci.change(change)
         result = oci("create", "--bundle", str(oci.bundle), "one", check=False)
         assert result.returncode == 1
-        assert args in result.stderr
+        assert message in result.stderr
         (oci.bundle / "config.json").write_text(json.dumps(config))
     for flags in (["--systemd-cgroup", "list"], ["create", "--no-pivot", "one"]):
         assert "refused" in oci(*flags, check=False).stderr

@@ -58,7 +58,7 @@ def test_every_nested_field_is_used_or_warned_about():
     handled = read_by(*MODULES) | _SAID_TO_OTHERS
     warned = tuple(
         f".services[].{key}"
-        for key in (*_UNSUPPORTED_KEYS, *(f"deploy.{args}" for args in _SWARM_ONLY_KEYS))
+        for key in (*_UNSUPPORTED_KEYS, *(f"deploy.{key}" for key in _SWARM_ONLY_KEYS))
     )
     locations = list(fields_in(FILE, "", set()))
     assert len(locations) > 200

@@ -26,7 +26,7 @@ def test_a_corpus_file_loads_as_recorded(name: str) -> None:
 def test_a_printed_corpus_file_loads_as_the_same_project(name: str, tmp_path: Path) -> None:
     once = project(name)
     (tmp_path / "compose.yaml").write_text(render(once), encoding="utf-8")
-    repeated = without_unused(load(ProjectOptions(tmp_path, ENVIRONMENT, profiles=once.profiles)))
-    assert repeated.services == once.services
-    assert (repeated.name, repeated.volumes) == (once.name, once.volumes)
-    assert render(repeated) == render(once)
+    reloaded = without_unused(load(ProjectOptions(tmp_path, ENVIRONMENT, profiles=once.profiles)))
+    assert reloaded.services == once.services
+    assert (reloaded.name, reloaded.volumes) == (once.name, once.volumes)
+    assert render(reloaded) == render(once)

@@ -399,8 +399,8 @@ def attempt(folder: Path, content: bytes) -> None:
     except ComposeFileError:
         return
     (folder / "compose.yaml").write_text(render(loaded), encoding="utf-8")
-    repeated = load(ProjectOptions(folder, {}))
-    assert repeated.services == loaded.services
+    reloaded = load(ProjectOptions(folder, {}))
+    assert reloaded.services == loaded.services
 
 
 def test_a_name_that_equals_an_omitted_field_is_rendered(tmp_path: Path) -> None:

@@ -101,10 +101,10 @@ def test_a_rendered_project_loads_unchanged(tmp_path: Path) -> None:
     once = project(tmp_path, SHOP)
     (tmp_path / "again").mkdir()
     for form in ("yaml", "json"):
-        repeated = project(tmp_path / "again", render(once, form))  # type: ignore[arg-type]
-        assert render(repeated) == render(once) or form == "json"
+        reloaded = project(tmp_path / "again", render(once, form))  # type: ignore[arg-type]
+        assert render(reloaded) == render(once) or form == "json"
         for name in once.services:
-            assert service_hash(repeated.services[name]) == service_hash(once.services[name])
+            assert service_hash(reloaded.services[name]) == service_hash(once.services[name])
 
 
 # --- which services

@@ -86,10 +86,10 @@ def test_every_command_has_a_description() -> None:
 
 @settings(deadline=None)  # nothing here is about time
 @given(st.lists(st.sampled_from([*COMMANDS.index, "-", "--", "--help", "-f", "x", "", "{{"])))
-def test_no_command_line_raises(args: list[str]) -> None:
+def test_no_command_line_raises(phrases: list[str]) -> None:
     surface = BufferSurface()
     client = Client("unix:///nonexistent/docker.sock")
-    flat = [arg for words_ in args for arg in words_.split() or [""]]
+    flat = [arg for phrase in phrases for arg in phrase.split() or [""]]
     if "use" in flat or "events" in flat:
         return
     assert isinstance(main(flat, client=client, surface=surface, cwd=Path("/nonexistent")), int)

@@ -43,8 +43,8 @@ def _member(name: str, **fields: object) -> tarfile.TarInfo:
 def test_files_and_folders_come_out_without_dangerous_bits(tmp_path: Path) -> None:
     folder = _member("sub", type=tarfile.DIRTYPE, mode=0o755)
     program = _member("sub/program", mode=0o6777, size=3, uid=4242, gid=4242)
-    repeated = _member("sub/again", type=tarfile.LNKTYPE, linkname="sub/program", mode=0o6777)
-    _unpack(tmp_path, folder, program, repeated)
+    hard_link = _member("sub/again", type=tarfile.LNKTYPE, linkname="sub/program", mode=0o6777)
+    _unpack(tmp_path, folder, program, hard_link)
     file_stat = (tmp_path / "sub/program").stat()
     assert (file_stat.st_mode & 0o7777, file_stat.st_uid, file_stat.st_size) == (
         0o755,

@@ -107,7 +107,7 @@ def test_an_overlay_renames_labels_and_patches(base):
 
 
 @pytest.mark.parametrize(
-    ("plan", "args"),
+    ("plan", "message"),
     [
         ({"resources": ["nope.yaml"]}, r"nope\.yaml: no such file or directory"),
         ({"resources": ["."]}, "cycle detected"),
@@ -115,9 +115,9 @@ def test_an_overlay_renames_labels_and_patches(base):
         ({"patches": [{"patch": "[{op: remove, path: /x}]"}]}, "must specify a target"),
     ],
 )
-def test_an_invalid_kustomization_is_named(tmp_path, plan, args):
+def test_an_invalid_kustomization_is_named(tmp_path, plan, message):
     (tmp_path / "kustomization.yaml").write_text(json.dumps(plan))
-    with pytest.raises(CommandError, match=args):
+    with pytest.raises(CommandError, match=message):
         build(tmp_path)
 
 

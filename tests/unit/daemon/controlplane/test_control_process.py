@@ -63,17 +63,17 @@ async def test_a_restarted_daemon_reconnects_to_the_running_process(controls, la
     await tell(toy)
     pid = toy.pid
     await controls.close()
-    repeated = ControlProcesses(lab_paths)
-    repeated.settle()
-    await repeated.open()
+    restarted = ControlProcesses(lab_paths)
+    restarted.settle()
+    await restarted.open()
     try:
-        answer = await tell(repeated.get("toy"), "again")
+        answer = await tell(restarted.get("toy"), "again")
         assert (answer["pid"], answer["said"]) == (pid, ["hello", "again"])
         while answer["away_s"]:
             await asyncio.sleep(0.01)
-            answer = await tell(repeated.get("toy"))
+            answer = await tell(restarted.get("toy"))
     finally:
-        await repeated.stop()
+        await restarted.stop()
     assert (lab_paths.home / "toy" / "ended").read_text() == "in order"
 
 

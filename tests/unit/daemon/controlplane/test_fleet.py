@@ -75,10 +75,10 @@ async def test_a_thousand_hollow_nodes_are_added_listed_and_remembered(
     addresses = {node.address for node in added}
     assert len(addresses) == 1000
     assert "192.168.99.1" not in addresses
-    repeated = Fleet(lab_paths, Machine("hollow", HOLLOW, None), controls)
-    await repeated.open()
-    assert len(repeated.nodes.to_json()) == 1001
-    await repeated.close()
+    restarted = Fleet(lab_paths, Machine("hollow", HOLLOW, None), controls)
+    await restarted.open()
+    assert len(restarted.nodes.to_json()) == 1001
+    await restarted.close()
 
 
 async def test_the_address_of_a_removed_node_is_reused(fleet: Fleet) -> None:
@@ -196,14 +196,14 @@ async def test_managers_outlive_labkitd_and_are_found_by_the_next(
     await controls.close()
     next_controls = ControlProcesses(lab_paths)
     await next_controls.open()
-    repeated = Fleet(lab_paths, Machine("hollow", HOLLOW, None), next_controls)
-    await repeated.open()
+    restarted = Fleet(lab_paths, Machine("hollow", HOLLOW, None), next_controls)
+    await restarted.open()
     try:
         assert next_controls.get("managers").pid == pid
-        assert await write(repeated) == revision + 1
-        assert (await repeated.steering().status())["clock"] == "fast"
+        assert await write(restarted) == revision + 1
+        assert (await restarted.steering().status())["clock"] == "fast"
     finally:
-        await repeated.close()
+        await restarted.close()
         await next_controls.stop()
 
 

@@ -64,8 +64,8 @@ async def test_acknowledged_writes_survive_a_crash_of_all_members(trio: Group) -
     await asyncio.gather(*tasks)
     for member in trio.members.values():
         await member.start()
-    repeated = await trio.leader()
-    values = set(await read(repeated, "k/"))
+    next_leader = await trio.leader()
+    values = set(await read(next_leader, "k/"))
     assert {b"%d" % number for number in acknowledged} <= values
     assert len(acknowledged) >= 100
 

@@ -116,9 +116,9 @@ async def test_a_slow_watcher_is_disconnected_and_can_watch_again(store, monkeyp
     revision = (await store.read("")).revision
     with pytest.raises(Unavailable, match="too slow"):
         await anext(watch)
-    repeated = store.watch("pods/", revision - 1)
-    assert len((await anext(repeated)).changes) == 1
-    await repeated.aclose()
+    resumed = store.watch("pods/", revision - 1)
+    assert len((await anext(resumed)).changes) == 1
+    await resumed.aclose()
 
 
 async def test_watches_end_with_their_store(store):

@@ -57,8 +57,8 @@ def shake(server: ssl.SSLContext, client: ssl.SSLContext, name: str) -> tuple[di
 
 
 def test_a_ca_is_restored_from_its_certificate_and_matching_key(root):
-    repeated = Authority(root.certificate, root.key)
-    assert repeated.digest == root.digest
+    reloaded = Authority(root.certificate, root.key)
+    assert reloaded.digest == root.digest
     certificate = read_certificate(root.certificate)
     assert (certificate.subject.common_name, certificate.issuer) == ("swarm-ca", "swarm-ca")
     with pytest.raises(InvalidParameter, match="do not match"):

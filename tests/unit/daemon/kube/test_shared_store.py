@@ -127,8 +127,8 @@ async def test_two_servers_give_out_no_address_or_port_twice(servers):
     winner = next(answer for answer in answers if not isinstance(answer, ConcurrentUpdateError))
     loser = next(number for number in range(3) if winner["metadata"]["name"] != f"web-{number}")
     await servers[loser].delete(f"services/default/{winner['metadata']['name']}")
-    repeated = {**service(30080), "metadata": {"name": "again"}}
-    assert await servers[loser].create("services", repeated)
+    duplicate = {**service(30080), "metadata": {"name": "again"}}
+    assert await servers[loser].create("services", duplicate)
 
 
 async def test_a_broken_watch_is_reestablished(monkeypatch):

@@ -126,8 +126,8 @@ def test_an_unhealthy_task_is_stopped_and_has_failed():
     state, actions = run_events(*UP, RuntimeEvent(observed_container(health="unhealthy")))
     assert actions == [Stop("c1", 0.2)]
     state, _ = run_events(Done(Stop("c1", 0.2), observed_container("exited", 137)), state=state)
-    args = "task: non-zero exit (137): dockerexec: unhealthy container"
-    assert status_of(state) == (TaskState.FAILED, args)
+    message = "task: non-zero exit (137): dockerexec: unhealthy container"
+    assert status_of(state) == (TaskState.FAILED, message)
 
 
 def test_an_unwanted_task_is_stopped_with_its_grace_and_kept():
@@ -193,7 +193,7 @@ def test_no_event_order_runs_a_task_twice_or_leaks_it():
         rng = random.Random(seed)
         state, container, starts = None, None, 0
         doing: list = []
-        expected = True
+        is_assigned = True
         at = 0.0
         events = [Assigned(task())]
         for _ in range(60):
@@ -225,10 +225,10 @@ def test_no_event_order_runs_a_task_twice_or_leaks_it():
                 elif container is not None and container.is_live and choice < 0.7:
                     container = observed_container("exited", 1)
                     events.append(RuntimeEvent(container))
-                elif expected and choice < 0.8:
+                elif is_assigned and choice < 0.8:
                     events.append(Assigned(task(TaskState.SHUTDOWN)))
                 elif choice < 0.85:
-                    expected = False
+                    is_assigned = False
                     events.append(Unassigned())
                 else:
                     events.append(Due())

@@ -111,12 +111,12 @@ async def test_a_certificate_is_renewed_for_the_role_that_the_node_shall_have(ma
     actual_node = manager.objects.view.get(f"nodes/{node_credentials.member.node_id}")
     node = replace(actual_node.value, spec={**actual_node.value.spec, "Role": "manager"})
     manager.objects.unheard.append((actual_node.key, node, actual_node.revision + 1))
-    repeated = (await renew(node_credentials, manager.address, socket_of)).credentials
-    assert repeated.member == node_credentials.member._replace(role="manager")
-    assert repeated.issued.key != node_credentials.issued.key
+    renewed_again = (await renew(node_credentials, manager.address, socket_of)).credentials
+    assert renewed_again.member == node_credentials.member._replace(role="manager")
+    assert renewed_again.issued.key != node_credentials.issued.key
     manager.objects.view.delete(actual_node.key, actual_node.revision + 2)
     with pytest.raises(NotFound, match="is not part of this swarm"):
-        await renew(repeated, manager.address, socket_of)
+        await renew(renewed_again, manager.address, socket_of)
 
 
 async def test_the_root_ca_rotates_without_interrupting_sessions(manager):
@@ -165,10 +165,10 @@ async def test_certificates_are_renewed_after_a_long_suspend(manager):
     with pytest.raises(Unavailable):
         await renew(late, manager.address, socket_of)
     # From the lab itself it gets a new one all the same.
-    repeated = await renew_expired(
+    renewed_again = await renew_expired(
         late, lambda body: asyncio.to_thread(manager.signer.revive, late.member.node_id, body)
     )
-    assert not repeated.credentials.has_ended
+    assert not renewed_again.credentials.has_ended
 
     port = ManagerPort(node_credentials)
     port.http = port.frames = asyncio.Protocol
@@ -179,7 +179,7 @@ async def test_certificates_are_renewed_after_a_long_suspend(manager):
     way = ManagerAddress("127.0.0.1", socket_of, lambda: late, None, number)
     transport, _ = await way.connect(asyncio.Protocol)
     transport.abort()
-    strict = ManagerAddress("127.0.0.1", socket_of, lambda: repeated.credentials, None, number)
+    strict = ManagerAddress("127.0.0.1", socket_of, lambda: renewed_again.credentials, None, number)
     with pytest.raises(ssl.SSLCertVerificationError):
         await strict.connect(asyncio.Protocol)
     port.close()

@@ -12,7 +12,7 @@ from labkit.daemon.uml import kernel, kernel_selection
 
 
 @pytest.mark.parametrize(
-    ("expected", "mode", "reference", "selected"),
+    ("requested", "mode", "available_mode", "selected"),
     [
         ("auto", "auto", "rootful", False),
         ("auto", "auto", "rootless", False),
@@ -23,9 +23,9 @@ from labkit.daemon.uml import kernel, kernel_selection
     ],
 )
 def test_a_kernel_is_started_where_nothing_else_works_or_on_request(
-    expected, mode, reference, selected
+    requested, mode, available_mode, selected
 ):
-    assert kernel_selection.is_chosen(expected, mode, reference) is selected
+    assert kernel_selection.is_chosen(requested, mode, available_mode) is selected
 
 
 def test_labkit_kernel_selects_the_kernel_and_refuses_unknown_values(monkeypatch):

@@ -40,9 +40,9 @@ def console(tmp_path):
 
     def answer():
         data, client = listener.recvfrom(1000)
-        args = data[12 : 12 + struct.unpack("=I", data[8:12])[0]]
-        error = 0 if args.startswith(b"proc") else 1
-        for more, piece in ((1, b"you said \0"), (0, args + b"\0")):
+        request = data[12 : 12 + struct.unpack("=I", data[8:12])[0]]
+        error = 0 if request.startswith(b"proc") else 1
+        for more, piece in ((1, b"you said \0"), (0, request + b"\0")):
             listener.sendto(struct.pack("=III", error, more, len(piece)) + piece, client)
 
     thread = threading.Thread(target=answer)

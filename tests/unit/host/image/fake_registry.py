@@ -136,16 +136,16 @@ class FakeRegistry:
         if (refusal := self._challenge(request)) is not None:
             return refusal
         digest = request.match_info["digest"]
-        expected = request.headers.get("Range", "")
-        self.asked.append(f"blob {digest[7:15]} {expected}".rstrip())
+        byte_range = request.headers.get("Range", "")
+        self.asked.append(f"blob {digest[7:15]} {byte_range}".rstrip())
         if digest not in self.blobs:
             return web.Response(status=404)
         data = self.blobs[digest]
         if self.damage:
             data = data[:-1] + bytes([data[-1] ^ 1])
         status = 200
-        if expected and self.ranges:
-            data, status = data[int(expected[6:-1]) :], 206
+        if byte_range and self.ranges:
+            data, status = data[int(byte_range[6:-1]) :], 206
         response = web.StreamResponse(status=status, headers={"Content-Length": str(len(data))})
         await response.prepare(request)
         cut = self.break_after or self.break_always_after

@@ -51,10 +51,10 @@ async def test_an_image_arrives_with_the_registrys_digest(
     digest = fake.put_image("1", ONE, TWO)
     lines = await lines_of(store, f"{host}/me/app:1")
     assert lines[0] == {"status": "Pulling from me/app", "id": "1"}
-    args = [line["status"] for line in lines]
-    assert args.count("Pulling fs layer") == args.count("Pull complete") == 2
-    assert "Downloading" in args
-    assert args[-2:] == [
+    statuses = [line["status"] for line in lines]
+    assert statuses.count("Pulling fs layer") == statuses.count("Pull complete") == 2
+    assert "Downloading" in statuses
+    assert statuses[-2:] == [
         f"Digest: {digest}",
         f"Status: Downloaded newer image for {host}/me/app:1",
     ]

@@ -279,10 +279,12 @@ async def test_all_tags_of_a_repository_are_pulled(
     fake, host = registry
     for tag in ("1", "2", "latest"):
         fake.put_image(tag, EMPTY)
-    args = [line["status"] for line in await lines_of(store, f"{host}/app", all_tags=True)]
-    assert [arg for arg in args if arg.startswith("Pulling from")] == ["Pulling from app"] * 3
-    assert sum(arg.startswith("Digest: ") for arg in args) == 3
-    assert [arg for arg in args if arg.startswith("Status")] == [
+    statuses = [line["status"] for line in await lines_of(store, f"{host}/app", all_tags=True)]
+    assert [status for status in statuses if status.startswith("Pulling from")] == [
+        "Pulling from app"
+    ] * 3
+    assert sum(status.startswith("Digest: ") for status in statuses) == 3
+    assert [status for status in statuses if status.startswith("Status")] == [
         f"Status: Downloaded newer image for {host}/app"
     ]
     assert sorted(store.index.tags_in(f"{host}/app")) == ["1", "2", "latest"]
@@ -306,10 +308,10 @@ async def test_an_image_for_another_platform_is_taken_with_a_warning(
 ) -> None:
     fake, host = registry
     fake.put_image("1", EMPTY, architecture="arm64")
-    args = [
+    statuses = [
         line["status"] for line in await lines_of(store, f"{host}/app:1", platform="linux/s390x")
     ]
-    assert args[-1] == (
+    assert statuses[-1] == (
         f"WARNING: image with reference {host}/app:1 was found but does not match the specified "
         "platform: wanted linux/s390x, actual: linux/arm64"
     )

@@ -160,7 +160,7 @@ def _allows(program: bytes, kind: int, access: int, major: int, minor: int) -> b
     """Runs the eBPF instructions that device_program emits."""
     import struct
 
-    args = {0: kind | access << 16, 4: major, 8: minor}
+    context = {0: kind | access << 16, 4: major, 8: minor}
     registers = {1: 0}
     code = [struct.unpack("=BBhi", program[i : i + 8]) for i in range(0, len(program), 8)]
     at = 0
@@ -169,7 +169,7 @@ def _allows(program: bytes, kind: int, access: int, major: int, minor: int) -> b
         dst, src = pair & 15, pair >> 4
         at += 1
         if operation == 0x61:
-            registers[dst] = args[offset]
+            registers[dst] = context[offset]
         elif operation == 0xBC:
             registers[dst] = registers[src]
         elif operation == 0x74:

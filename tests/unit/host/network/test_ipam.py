@@ -91,11 +91,11 @@ def test_an_ip_range_limits_automatic_but_not_requested_addresses() -> None:
         addresses.allocate("more")
 
 
-@pytest.mark.parametrize("expected", ["10.9.0.1", "10.9.0.0", "10.9.0.255", "10.9.0.7"])
-def test_an_address_in_use_is_refused(expected: str) -> None:
+@pytest.mark.parametrize("requested", ["10.9.0.1", "10.9.0.0", "10.9.0.255", "10.9.0.7"])
+def test_an_address_in_use_is_refused(requested: str) -> None:
     addresses = pool(auxiliary={"printer": ipaddress.ip_address("10.9.0.7")})
     with pytest.raises(Forbidden, match="Address already in use"):
-        addresses.allocate("a", ipaddress.ip_address(expected))
+        addresses.allocate("a", ipaddress.ip_address(requested))
 
 
 def test_an_address_of_another_subnet_is_refused() -> None:

@@ -97,13 +97,13 @@ def test_building_twice_gives_the_same_digests(tmp_path: Path, name: str) -> Non
 async def test_pulling_a_stand_in_prints_dockers_progress_lines(store: ImageStore) -> None:
     lines = await lines_of(store, "alpine:3.7")
     assert lines[0] == {"status": "Pulling from library/alpine", "id": "3.7"}
-    args = [line["status"] for line in lines]
+    statuses = [line["status"] for line in lines]
     for word in ("Pulling fs layer", "Download complete", "Pull complete"):
-        assert word in args
-    assert any(arg.startswith("Stand-in: LABKIT_OFFLINE is set") for arg in args)
-    assert re.fullmatch(r"Digest: sha256:[0-9a-f]{64}", args[-2])
-    assert args[-1] == "Status: Downloaded newer image for alpine:3.7"
-    assert store.get("alpine:3.7").repo_digests == (f"alpine@{args[-2][8:]}",)
+        assert word in statuses
+    assert any(status.startswith("Stand-in: LABKIT_OFFLINE is set") for status in statuses)
+    assert re.fullmatch(r"Digest: sha256:[0-9a-f]{64}", statuses[-2])
+    assert statuses[-1] == "Status: Downloaded newer image for alpine:3.7"
+    assert store.get("alpine:3.7").repo_digests == (f"alpine@{statuses[-2][8:]}",)
     repeated = [line["status"] for line in await lines_of(store, "alpine:3.7")]
     assert repeated[-1] == "Status: Image is up to date for alpine:3.7"
     assert "Pull complete" not in repeated

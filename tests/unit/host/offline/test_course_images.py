@@ -58,9 +58,11 @@ async def test_an_image_of_a_bundle_comes_back_after_it_was_removed(
     for name in ("mongo:3.7", "hello-world"):
         store.remove(name, force=True, prune=True, in_use=lambda _id: [])
     assert store.images() == []
-    args = [line["status"] for line in await lines_of(store, "mongo:3.7")]
-    assert args[-1] == "Status: Downloaded newer image for mongo:3.7"
-    assert any(arg.startswith("Bundle: LABKIT_OFFLINE is set; this image comes") for arg in args)
+    statuses = [line["status"] for line in await lines_of(store, "mongo:3.7")]
+    assert statuses[-1] == "Status: Downloaded newer image for mongo:3.7"
+    assert any(
+        status.startswith("Bundle: LABKIT_OFFLINE is set; this image comes") for status in statuses
+    )
     repeated = store.get("mongo:3.7")
     assert (repeated.id, repeated.repo_digests) == (image.id, (f"mongo@{digest}",))
     assert store.verify("mongo:3.7") == []

@@ -36,14 +36,14 @@ WEB = {
 WEBSHOP = {"ID": "s2", "Spec": {"Name": "webshop", "Mode": {"Global": {}}, "TaskTemplate": {}}}
 
 
-def task(number: int, state: str, expected: str, **more: Any) -> dict[str, Any]:
+def task(number: int, state: str, desired_state: str, **more: Any) -> dict[str, Any]:
     status = {"State": state}
     return {
         "ID": f"t{number}",
         "Slot": 1,
         "Spec": {},
         "Status": status,
-        "DesiredState": expected,
+        "DesiredState": desired_state,
     } | more
 
 

@@ -124,11 +124,11 @@ def test_build_output_is_printed_and_its_steps_share_one_progress_bar(
     surface = NotebookSurface(
         display=lambda _, html=None, *, name=None, update=False: displayed.append((html, update))
     )
-    args = ["Step 1/2 : FROM a\n", " ---> 1\n", "Step 2/2 : RUN b\n", "Successfully built 2\n"]
-    for arg in args:
-        surface.progress({"stream": arg})
+    chunks = ["Step 1/2 : FROM a\n", " ---> 1\n", "Step 2/2 : RUN b\n", "Successfully built 2\n"]
+    for chunk in chunks:
+        surface.progress({"stream": chunk})
     surface.close()
-    assert capsys.readouterr().out == "".join(args)
+    assert capsys.readouterr().out == "".join(chunks)
     assert [update for _, update in displayed] == [False, True, True]
     pages = [str(html) for html, _ in displayed]
     assert "step 1 of 2" in pages[0]

@@ -48,11 +48,11 @@ def owned(name, owner):
 
 async def test_changes_have_their_actor_and_time():
     sim = await world()
-    set_ = await sim.asks(
+    workload = await sim.asks(
         "replicasets.apps", "web", spec={"selector": {"matchLabels": {"app": "x"}}, "replicas": 1,
                                          "template": TEMPLATE}
     )  # fmt: skip
-    pod = owned("web-1", set_)
+    pod = owned("web-1", workload)
     await sim.cluster.commit([Write("pods/default/web-1", pod, 0)], "replicaset-controller")
     await sim.asks("pods", "stranger", spec=POD)
     past = sim.past("rs/web")
@@ -67,11 +67,11 @@ async def test_changes_have_their_actor_and_time():
 
 async def test_an_incremental_query_returns_new_changes_and_pods_of_deleted_owners():
     sim = await world()
-    set_ = await sim.asks(
+    workload = await sim.asks(
         "replicasets.apps", "web", spec={"selector": {"matchLabels": {"app": "x"}},
                                          "template": TEMPLATE}
     )  # fmt: skip
-    await sim.cluster.commit([Write("pods/default/web-1", owned("web-1", set_), 0)])
+    await sim.cluster.commit([Write("pods/default/web-1", owned("web-1", workload), 0)])
     await sim.cluster.commit([Write("replicasets.apps/default/web", None)])
     history = sim.past("web")
     assert [change["verb"] for change in history["changes"]] == ["created", "created", "deleted"]
@@ -153,9 +153,9 @@ async def test_history_has_related_services_and_references_but_no_other_objects(
 async def test_history_includes_changes_from_before_a_restart():
     store = MemoryStore()
     sim = World(await Cluster.open(store, random.Random(7), lambda: 1_700_000_000.0))
-    set_ = await sim.asks("replicasets.apps", "web", spec={"replicas": 1, "template": TEMPLATE,
-                         "selector": {"matchLabels": {"app": "x"}}})  # fmt: skip
-    await sim.cluster.commit([Write("pods/default/web-1", owned("web-1", set_), 0)])
+    spec = {"replicas": 1, "template": TEMPLATE, "selector": {"matchLabels": {"app": "x"}}}
+    replica_set = await sim.asks("replicasets.apps", "web", spec=spec)
+    await sim.cluster.commit([Write("pods/default/web-1", owned("web-1", replica_set), 0)])
     await sim.cluster.commit([Write("pods/default/web-1", None)])
 
     repeated = World(await Cluster.open(store, random.Random(8)))
@@ -172,7 +172,7 @@ async def test_history_includes_changes_from_before_a_restart():
         ("deleted", "web-1", ""),
     ]
     assert {change["stored_at"] for change in past["changes"]} == {1_700_000_000.0}
-    await repeated.cluster.commit([Write("pods/default/web-2", owned("web-2", set_), 0)])
+    await repeated.cluster.commit([Write("pods/default/web-2", owned("web-2", replica_set), 0)])
     assert len(repeated.registry.history.after("pods", watched)) == 1
 
 

@@ -93,8 +93,8 @@ def test_replica_bounds_are_enforced_and_reported():
     load = Load(2, maxReplicas=3)
     assert load.use(200, 200) == 3
     assert load.condition("ScalingLimited") == ("True", "TooManyReplicas")
-    args = "cpu resource utilization (percentage of request) above target"
-    assert load.told == [("SuccessfulRescale", f"New size: 3; reason: {args}")]
+    message = "cpu resource utilization (percentage of request) above target"
+    assert load.told == [("SuccessfulRescale", f"New size: 3; reason: {message}")]
 
 
 def test_missing_metrics_or_requests_change_nothing_and_set_a_condition():

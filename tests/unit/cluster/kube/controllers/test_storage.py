@@ -112,8 +112,8 @@ async def test_a_retained_volume_is_released_and_can_be_deleted(world):
 
 async def test_pods_wait_for_their_claims_and_say_why(world):
     await world.pod("none", "nope")
-    args = f'0/1 nodes are available: persistentvolumeclaim "nope" not found. {NO_HELP}'
-    assert world.why("none") == args
+    message = f'0/1 nodes are available: persistentvolumeclaim "nope" not found. {NO_HELP}'
+    assert world.why("none") == message
     await world.claim(storageClassName="manual")
     await world.pod("early")
     unbound = "pod has unbound immediate PersistentVolumeClaims"
@@ -164,8 +164,8 @@ async def test_a_mismatched_named_volume_leaves_the_claim_pending_with_an_event(
     await world.volume("disk")
     await world.claim(**{"storageClassName": "", "volumeName": "disk", **spec})
     assert world.phase() == "Pending"
-    args = f'Cannot bind to requested volume "disk": {reason}'
-    assert ("VolumeMismatch", args) in world.events
+    message = f'Cannot bind to requested volume "disk": {reason}'
+    assert ("VolumeMismatch", message) in world.events
 
 
 async def test_a_claim_grows_where_its_class_allows_it_and_never_shrinks(world):
