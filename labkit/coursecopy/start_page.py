@@ -15,7 +15,7 @@ from labkit.coursefiles.course_directory import SOURCE, builtin_course
 from labkit.coursefiles.links import GLOSSARY
 from labkit.coursefiles.published_list import LIST_FILE, read_list
 from labkit.coursefiles.schedule import week_dates
-from labkit.outline.index import Chapter, exercise_minutes, exercise_title, lesson_of
+from labkit.outline.index import ChapterInfo, exercise_minutes, exercise_title, lesson_of
 from labkit.outline.lesson import Lesson
 from labkit.outline.navigation import LAST_PAGE, Navigation
 from labkit.outline.project import MilestoneStep
@@ -51,7 +51,7 @@ _TEACH = (
 class ContentsLine:
     """One line of the contents: a chapter, or a part of one."""
 
-    chapter: Chapter
+    chapter: ChapterInfo
     title: str
     minutes: int
     done: bool
@@ -136,7 +136,7 @@ def _is_reached(navigation: Navigation, route: list[ContentsLine], entry: Conten
     return not parts or any(part.done for part in parts if part.chapter == parts[-1].chapter)
 
 
-def _chapter_entries(chapter: Chapter) -> Iterator[ContentsLine]:
+def _chapter_entries(chapter: ChapterInfo) -> Iterator[ContentsLine]:
     lesson = lesson_of(chapter)
     done = steps_done(chapter.number)
     if not lesson.parts:
@@ -153,7 +153,7 @@ def _is_mostly_done(lesson: Lesson, done: list[str]) -> bool:
     return len(steps & set(done)) >= 0.8 * len(steps) > 0
 
 
-def _plain_title(chapter: Chapter) -> str:
+def _plain_title(chapter: ChapterInfo) -> str:
     return chapter.title.partition(" · ")[2] or chapter.title
 
 
@@ -380,7 +380,7 @@ def _versions_section(copy: Path) -> list[str]:
     return ["", "## Kept by an update", "", *links] if links else []
 
 
-def _link(chapter: Chapter) -> str:
+def _link(chapter: ChapterInfo) -> str:
     return f"[{chapter.title}](notebooks/{chapter.notebook.name})"
 
 

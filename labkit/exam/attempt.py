@@ -6,7 +6,7 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter
 
-Entry = dict[str, Any]
+ExamEntry = dict[str, Any]
 METADATA_KEY = "labkit_exam"
 """The key under which the handed-in notebook's metadata holds the journal."""
 
@@ -58,14 +58,14 @@ def _is_valid(entry: Any) -> bool:
     return True
 
 
-class Attempt:
+class ExamAttempt:
     """An untrusted journal of an exam of `minutes`. Raises InvalidParameter if it is damaged."""
 
     def __init__(self, entries: Any, minutes: int) -> None:
         is_valid = isinstance(entries, list) and entries and all(map(_is_valid, entries))
         if not is_valid or entries[0]["kind"] != "start":
             raise InvalidParameter("the exam's journal is missing or damaged")
-        self.entries: list[Entry] = entries
+        self.entries: list[ExamEntry] = entries
         self.student: str = entries[0]["student"]
         self.exam_id: str = entries[0]["exam"]
         self.started_at: float = entries[0]["at"]
@@ -73,7 +73,7 @@ class Attempt:
         for entry in self.of_kind("extend"):
             self.ends_at = max(self.ends_at, entry["at"]) + 60 * entry["minutes"]
 
-    def of_kind(self, *kinds: str) -> list[Entry]:
+    def of_kind(self, *kinds: str) -> list[ExamEntry]:
         return [entry for entry in self.entries if entry["kind"] in kinds]
 
     @property
@@ -81,9 +81,9 @@ class Attempt:
         opened = self.of_kind("open")
         return opened[-1]["task"] if opened else ""
 
-    def work_on(self, task: str) -> list[Entry]:
+    def work_on(self, task: str) -> list[ExamEntry]:
         """Return a task's entries since it was last built, or none if it was never opened."""
-        work: list[Entry] = []
+        work: list[ExamEntry] = []
         steps: set[str] = set()
         contents = {entry["digest"]: entry["data"] for entry in self.of_kind("content")}
         for entry in self.entries:

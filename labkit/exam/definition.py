@@ -20,7 +20,7 @@ UNOPENED = ".tasks"
 
 
 @dataclass(frozen=True)
-class Task:
+class ExamTask:
     """A task: a drill of one of `kinds`, or without them an exercise of the instructor's."""
 
     name: str
@@ -36,7 +36,7 @@ class Exam:
     name: str
     id: str
     minutes: int
-    tasks: tuple[Task, ...]
+    tasks: tuple[ExamTask, ...]
 
     @classmethod
     def load(cls, folder: Path) -> Exam:
@@ -45,7 +45,7 @@ class Exam:
         try:
             fields = read_settings(path.read_bytes(), str(path))
             tasks = tuple(
-                Task(f"task-{number}", float(task["points"]), tuple(task["kinds"]))
+                ExamTask(f"task-{number}", float(task["points"]), tuple(task["kinds"]))
                 for number, task in enumerate(fields["tasks"], 1)
             )
             name = Path(fields["name"]).name

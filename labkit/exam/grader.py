@@ -14,7 +14,7 @@ from functools import cached_property
 
 from labkit.base.errors import InvalidParameter
 from labkit.coursefiles.notebook_file import Attachment, parse_notebook
-from labkit.exam.attempt import METADATA_KEY, Attempt
+from labkit.exam.attempt import METADATA_KEY, ExamAttempt
 from labkit.exam.definition import Exam, identity
 from labkit.exam.left_state import compare_with_state, judge_state
 from labkit.exam.replay import Replay, transcript
@@ -37,12 +37,12 @@ Jupyter saves at this interval, and a command that began in time may wait for it
 _STATUSES = ("forbidden", "not-gradable-here", "timeout", "killed")
 
 
-def read_attempt(submission: Submission, exam: Exam) -> Attempt:
+def read_attempt(submission: Submission, exam: Exam) -> ExamAttempt:
     """Return the attempt in a handed-in file. Raises InvalidParameter."""
     metadata = submission.notebook.document.get("metadata") if submission.notebook else None
     if not isinstance(metadata, dict) or METADATA_KEY not in metadata:
         raise InvalidParameter("this is not the zip file that `labkit exam finish` writes")
-    attempt = Attempt(metadata[METADATA_KEY], exam.minutes)
+    attempt = ExamAttempt(metadata[METADATA_KEY], exam.minutes)
     if attempt.exam_id != exam.id:
         raise InvalidParameter("it belongs to another exam of the same name")
     return attempt
@@ -83,7 +83,7 @@ def _clock(seconds: float) -> str:
 
 
 def _copying_doubts(
-    submission: Submission, attempt: Attempt, exam: Exam, owners: dict[str, set[str]]
+    submission: Submission, attempt: ExamAttempt, exam: Exam, owners: dict[str, set[str]]
 ) -> Iterator[str]:
     student, name = submission.student, identity(attempt.student)
     if others := sorted(owners[name] - {student}):
@@ -105,7 +105,7 @@ def _copying_doubts(
             yield f"{task.name} {call}"
 
 
-def _time_doubts(attempt: Attempt) -> Iterator[str]:
+def _time_doubts(attempt: ExamAttempt) -> Iterator[str]:
     for entry in attempt.of_kind("extend"):
         yield f"the time was extended by {entry['minutes']} min at {_clock(entry['at'])}"
     times = [
@@ -199,7 +199,7 @@ class ExamGrader(Grader):
         result.__post_init__()
         return result
 
-    def _grade_task(self, grader: Grader, student: str, attempt: Attempt) -> Result:
+    def _grade_task(self, grader: Grader, student: str, attempt: ExamAttempt) -> Result:
         exercise = grader.exercise
         work = attempt.work_on(exercise.name)
         replay = Replay(exercise, work) if work else None

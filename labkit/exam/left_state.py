@@ -15,7 +15,7 @@ from dataclasses import replace
 from typing import Any
 
 from labkit.base.sanitize import replace_surrogates
-from labkit.exam.attempt import Entry
+from labkit.exam.attempt import ExamEntry
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.result_json import GradedCheck, StateComparison
 from labkit.judging.checks import CheckResult, Verdict, expect
@@ -34,7 +34,7 @@ def pack_state(state: dict[str, Any]) -> str:
     return b64encode(zlib.compress(json.dumps(state).encode())).decode()
 
 
-def judge_state(exercise: Exercise, work: Sequence[Entry], seed: int) -> Report | None:
+def judge_state(exercise: Exercise, work: Sequence[ExamEntry], seed: int) -> Report | None:
     """Return what a task's checks give for the recorded state, or None without a usable one."""
     entries = [entry for entry in work if entry["kind"] == "state"]
     if not entries or work[0]["seed"] != seed:

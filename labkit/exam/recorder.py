@@ -20,7 +20,7 @@ from labkit.client.lab_selection import selected
 from labkit.client.lesson_labs import hold, release
 from labkit.commands.terminal import TerminalSurface
 from labkit.coursefiles.notebook_file import parse_document
-from labkit.exam.attempt import Attempt
+from labkit.exam.attempt import ExamAttempt
 from labkit.exam.definition import EXAM_FILE, Exam
 from labkit.exam_journal import STEP_VARIABLE, VIEW_HOME_VARIABLE
 from labkit.judging.state.inventory import selected_inventory
@@ -47,7 +47,7 @@ class Recorder:
         self.exam = Exam.load(directory)
         self.directory = self.exam.folder
         self._store = Store(self.directory / exam_journal.JOURNAL)
-        self.attempt = Attempt(self._store.facts(), self.exam.minutes)
+        self.attempt = ExamAttempt(self._store.facts(), self.exam.minutes)
 
     def add(self, kind: str, **fields: Any) -> None:
         with exam_journal.writing(self.directory):

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from labkit.coursefiles.notebook_file import Cell, Notebook
-from labkit.exam.attempt import Entry
+from labkit.exam.attempt import ExamEntry
 from labkit.grading.replay.setup_cells import SETUP_TAG
 from labkit.judging.exercise import Exercise
 from labkit.recording.cell_source import CellSource
@@ -29,7 +29,7 @@ os.environ["KUBE_EDITOR"] = "true"
 %load_ext labkit"""
 
 
-def transcript(work: Sequence[Entry]) -> str:
+def transcript(work: Sequence[ExamEntry]) -> str:
     """Return what a student ran and typed, and then their own lines in each text file."""
     pieces, files = [], {}
     given = set(work[0]["given"].splitlines())
@@ -58,7 +58,7 @@ class Replay:
     `omissions` are the reasons why the replay may earn less than the student's lab held.
     """
 
-    def __init__(self, exercise: Exercise, work: Sequence[Entry]) -> None:
+    def __init__(self, exercise: Exercise, work: Sequence[ExamEntry]) -> None:
         self._exercise = exercise
         self._paths = work[0]["paths"]
         self._cells: list[Cell] = []
@@ -66,7 +66,7 @@ class Replay:
         self._endings: dict[str, str] = {}
         self.must_succeed: dict[int, str] = {}
         self.omissions: list[str] = []
-        records: list[Entry] = [{"pasted": []}]
+        records: list[ExamEntry] = [{"pasted": []}]
         for entry in work:
             if entry["kind"] in ("command", "cell", "reply"):
                 records.append(entry)
@@ -88,7 +88,7 @@ class Replay:
         outputs = [{"metadata": {"labkit": record}} for record in records]
         self.notebook = Notebook(tuple(self._cells), {"cells": [{"outputs": outputs}]})
 
-    def _add_steps(self, steps: Sequence[Entry]) -> None:
+    def _add_steps(self, steps: Sequence[ExamEntry]) -> None:
         code = self._exercise.notebook.code
         self._cells += [cell for cell in code if "parameters" in cell.tags]
         self._add_setup(_PREAMBLE)
@@ -115,7 +115,7 @@ class Replay:
         for index in omitted:
             self._add_given(code[index])
 
-    def _position(self, step: Entry) -> int | None:
+    def _position(self, step: ExamEntry) -> int | None:
         """Return the index of the exercise's code cell that a step ran, if it ran one."""
         if step["kind"] == "cell":
             for index, cell in enumerate(self._exercise.notebook.code):
@@ -135,12 +135,12 @@ class Replay:
         self._add_setup(f"_exam.enter({f'{STUDENT_HOME}/{self._exercise.name}'!r})")
         self._add(cell.source, cell.source)
 
-    def _add_cell(self, step: Entry, source: str) -> None:
+    def _add_cell(self, step: ExamEntry, source: str) -> None:
         directory = f"{STUDENT_HOME}/{step['cwd']}"
         self._add_setup(f"_exam.enter({directory!r})")
         self._add(source, source if step["id"] in self._succeeded else "")
 
-    def _add_file(self, step: Entry) -> None:
+    def _add_file(self, step: ExamEntry) -> None:
         task, _, name = step["path"].partition("/")
         if task == self._exercise.name and self._exercise.provides(name):
             self.omissions.append(f"the given file {name} was changed, and is graded as handed out")

@@ -24,7 +24,7 @@ from labkit.commands.grammar.tree import Call
 from labkit.coursefiles.notebook_file import notebook_cell, read_notebook, serialize
 from labkit.coursefiles.seed_cell import with_seed
 from labkit.exam.attempt import METADATA_KEY
-from labkit.exam.definition import TASKS, UNOPENED, Exam, Task, identity
+from labkit.exam.definition import TASKS, UNOPENED, Exam, ExamTask, identity
 from labkit.exam.recorder import Recorder, task_lab
 from labkit.exam.state_recording import record_states
 from labkit.exercise.packing import Work
@@ -176,7 +176,7 @@ def task(call: Call) -> None:
         say(call, f"    {folder / name}.ipynb")
 
 
-def _build(call: Call, recorder: Recorder, task: Task) -> None:
+def _build(call: Call, recorder: Recorder, task: ExamTask) -> None:
     """Build a task in a new lab and directory, so that an interrupted build leaves no trace."""
     token = os.urandom(3).hex()
     folder = recorder.directory / task.name

@@ -8,7 +8,7 @@ from pathlib import Path
 from textwrap import indent
 
 from labkit.grading.reports.result_json import CellDifference, FailedCell, GradedCheck
-from labkit.judging.card import Card, Remark, Row
+from labkit.judging.card import Card, Remark, RequirementRow
 from labkit.judging.checklist import describe_losses
 from labkit.judging.checks import Verdict
 from labkit.judging.report import (
@@ -175,14 +175,14 @@ class HandIn:
         return remarks
 
 
-def _row(check: GradedCheck, live_score: float | None) -> Row:
+def _row(check: GradedCheck, live_score: float | None) -> RequirementRow:
     points = describe_points(check)
     if live_score is not None and live_score != check["score"]:
         points += f", but {format_points(live_score)} in your lab"
     if check["state"] in ("broken", "ungradable"):
-        return Row(check["title"], "not judged", points)
+        return RequirementRow(check["title"], "not judged", points)
     losses = [Verdict(False, loss["expected"], loss["found"]) for loss in check["losses"]]
-    return Row(
+    return RequirementRow(
         check["title"],
         "met" if check["state"] == "passed" else "unmet",
         points,

@@ -33,7 +33,7 @@ _CSS = CARDS_CSS + read_css(Path(__file__).with_suffix(".css"))
 
 
 @dataclass(frozen=True)
-class Row:
+class RequirementRow:
     """A requirement with its evidence: what was expected and observed, and the commands' log."""
 
     title: str
@@ -128,7 +128,7 @@ class Card:
 
     outcome: Outcome
     result: str
-    rows: Sequence[Row] = ()
+    rows: Sequence[RequirementRow] = ()
     hint: str = ""
     """The hint that fits, if it is not that of the first unmet requirement."""
     remarks: Sequence[Remark] = ()
@@ -140,7 +140,7 @@ class Card:
     """Whether a command of that cell has failed."""
     conclusions: Sequence[Remark] = ()
     """What follows from the rows, such as a debrief. The course panel keeps it in sight."""
-    other_levels: Sequence[Row] = ()
+    other_levels: Sequence[RequirementRow] = ()
     """The rows of an exercise's levels that the result is not about."""
     folds_rows: bool = True
     """Whether the rows without a problem are folded away below those with one."""
@@ -153,7 +153,7 @@ class Card:
         problems = _problems(self.rows)
         return problems[0].error if problems else ""
 
-    def _hint_and_rows(self) -> tuple[str, list[Row]]:
+    def _hint_and_rows(self) -> tuple[str, list[RequirementRow]]:
         """Return the one hint to show at the top, and the rows without the first unmet one's."""
         rows = list(self.rows)
         for index, row in enumerate(rows):
@@ -221,16 +221,16 @@ class Card:
         return self.html
 
 
-def _problems(rows: Sequence[Row]) -> list[Row]:
+def _problems(rows: Sequence[RequirementRow]) -> list[RequirementRow]:
     return [row for outcome in ("unmet", "not judged") for row in rows if row.outcome == outcome]
 
 
-def rows_html(rows: Sequence[Row], shown_error: str = "", *, folds: bool = True) -> str:
+def rows_html(rows: Sequence[RequirementRow], shown_error: str = "", *, folds: bool = True) -> str:
     """Return requirements as a list, in which only the first problem's evidence is open."""
     problems = _problems(rows)
     others = [row for row in rows if row not in problems]
 
-    def as_list(items: Sequence[Row]) -> str:
+    def as_list(items: Sequence[RequirementRow]) -> str:
         body = "".join(
             row.html(is_open=row in problems[:1], shown_error=shown_error) for row in items
         )

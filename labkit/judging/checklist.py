@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from labkit.judging.card import Card, Remark, Row, printable, rows_html
+from labkit.judging.card import Card, Remark, RequirementRow, printable, rows_html
 from labkit.judging.checks import Check, CheckResult, Outcome, Verdict, evaluate
 
 __all__ = ["Checklist", "evaluate_all", "result_text", "transcript"]
@@ -37,7 +37,7 @@ class Checklist:
         return next((result for result in self.results if result.outcome == "not judged"), None)
 
     @property
-    def rows(self) -> list[Row]:
+    def rows(self) -> list[RequirementRow]:
         return [row_of(result) for result in self.results]
 
     def card(self, result: str, remarks: Sequence[Remark] = ()) -> Card:
@@ -94,14 +94,16 @@ def transcript(result: CheckResult) -> str:
     return printable("\n".join(map(str, result.commands[-_MAX_COMMANDS:])))
 
 
-def row_of(result: CheckResult, points: str = "") -> Row:
+def row_of(result: CheckResult, points: str = "") -> RequirementRow:
     """Return a check's result as a row of a card."""
     title = result.check.title
     error = "\n".join(loss.found for loss in result.losses if loss.is_error)
     observations = describe_losses(title, (loss for loss in result.losses if not loss.is_error))
     if result.outcome == "not judged":
         observations = [f"could not be judged, which is not your fault: {result.problem}"]
-    return Row(title, result.outcome, points, observations, transcript(result), result.hints, error)
+    return RequirementRow(
+        title, result.outcome, points, observations, transcript(result), result.hints, error
+    )
 
 
 def describe_losses(title: str, losses: Iterable[Verdict]) -> list[str]:

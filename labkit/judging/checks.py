@@ -34,7 +34,7 @@ from labkit.base.errors import InvalidParameter, Unavailable
 from labkit.judging.state.commands import RecordedCommand, noting_reads, record_command, recording
 from labkit.judging.state.errors import UNANSWERED, CannotJudge, Missing, NotGradableHere
 from labkit.judging.state.lab_view import obstacle_of
-from labkit.judging.state.waiting import Wait
+from labkit.judging.state.waiting import CheckWait
 
 __all__ = [
     "CannotJudge",
@@ -160,7 +160,7 @@ def eventually(function: Callable[[], Verdict], wait_s: float) -> Verdict:
 
     Missing is raised only if the last call raises it. Only that call's commands are evidence.
     """
-    wait = Wait(wait_s)
+    wait = CheckWait(wait_s)
     commands: list[RecordedCommand] = []
     try:
         while True:
@@ -394,7 +394,7 @@ def _load_module(path: Path) -> ModuleType:
 
 def evaluate(one: Check, world: object, *, wait: bool = True) -> CheckResult:
     """Run a check against `world`, for up to its `wait_s`, and return its result. Never raises."""
-    waiting = Wait(one.wait_s if wait else 0)
+    waiting = CheckWait(one.wait_s if wait else 0)
     while True:
         with recording() as commands, noting_reads() as reads:
             result = _evaluate_once(one, world)

@@ -14,11 +14,18 @@ from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_document
 from labkit.outline.lesson import Lesson, read_lesson
 
-__all__ = ["Chapter", "chapters", "chapters_of", "exercise_minutes", "exercise_title", "lesson_of"]
+__all__ = [
+    "ChapterInfo",
+    "chapters",
+    "chapters_of",
+    "exercise_minutes",
+    "exercise_title",
+    "lesson_of",
+]
 
 
 @dataclass(frozen=True, slots=True)
-class Chapter:
+class ChapterInfo:
     """One chapter: its number as two digits, its title, its question, and its file."""
 
     number: str
@@ -28,28 +35,28 @@ class Chapter:
     exercise: Path | None
 
 
-def chapters(course: Path) -> list[Chapter]:
+def chapters(course: Path) -> list[ChapterInfo]:
     """Return the chapters under `course` in order, skipping unreadable notebooks."""
     return chapters_of(load_course(course))
 
 
-def chapters_of(course: Course) -> list[Chapter]:
+def chapters_of(course: Course) -> list[ChapterInfo]:
     """Return a course's chapters in order, skipping unreadable notebooks."""
     result, exercises = [], course.exercises
     for number, path in course.chapters.items():
         if opening := _opening(path):
-            result.append(Chapter(number, *opening, path, exercises.get(path.stem)))
+            result.append(ChapterInfo(number, *opening, path, exercises.get(path.stem)))
     return result
 
 
-def lesson_of(chapter: Chapter) -> Lesson:
+def lesson_of(chapter: ChapterInfo) -> Lesson:
     """Return a chapter's parts and steps. The course panel asks for all after every cell."""
     status = chapter.notebook.stat()
     return _read_lesson(chapter, (status.st_ctime_ns, status.st_size))
 
 
 @lru_cache(maxsize=128)
-def _read_lesson(chapter: Chapter, _version: tuple[int, int]) -> Lesson:
+def _read_lesson(chapter: ChapterInfo, _version: tuple[int, int]) -> Lesson:
     return read_lesson(chapter.number, read_document(chapter.notebook))
 
 

@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 from labkit.coursefiles.course_config import PROJECT, Course, Route
 from labkit.coursefiles.markup import is_on_route, source_of
-from labkit.outline.index import Chapter, chapters_of, exercise_title, lesson_of
+from labkit.outline.index import ChapterInfo, chapters_of, exercise_title, lesson_of
 from labkit.outline.lesson import Lesson, Part, Step
 from labkit.outline.project import MilestoneStep, milestone_steps
 
@@ -158,7 +158,7 @@ class Navigation:
         cells.insert(position, _text_cell("labkit-next", lines))
         return {**document, "cells": cells}
 
-    def _add_signposts(self, chapter: Chapter, cells: list[Any]) -> None:
+    def _add_signposts(self, chapter: ChapterInfo, cells: list[Any]) -> None:
         """Insert the signposts. Skipped parts stay, because they may hold the learner's work."""
         lesson = lesson_of(chapter)
         taken = self.required_parts(lesson)
@@ -192,7 +192,7 @@ class Navigation:
             return f"{text} Its objectives also cover the other parts."
         return f"{text} Go straight to {part_link(taken[0])}."
 
-    def exercises_after(self, chapter: Chapter) -> list[Path]:
+    def exercises_after(self, chapter: ChapterInfo) -> list[Path]:
         """Return the exercises that follow a chapter.
 
         That is its own, and after a section's last chapter also those that belong to no chapter.
@@ -206,7 +206,7 @@ class Navigation:
                 exercises.append(exercise)
         return exercises
 
-    def next_steps(self, chapter: Chapter) -> list[str]:
+    def next_steps(self, chapter: ChapterInfo) -> list[str]:
         """Return the items of a Markdown list of what follows a chapter."""
         lines = []
         for exercise in self.exercises_after(chapter) if self.route.has_exercises else ():

@@ -22,7 +22,7 @@ from labkit.progress.store import TOPICS, counted_predictions, stored_cards, upd
 __all__ = [
     "DAY_S",
     "INTERVALS_DAYS",
-    "Card",
+    "ReviewCard",
     "cards",
     "due_cards",
     "record_result",
@@ -36,7 +36,7 @@ INTERVALS_DAYS = (1, 3, 7, 16, 35)
 
 
 @dataclass(frozen=True, slots=True)
-class Card:
+class ReviewCard:
     """What is known about one question (`step`) or one kind of drill.
 
     `streak` counts the right answers in a row. `due` is a Unix time, or None if the learner was
@@ -61,7 +61,7 @@ class Card:
         return self.streak > 0 or self.has_recovered
 
 
-def _read_card(key: str, value: object) -> Card | None:
+def _read_card(key: str, value: object) -> ReviewCard | None:
     match value:
         case {
             "topic": str(topic),
@@ -70,18 +70,20 @@ def _read_card(key: str, value: object) -> Card | None:
             **rest,
         }:
             if streak >= 0 and (due is None or 0 <= due < 1e11):
-                card = Card(key, topic, streak, due, has_recovered=rest.get("recovered") is True)
+                card = ReviewCard(
+                    key, topic, streak, due, has_recovered=rest.get("recovered") is True
+                )
                 return replace(card, needed_hints=rest.get("hints") is True)
     return None
 
 
-def _stored_cards() -> dict[str, Card]:
+def _stored_cards() -> dict[str, ReviewCard]:
     # Entries are in order of creation, so one under today's key replaces one under a wording.
     stored = (_read_card(current_key(key), value) for key, value in stored_cards().items())
     return {card.key: card for card in stored if card}
 
 
-def _prediction_cards(course: Path) -> Iterator[Card]:
+def _prediction_cards(course: Path) -> Iterator[ReviewCard]:
     predictions, topics = counted_predictions(), load_course(course).topics
     for chapter in chapters(course) if predictions else ():
         lesson, topic = lesson_of(chapter), topics.get(chapter.number, "")
@@ -93,16 +95,18 @@ def _prediction_cards(course: Path) -> Iterator[Card]:
                         answer not in question.choices and was_expected(question.key, answer)
                     )
                     due = None if is_right else 0.0
-                    yield Card(question.key, topic, int(is_right), due, chapter.number, step)
+                    yield ReviewCard(question.key, topic, int(is_right), due, chapter.number, step)
             if step.why:
                 key = lesson.why_key(step.why)
                 if chosen := chosen_among(step.why.choices, key, predictions.get(key)):
                     is_right = chosen == step.why.expected
                     due = None if is_right else 0.0
-                    yield Card(key, topic, int(is_right), due, chapter.number, step, why=step.why)
+                    yield ReviewCard(
+                        key, topic, int(is_right), due, chapter.number, step, why=step.why
+                    )
 
 
-def cards(course: Path) -> list[Card]:
+def cards(course: Path) -> list[ReviewCard]:
     """Return a card for every answered question and every kind of drill that was tried."""
     by_key = _stored_cards()
     for card in _prediction_cards(course):
@@ -113,13 +117,15 @@ def cards(course: Path) -> list[Card]:
     return list(by_key.values())
 
 
-def due_cards(now: float) -> list[Card]:
+def due_cards(now: float) -> list[ReviewCard]:
     """Return the cards that are due, the longest overdue first."""
     due = [card for card in cards(course_files()) if card.due is not None and card.due <= now]
     return sorted(due, key=lambda card: card.due or 0)
 
 
-def record_result(card: Card, *, is_right: bool, now: float, needed_hints: bool = False) -> Card:
+def record_result(
+    card: ReviewCard, *, is_right: bool, now: float, needed_hints: bool = False
+) -> ReviewCard:
     """Store one result, and return the card with the time of its next review."""
 
     def change(_: object) -> dict[str, object]:
@@ -133,7 +139,7 @@ def record_result(card: Card, *, is_right: bool, now: float, needed_hints: bool 
     return card
 
 
-def _after_result(card: Card, is_right: bool, now: float) -> Card:
+def _after_result(card: ReviewCard, is_right: bool, now: float) -> ReviewCard:
     if is_right and card.due is not None and card.due > now:
         # A repetition before its time says little about long-term memory, so the date stays.
         return replace(card, has_recovered=not card.streak)
@@ -143,7 +149,7 @@ def _after_result(card: Card, is_right: bool, now: float) -> Card:
     return replace(card, streak=streak, due=due, has_recovered=False)
 
 
-def strengths(known: list[Card]) -> dict[str, tuple[int, int]]:
+def strengths(known: list[ReviewCard]) -> dict[str, tuple[int, int]]:
     """Return for each practiced topic how many of its cards were right last time, of how many."""
     by_topic = {topic: [card for card in known if card.topic == topic] for topic in TOPICS}
     return {
@@ -153,7 +159,7 @@ def strengths(known: list[Card]) -> dict[str, tuple[int, int]]:
     }
 
 
-def topic_results(known: list[Card]) -> dict[str, tuple[float, str]]:
+def topic_results(known: list[ReviewCard]) -> dict[str, tuple[float, str]]:
     """Return each practiced topic's strength from 0 to 1, and its results in words.
 
     A drill that was solved with hints counts half.

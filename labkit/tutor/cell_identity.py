@@ -17,11 +17,11 @@ from typing import Any, Literal
 from labkit.coursefiles.markup import without_marks
 from labkit.outline.lesson import Lesson, Step
 
-__all__ = ["Cell", "CellMatcher"]
+__all__ = ["CellMatcher", "ChapterCell"]
 
 
 @dataclass(frozen=True, slots=True)
-class Cell:
+class ChapterCell:
     """A cell of the chapter: a step's code, or its prediction, outcome or why question."""
 
     role: Literal["step", "question", "outcome", "why"]
@@ -42,7 +42,7 @@ class CellMatcher:
         self.position = -1
         """The index of the step that ran last."""
         self._has_ids = False
-        self._aliases: dict[str, Cell] = {}
+        self._aliases: dict[str, ChapterCell] = {}
         self._uris: dict[str, str] = {}
         """The first URI under which VS Code ran each cell since the part began, by cell ID."""
 
@@ -67,7 +67,7 @@ class CellMatcher:
         is_intact = _comparable(source) in texts or cell.step.is_around(source.strip())
         return cell_id if is_intact else sent
 
-    def match(self, cell_id: str | None, source: str) -> Cell | None:
+    def match(self, cell_id: str | None, source: str) -> ChapterCell | None:
         """Return the chapter's cell that this is, or None for any other."""
         cells = self._cells()
         if cell_id and cell_id in cells:
@@ -83,7 +83,7 @@ class CellMatcher:
             return next((c for c in same if steps.index(c.step) > self.position), same[-1])
         return alias or self._filled_gap(text)
 
-    def note(self, cell_id: str | None, cell: Cell | None) -> None:
+    def note(self, cell_id: str | None, cell: ChapterCell | None) -> None:
         """Note that a cell runs, so that it is known again after an edit."""
         part_ids = {part.id for part in self.lesson.parts}
         if cell_id and (cell_id in part_ids or cell_id in self._cells()):
@@ -93,20 +93,23 @@ class CellMatcher:
         if cell is not None and cell.role == "step":
             self.position = self.lesson.steps.index(cell.step)
 
-    def _cells(self) -> dict[str, tuple[Cell, tuple[str, ...]]]:
-        cells: dict[str, tuple[Cell, tuple[str, ...]]] = {}
+    def _cells(self) -> dict[str, tuple[ChapterCell, tuple[str, ...]]]:
+        cells: dict[str, tuple[ChapterCell, tuple[str, ...]]] = {}
         for step in self.lesson.steps:
             if step.question:
-                cells[step.question_id] = Cell("question", step), (_comparable(step.question),)
-            cells[step.id] = Cell("step", step), (step.source.strip(), step.shown.strip())
+                cells[step.question_id] = (
+                    ChapterCell("question", step),
+                    (_comparable(step.question),),
+                )
+            cells[step.id] = ChapterCell("step", step), (step.source.strip(), step.shown.strip())
             if step.outcome:
                 texts = (f"%%outcome\n{step.outcome}".strip(),)
-                cells[step.outcome_id] = Cell("outcome", step), texts
+                cells[step.outcome_id] = ChapterCell("outcome", step), texts
             if step.why:
-                cells[step.why.id] = Cell("why", step), (step.why.source, step.why.shown)
+                cells[step.why.id] = ChapterCell("why", step), (step.why.source, step.why.shown)
         return cells
 
-    def _filled_gap(self, text: str) -> Cell | None:
+    def _filled_gap(self, text: str) -> ChapterCell | None:
         """Return the task that `text` names, or the current gap if only its blank differs."""
         steps = self.lesson.steps
         current = [steps[self.position]] if self.position >= 0 else []
@@ -114,4 +117,4 @@ class CellMatcher:
         taken = [cell.step for cell in self._aliases.values() if cell.role == "step"]
         candidates = [step for step in steps if step.is_task(text)]
         candidates += [s for s in (*current, *upcoming) if s.is_around(text) and s not in taken]
-        return Cell("step", candidates[0]) if candidates else None
+        return ChapterCell("step", candidates[0]) if candidates else None

@@ -34,7 +34,7 @@ from labkit.tutor.banner import show as show_note
 from labkit.tutor.cell_effects import without_views
 from labkit.tutor.edited_files import appended_by, remove_appended
 from labkit.tutor.gaps import judge_gap, undo_gap
-from labkit.tutor.journal import Journal
+from labkit.tutor.journal import ChapterJournal
 from labkit.tutor.needs import missing_need
 from labkit.tutor.waits import WaitTimeoutError, run_waits, with_waits
 from labkit.views.common.jobs import Job
@@ -86,7 +86,7 @@ class ChapterState:
         self.current_part = 0
         """The part of the chapter's cell that ran last in this kernel."""
         self.is_restoring = False
-        self.journal = Journal()
+        self.journal = ChapterJournal()
         self._next: int | None = None
         """The index of the next step, while every step has run once, in order and as intended."""
         self._fingerprint: str | None = None

@@ -37,7 +37,7 @@ from labkit.tutor.feedback import (
     wrong_answer_card,
 )
 from labkit.tutor.gaps import judge_gap
-from labkit.tutor.journal import Journal
+from labkit.tutor.journal import ChapterJournal
 from labkit.tutor.needs import missing_need
 from labkit.tutor.obstacles import Obstacle
 from labkit.tutor.verdicts import Verdicts, evidence_of
@@ -72,7 +72,7 @@ class Checker:
         """How often Hint was clicked, by the step's ID."""
 
     @property
-    def _journal(self) -> Journal:
+    def _journal(self) -> ChapterJournal:
         """The current journal. The state replaces it when it loads or builds a part."""
         return self.state.journal
 

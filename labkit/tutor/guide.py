@@ -24,14 +24,14 @@ from labkit.coursefiles.markup import without_marks
 from labkit.judging.card import Card, Remark
 from labkit.outline.lesson import BLANK, Lesson, Step, Wait, without_task_label
 from labkit.tutor.banner import notice, show
-from labkit.tutor.cell_identity import Cell, CellMatcher
+from labkit.tutor.cell_identity import CellMatcher, ChapterCell
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.chapter_state import ChapterState, describe_failure
 from labkit.tutor.checker import Checker
 from labkit.tutor.docked_view import DockedView
 from labkit.tutor.edited_files import answer_from_file
 from labkit.tutor.gaps import judge_gap
-from labkit.tutor.journal import Journal, journal_path
+from labkit.tutor.journal import ChapterJournal, journal_path
 from labkit.tutor.needs import missing_need
 from labkit.tutor.part_change import enter_part, prepare_part
 from labkit.tutor.persistent_state import PersistentState
@@ -236,7 +236,7 @@ class Guide(Stage):
             return False
         return self.lesson.steps[self.cells.position].read_outcome is not None
 
-    def _prepare(self, run: StepRun, cell: Cell) -> None:
+    def _prepare(self, run: StepRun, cell: ChapterCell) -> None:
         step = cell.step
         if self.state.is_persistent:
             self.entry.enter(self.state.owner)
@@ -376,7 +376,7 @@ class Guide(Stage):
         if self.tells and any(step.is_task(source) for step in self.lesson.steps):
             show(notice("This cell is your own. Run `%check` to have its result judged."))
 
-    def _skip(self, cell: Cell, need: str) -> None:
+    def _skip(self, cell: ChapterCell, need: str) -> None:
         if cell.role == "step":
             self.state.advance(cell.step)
         if cell.role != "outcome":
@@ -455,7 +455,7 @@ def guide_of(shell: InteractiveShell) -> Guide | None:
 def read_along(shell: InteractiveShell, number: str) -> None:
     """Let `%hint` work in a spare kernel, from the journal of the kernel that runs the chapter."""
     guide = guide_of(shell) or Guide(shell, load_lesson(number), tells=True)
-    guide.state.journal = Journal.read(journal_path(guide.state.owner)) or Journal()
+    guide.state.journal = ChapterJournal.read(journal_path(guide.state.owner)) or ChapterJournal()
     setattr(shell, _ATTRIBUTE, guide)
 
 

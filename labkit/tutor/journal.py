@@ -16,7 +16,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 from labkit.outline.lesson import Lesson, Step
 
-__all__ = ["Journal", "journal_path"]
+__all__ = ["ChapterJournal", "journal_path"]
 
 
 def journal_path(owner: str, paths: LabPaths | None = None) -> Path:
@@ -25,7 +25,7 @@ def journal_path(owner: str, paths: LabPaths | None = None) -> Path:
 
 
 @dataclass
-class Journal:
+class ChapterJournal:
     """The position in a chapter, and what a new kernel needs to continue. Steps are named by ID."""
 
     part: int = 0
@@ -68,7 +68,7 @@ class Journal:
     """The gaps in `done` that labkit has filled with the model answer, to reach a later step."""
 
     @classmethod
-    def read(cls, path: Path) -> Journal | None:
+    def read(cls, path: Path) -> ChapterJournal | None:
         """Return a stored journal, or None if it is missing or damaged."""
         try:
             stored = json.loads(path.read_bytes())

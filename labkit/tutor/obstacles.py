@@ -15,7 +15,7 @@ from labkit.base.paths import LabPaths
 from labkit.client.lesson_labs import spare_ports
 from labkit.outline.lesson import Lesson, Step
 from labkit.tutor.attempt import Attempt
-from labkit.tutor.journal import Journal
+from labkit.tutor.journal import ChapterJournal
 from labkit.tutor.shared_ports import creating_step, port_holder
 
 # Package managers run inside a build, so their messages are the only record of these failures.
@@ -48,7 +48,7 @@ class Obstacle(NamedTuple):
 
 
 def find_obstacle(
-    world: Attempt, lesson: Lesson, step: Step, journal: Journal, evidence: str
+    world: Attempt, lesson: Lesson, step: Step, journal: ChapterJournal, evidence: str
 ) -> Obstacle | None:
     """Return what has kept a step from working, given the text of its failure."""
     try:
@@ -64,7 +64,7 @@ def find_obstacle(
 
 
 def _missing_image(
-    world: Attempt, lesson: Lesson, journal: Journal, evidence: str
+    world: Attempt, lesson: Lesson, journal: ChapterJournal, evidence: str
 ) -> Obstacle | None:
     failed = journal.attempted - journal.done
     has_setup_failed = any(step.id in failed and not step.gap for step in lesson.steps)
@@ -118,7 +118,7 @@ def _taken_port(world: Attempt, lesson: Lesson, step: Step, evidence: str) -> Ob
     )
 
 
-def _later_part(step: Step, journal: Journal) -> Obstacle | None:
+def _later_part(step: Step, journal: ChapterJournal) -> Obstacle | None:
     if step.part >= journal.part:
         return None
     return Obstacle(

@@ -28,7 +28,7 @@ from labkit.outline.lesson import Lesson, Step, without_task_label
 from labkit.progress.store import parts_done, steps_done
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.chapter_state import ChapterState
-from labkit.tutor.journal import Journal, journal_path
+from labkit.tutor.journal import ChapterJournal, journal_path
 from labkit.tutor.needs import missing_need
 from labkit.tutor.shared_ports import lend_ports, return_ports
 
@@ -77,7 +77,7 @@ class PersistentState(ChapterState):
         stamp = files.stamp(str(path))
         if not self._is_selected or stamp == self._journal_stamp:
             return
-        self.journal = Journal.read(path) or self._journal_from_progress()
+        self.journal = ChapterJournal.read(path) or self._journal_from_progress()
         self._in_kernel.clear()  # another kernel may have replaced a box
         self.mark_disturbed()
         self._reset_kernel()
@@ -94,12 +94,12 @@ class PersistentState(ChapterState):
             self.note_kernel_changes(by_chapter=True)
         self._journal_stamp = stamp
 
-    def _journal_from_progress(self) -> Journal:
+    def _journal_from_progress(self) -> ChapterJournal:
         """Return the journal of a lab that has none, as after an upgrade in mid-chapter."""
         recorded = [e for e in ownership.entries(self.owner) if not e.detail.get("is_cache")]
         creating = {entry.step for entry in recorded}
         if not recorded or (self.entry.lab and not any(creating)):
-            return Journal()
+            return ChapterJournal()
         ran = set(steps_done(self.lesson.number))
         # Earlier releases ended a chapter with `%lab leave`, a step that is now retired. If a
         # retired step has run and the last part is finished, the progress is that of an earlier
@@ -107,7 +107,7 @@ class PersistentState(ChapterState):
         is_finished = self.lesson.parts[-1].id in parts_done(self.lesson.number)
         reached = creating if is_finished and ran & self.lesson.retired else creating | ran
         part = max((step.part for step in self.lesson.steps if step.id in reached), default=1)
-        journal = Journal(part, is_inherited=not self.entry.lab, attempted=creating)
+        journal = ChapterJournal(part, is_inherited=not self.entry.lab, attempted=creating)
         for step in self.lesson.steps:
             if (step.id in ran and step.part <= part) or (step.keep and step.part < part):
                 journal.done.add(step.id)
@@ -322,7 +322,7 @@ class PersistentState(ChapterState):
             previous.unlink(missing_ok=True)  # a shared lab stays in place
             self._journal_stamp = files.stamp(str(journal_path(self.owner)))
             self.fetch_images(number)
-        self.journal = Journal(
+        self.journal = ChapterJournal(
             is_building=True,
             answers=self.journal.answers,
             missing_images=self.journal.missing_images,

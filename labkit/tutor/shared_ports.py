@@ -13,7 +13,7 @@ from labkit.judging.state.world import Container
 from labkit.outline.lesson import Lesson, Step
 from labkit.targets.selection import selected_engine
 from labkit.tutor.attempt import Attempt
-from labkit.tutor.journal import Journal
+from labkit.tutor.journal import ChapterJournal
 
 _PUBLISHED = re.compile(r"(?:-p|--publish)[ =](?:[\d.]+:)?\{(\w+)\}:")
 
@@ -36,7 +36,7 @@ def creating_step(lesson: Lesson, container: Container) -> Step | None:
     return None
 
 
-def lend_ports(world: Attempt, lesson: Lesson, step: Step, journal: Journal) -> None:
+def lend_ports(world: Attempt, lesson: Lesson, step: Step, journal: ChapterJournal) -> None:
     """Stop the later parts' containers that hold a port which `step` needs."""
     source = step.source
     if step.gap and step.gap.undo_actions:  # they create the part's containers again
@@ -52,7 +52,7 @@ def lend_ports(world: Attempt, lesson: Lesson, step: Step, journal: Journal) -> 
             print(f"Part {step.part} needs port {port}, so {holder.name} is stopped for now.")
 
 
-def return_ports(world: Attempt, journal: Journal) -> None:
+def return_ports(world: Attempt, journal: ChapterJournal) -> None:
     """Start the containers that `lend_ports` has stopped."""
     while journal.lent_ports:
         container_id, port = journal.lent_ports.popitem()

@@ -28,7 +28,7 @@ from labkit.progress.store import (
 from labkit.recording.terminal_record import TerminalRecord
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.banner import answer_note, finish_text, notice, show
-from labkit.tutor.cell_identity import Cell
+from labkit.tutor.cell_identity import ChapterCell
 from labkit.tutor.chapter_state import ChapterState
 from labkit.tutor.detours import Detours
 from labkit.tutor.edited_files import answer_from_file, edits_file, unapplied_files
@@ -63,7 +63,7 @@ class StepRun:
     """One execution of a cell. It has a `recording` unless the cell is held back."""
 
     source: str
-    cell: Cell | None
+    cell: ChapterCell | None
     exit_stack: contextlib.ExitStack = field(default_factory=contextlib.ExitStack)
     recording: Recording | None = None
     started_s: float = field(default_factory=time.time)

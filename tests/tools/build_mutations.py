@@ -23,10 +23,10 @@ from types import SimpleNamespace
 from labkit.controller import judge
 from labkit.practice.raft import scenarios, search
 from labkit.practice.raft.driver import Driver
-from labkit.practice.raft.history import EDITION, Stage
+from labkit.practice.raft.history import EDITION, RaftStage
 from labkit.practice.scheduler import stages
 from labkit.practice.scheduler.scenarios import scenarios_of
-from labkit.practice.scheduler.trial import Trial
+from labkit.practice.scheduler.trial import SchedulerTrial
 from labkit.practice.watchdog import CallStuck
 from tests.sim.own_raft.answers import model
 from tests.unit.practice import test_scheduler_trial as scheduler
@@ -103,7 +103,7 @@ def mutants(source):
 
 def raft_passes(_function, source):
     """Play the last stage, which has every directed scenario, without shrinking a failure."""
-    driver, stage = Driver("myraft.py", source), max(Stage)
+    driver, stage = Driver("myraft.py", source), max(RaftStage)
     for scenario in scenarios.scenarios_of(stage, EDITION):
         if search._play(lambda c: json.loads(driver.handle(c)), stage, scenario).property_name:
             return False
@@ -134,7 +134,7 @@ def scheduler_passes(function, source):
     try:
         for stage in range(1, 9):
             for scenario in scenarios_of(stage):
-                Trial(scheduler.FakeCluster(), program, deepcopy(scenario)).run()
+                SchedulerTrial(scheduler.FakeCluster(), program, deepcopy(scenario)).run()
         searches = stages._SEARCHES[6] + stages._SEARCHES[7] if function in CONTROLLER else []
         return not any(judge(reconcile, **arguments).fault for arguments in searches)
     except (Exception, CallStuck):  # noqa: BLE001  # the worker reports any error as a mistake

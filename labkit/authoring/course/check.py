@@ -35,7 +35,7 @@ from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.needs import describe_need
 from labkit.tutor.questions import read_question
 
-__all__ = ["Problem", "check_course", "describe_step"]
+__all__ = ["CourseProblem", "check_course", "describe_step"]
 
 _WARNING = "warning: "
 _TAGS = ("explanation", "keep", "parameters", "raises-exception", "resume", "try-in-lab")
@@ -45,7 +45,7 @@ _LATER_PREREQUISITES = {"10-health": {"09"}, "26-shipping": {"19", "21", "23"}}
 
 
 @dataclass(frozen=True, slots=True)
-class Problem:
+class CourseProblem:
     """A mistake in a file of the course. A warning does not prevent publishing."""
 
     file: str
@@ -53,7 +53,7 @@ class Problem:
     is_warning: bool = False
 
 
-def check_course(course: Course) -> list[Problem]:
+def check_course(course: Course) -> list[CourseProblem]:
     """Return the problems of a course. This runs its checks files, but no cell."""
     checks = [(COURSE_FILE, _check_weeks(course))]
     for number, path in course.chapters.items():
@@ -65,9 +65,11 @@ def check_course(course: Course) -> list[Problem]:
         try:
             for text in check:
                 is_warning = text.startswith(_WARNING)
-                problems.append(Problem(file, text.removeprefix(_WARNING), is_warning))
+                problems.append(CourseProblem(file, text.removeprefix(_WARNING), is_warning))
         except LabkitError as error:
-            problems.append(Problem(file, "; ".join(filter(None, (error.message, error.hint)))))
+            problems.append(
+                CourseProblem(file, "; ".join(filter(None, (error.message, error.hint))))
+            )
     return [*problems, *_check_prerequisites(course), *_check_links(course)]
 
 
@@ -100,7 +102,7 @@ def _check_weeks(course: Course) -> Iterator[str]:
                 )
 
 
-def _check_prerequisites(course: Course) -> Iterator[Problem]:
+def _check_prerequisites(course: Course) -> Iterator[CourseProblem]:
     """Yield each as its chapter's problem, so that it does not hold up an earlier week."""
     orders = {"the course": tuple(course.chapters)}
     for name, route in course.routes.items():
@@ -112,7 +114,7 @@ def _check_prerequisites(course: Course) -> Iterator[Problem]:
             met = [other for other in required if other in order[:position]]
             if missing := ", ".join(other for other in required if other not in met):
                 later = _LATER_PREREQUISITES.get(course.chapters[number].stem, set())
-                yield Problem(
+                yield CourseProblem(
                     f"notebooks/{course.chapters[number].name}",
                     f"chapter {number} requires {missing}, which {subject} does not have before "
                     f"it. Add or move that, or write under [prerequisites] in {COURSE_FILE}: "
@@ -224,7 +226,7 @@ def _check_lock(course: Course, images: Iterable[str]) -> Iterator[str]:
             yield f"{_WARNING}the image {name} is not locked: run `labkit images lock {name}`"
 
 
-def _check_links(course: Course) -> Iterator[Problem]:
+def _check_links(course: Course) -> Iterator[CourseProblem]:
     pages = notebooks_of(course) | supporting_files(course)
     # A link to one of labkit's notebooks that the course drops is published as plain text.
     builtin = load_course(builtin_course())
@@ -234,7 +236,7 @@ def _check_links(course: Course) -> Iterator[Problem]:
     for page, path in pages.items():
         for target in sorted(set(links_in(page, path)) - known):
             if not _is_exercise_file(course, target):
-                yield Problem(page, f"dead link: students get no {target}")
+                yield CourseProblem(page, f"dead link: students get no {target}")
 
 
 def _is_exercise_file(course: Course, target: str) -> bool:

@@ -11,9 +11,9 @@ from pathlib import Path
 from shlex import quote
 
 from labkit.authoring.course import scaffold
-from labkit.authoring.course.check import Problem, check_course
+from labkit.authoring.course.check import CourseProblem, check_course
 from labkit.authoring.course.publish import (
-    Change,
+    PublishedChange,
     publish_changes,
     release_times,
     released_until,
@@ -333,7 +333,7 @@ def _write_lectures(call: Call, course: Course, numbers: list[str]) -> None:
     _say(call, f"next: labkit lab {root}, open the slides, and click Toggle Deck in their toolbar")
 
 
-def _count_errors(call: Call, problems: list[Problem]) -> int:
+def _count_errors(call: Call, problems: list[CourseProblem]) -> int:
     """Print problems, and return the number of errors among them."""
     for problem in problems:
         _say(call, f"{'warning:' if problem.is_warning else '✘'} {problem.file}: {problem.text}")
@@ -423,7 +423,7 @@ def _contents(course: Course) -> set[str]:
     return {*notebooks_of(course), *supporting_files(course), *exercises}
 
 
-def _report_changes(call: Call, changes: list[Change]) -> int:
+def _report_changes(call: Call, changes: list[PublishedChange]) -> int:
     """Print the changed files, and return their number. A hidden original counts as its file."""
     listed = {change.listed_as: change for change in changes}
     width = max(map(len, listed), default=0)

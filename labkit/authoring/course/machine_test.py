@@ -63,7 +63,7 @@ _USERS_VARIABLES = (
 
 
 @dataclass(frozen=True)
-class Item:
+class CourseItem:
     """A part of a chapter, or without `lesson` and `part` the exercise."""
 
     name: str
@@ -111,7 +111,7 @@ class Results:
         self.text += f"{text}\n"
         self._write(for_terminal(f"{text}\n"))
 
-    def add(self, item: Item, verdict: str, details: Sequence[str] = ()) -> None:
+    def add(self, item: CourseItem, verdict: str, details: Sequence[str] = ()) -> None:
         now = time.monotonic()
         self.counts[verdict] += 1
         self.say(f"{verdict:<12}  {item.name:<8}  {item.title} ({now - self._started:.0f} s)")
@@ -175,7 +175,7 @@ def run(call: Call) -> int:
     return 0 if results.counts[PASSED] and not results.counts[FAILED] else 1
 
 
-def select_items(course: Course, names: Sequence[str]) -> list[Item]:
+def select_items(course: Course, names: Sequence[str]) -> list[CourseItem]:
     """Return the parts with these names or chapter numbers, or all. Raises InvalidParameter.
 
     A part that the route skips runs only if it is named.
@@ -186,8 +186,8 @@ def select_items(course: Course, names: Sequence[str]) -> list[Item]:
         for part in lesson.parts:
             place = f"{number}.{part.number}"
             if place in names or not route.skips(number, part.number):
-                items.append(Item(place, part.title, lesson, part))
-    items.append(Item("exercise", f"Grading {_EXERCISE}"))
+                items.append(CourseItem(place, part.title, lesson, part))
+    items.append(CourseItem("exercise", f"Grading {_EXERCISE}"))
     selected = set() if names else {item.name for item in items}
     for name in names:
         matches = {item.name for item in items if name in (item.name, item.name.partition(".")[0])}
@@ -221,7 +221,7 @@ def _inside_temporary_lab() -> Iterator[TemporaryLab]:
 
 def _run_items(
     course: Course,
-    items: Sequence[Item],
+    items: Sequence[CourseItem],
     lab: TemporaryLab,
     results: Results,
     problems: list[dict[str, object]],
@@ -266,7 +266,7 @@ def _obstacle(paths: LabPaths) -> tuple[str, list[str]] | None:
 
 
 def _run_chapter(
-    lesson: Lesson, notebook: Path, remaining: list[Item], lab: TemporaryLab, results: Results
+    lesson: Lesson, notebook: Path, remaining: list[CourseItem], lab: TemporaryLab, results: Results
 ) -> None:
     """Run the first items while they are parts of `lesson`, and remove each with its verdict."""
     walk = ModelAnswers(lesson, notebook)

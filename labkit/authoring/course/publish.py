@@ -75,7 +75,7 @@ _ORIGINAL = re.compile(
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class PublishedChange:
     """A file that is `new`, `changed` or `removed`, and why students get it.
 
     `listed_as` is `path`, or for a hidden original the path of the file that students open.
@@ -145,7 +145,7 @@ def publish(course: Course, out: Path) -> int:
     return len(publish_changes(course, out))
 
 
-def publish_changes(course: Course, out: Path, *, dry_run: bool = False) -> list[Change]:
+def publish_changes(course: Course, out: Path, *, dry_run: bool = False) -> list[PublishedChange]:
     """Bring the students' edition in `out` up to date, and return what that changes."""
     if course.root.resolve().is_relative_to(out.resolve()) or (out / COURSE_FILE).exists():
         raise InvalidParameter(
@@ -179,13 +179,13 @@ def publish_changes(course: Course, out: Path, *, dry_run: bool = False) -> list
     return changes
 
 
-def _describe(name: str, old: Container[str], reasons: dict[str, str]) -> Change:
+def _describe(name: str, old: Container[str], reasons: dict[str, str]) -> PublishedChange:
     visible = _ORIGINAL.sub(r"\1", name)
     candidates = (visible, f"{SOURCE}/{visible}", name)
     listed_as = next(path for path in candidates if path in reasons or path in old)
     if name not in reasons:
-        return Change("removed", name, listed_as, "")
-    return Change("changed" if name in old else "new", name, listed_as, reasons[name])
+        return PublishedChange("removed", name, listed_as, "")
+    return PublishedChange("changed" if name in old else "new", name, listed_as, reasons[name])
 
 
 def _write_edition(course: Course, root: Path) -> dict[str, str]:

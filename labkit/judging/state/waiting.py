@@ -51,7 +51,7 @@ def note_change() -> None:
         shared.elapsed_s, shared.limit_s = 0.0, math.inf
 
 
-class Wait:
+class CheckWait:
     """One wait of a check, of up to `wait_s`."""
 
     def __init__(self, wait_s: float) -> None:

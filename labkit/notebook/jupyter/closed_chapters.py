@@ -19,7 +19,7 @@ from labkit.coursefiles.course_directory import course_of, is_course
 from labkit.notebook.jupyter.workloads import find_lab
 from labkit.outline.index import chapters, lesson_of
 from labkit.outline.lesson import Lesson
-from labkit.tutor.journal import Journal, journal_path
+from labkit.tutor.journal import ChapterJournal, journal_path
 
 GRACE_S = 10
 """The time in which a tab that was closed by mistake comes back with its live views."""
@@ -36,12 +36,12 @@ def can_resume(folder: Path, notebook: Path) -> bool:
                 return True
             if lab == OWN:  # only a lesson's own lab keeps a journal
                 return False
-            journal = Journal.read(journal_path(f"chapter:{chapter.number}", paths))
+            journal = ChapterJournal.read(journal_path(f"chapter:{chapter.number}", paths))
             return journal is None or is_between_parts(lesson_of(chapter), journal)
     return False
 
 
-def is_between_parts(lesson: Lesson, journal: Journal) -> bool:
+def is_between_parts(lesson: Lesson, journal: ChapterJournal) -> bool:
     """Return whether the current part is untouched or finished.
 
     Within a part, the kernel holds what no journal can restore, such as a container built by hand.

@@ -17,7 +17,7 @@ from labkit.notebook.jupyter.lesson_terminals import PROJECT_TERMINAL, terminal_
 from labkit.practice.drills import session
 from labkit.practice.drills.location import drill_notebooks
 from labkit.progress.store import load_state
-from labkit.tutor.journal import Journal, journal_path
+from labkit.tutor.journal import ChapterJournal, journal_path
 
 _MAX_FILES = 30
 _MAX_DIRECTORIES = 30
@@ -36,7 +36,7 @@ def describe_workspace(folder: Path, lesson: Path, lab_name: str) -> JsonDict:
         owner = lab.owner if lab else f"chapter:{lesson.name[:2]}"
         directory = lesson.parent / workdir_name(owner)
         if lab or not lab_name:
-            journal = Journal.read(journal_path(owner, lab.paths)) if lab else None
+            journal = ChapterJournal.read(journal_path(owner, lab.paths)) if lab else None
             has_begun = bool(journal and journal.part)
     elif lesson.parent != folder:
         directory = lesson.parent

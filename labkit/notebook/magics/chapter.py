@@ -19,7 +19,7 @@ from labkit.lesson_labs.labs import current_lab
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.session import CHAPTER_LABEL
 from labkit.notebook.magics.surface import NotebookSurface, show
-from labkit.tutor.journal import Journal, journal_path
+from labkit.tutor.journal import ChapterJournal, journal_path
 from labkit.views.common.style import as_code, note_html
 
 __all__ = ["describe", "enter", "leave", "leftovers", "require_names", "separate"]
@@ -200,7 +200,7 @@ def require_names(number: str, names: Mapping[str, Any] | None, kind: str = "cha
         for other in sorted(set(filter(None, holders.values()))):
             ownership.remove(other, only=lambda entry: entry.kind not in ("file", "directory"))
             with contextlib.suppress(OSError):
-                Journal(is_building=True).write(journal_path(other))
+                ChapterJournal(is_building=True).write(journal_path(other))
             print(
                 f"The objects of {ownership.Actor(other).title} were removed, because {kind} "
                 f"{number} needs their names. To continue there, run its part's first cell again."

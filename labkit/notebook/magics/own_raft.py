@@ -9,7 +9,7 @@ from labkit.exam_journal import refuse_during_exam
 from labkit.exercise.instant import local_world
 from labkit.judging.checks import Missing
 from labkit.practice.raft.check import show_raft, simulate_raft
-from labkit.practice.raft.history import History, PropertyViolation, Stage
+from labkit.practice.raft.history import History, PropertyViolation, RaftStage
 
 
 def view_own_raft(file: str, args: Sequence[str]) -> None:
@@ -18,13 +18,14 @@ def view_own_raft(file: str, args: Sequence[str]) -> None:
     `stage=N` in `args` selects the properties. The default is the last stage.
     """
     refuse_during_exam("the Raft simulator")
-    stages = {f"stage={stage}": stage for stage in Stage}
+    stages = {f"stage={stage}": stage for stage in RaftStage}
     if len(args) > 1 or not stages.keys() >= set(args):
         raise InvalidParameter(
-            f"cannot read '{' '.join(args)}' after {file}: it takes stage=1 to stage={max(Stage)}",
+            f"cannot read '{' '.join(args)}' after {file}: "
+            f"it takes stage=1 to stage={max(RaftStage)}",
             hint=f"%lab view raft {file} stage=2",
         )
-    stage = stages[args[0]] if args else max(Stage)
+    stage = stages[args[0]] if args else max(RaftStage)
     try:
         history = simulate_raft(local_world("build-raft"), file, stage)
     except Missing as error:

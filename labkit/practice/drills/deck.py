@@ -23,7 +23,7 @@ from labkit.outline.question import QuestionText, parse_question
 from labkit.outline.why import Why
 from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.session import DRILL_KEY
-from labkit.progress.review import DAY_S, Card, cards, record_result, topic_results
+from labkit.progress.review import DAY_S, ReviewCard, cards, record_result, topic_results
 from labkit.progress.store import steps_done
 
 _NEAREST_CELLS = 3
@@ -55,12 +55,12 @@ def answer_card(copy: Path, key: str, choice: str) -> dict[str, str]:
     raise NotFound("this question has changed, or was already answered elsewhere")
 
 
-def question_on(card: Card, step: Step) -> Why | QuestionText:
+def question_on(card: ReviewCard, step: Step) -> Why | QuestionText:
     """Return the wording and the choices of a card's question."""
     return card.why or parse_question(step.question)
 
 
-def judge_answer(card: Card, step: Step, choice: str) -> dict[str, str]:
+def judge_answer(card: ReviewCard, step: Step, choice: str) -> dict[str, str]:
     """Record an answer, and return the verdict, the explanation and when the question returns."""
     expected, explanation = step.expected, step.explanation.strip()
     if why := card.why:
@@ -76,7 +76,7 @@ def judge_answer(card: Card, step: Step, choice: str) -> dict[str, str]:
     }
 
 
-def summary(known: list[Card], drill_command: str = "") -> list[str]:
+def summary(known: list[ReviewCard], drill_command: str = "") -> list[str]:
     """Return the lines that end a review. Without `drill_command`, they point to the panel."""
     # A card whose question or fault is no longer in the course cannot be reviewed.
     drills = [card for card in known if card.key.removeprefix(DRILL_KEY) in FAULTS]
@@ -101,12 +101,12 @@ def _in_days(due: float) -> str:
     return "within a day" if days <= 1 else f"in {days} days"
 
 
-def _due_questions(known: list[Card]) -> list[tuple[Card, Step]]:
+def _due_questions(known: list[ReviewCard]) -> list[tuple[ReviewCard, Step]]:
     due = [card for card in known if card.due is not None and card.due <= time.time()]
     return [(card, card.step) for card in sorted(due, key=lambda card: card.due or 0) if card.step]
 
 
-def _front(course: Path, card: Card, step: Step) -> dict[str, Any]:
+def _front(course: Path, card: ReviewCard, step: Step) -> dict[str, Any]:
     path = load_course(course).chapters[card.chapter]
     document = public_document(read_document(path))
     lesson, question = read_lesson(card.chapter, document), question_on(card, step)

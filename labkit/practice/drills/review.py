@@ -15,7 +15,7 @@ from labkit.commands.terminal import run_for_lab
 from labkit.coursefiles.files import course_files
 from labkit.practice.drills.deck import judge_answer, question_on, summary
 from labkit.practice.drills.session import chapter_title, program, say, update_start_page
-from labkit.progress.review import Card, cards, due_cards
+from labkit.progress.review import ReviewCard, cards, due_cards
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -50,7 +50,7 @@ def run_in_terminal(argv: Sequence[str]) -> int:
     return run_for_lab("review", lambda lab, surface: run(argv, lab, surface))
 
 
-def _due_questions() -> list[Card]:
+def _due_questions() -> list[ReviewCard]:
     return [card for card in due_cards(time.time()) if card.step]
 
 

@@ -35,7 +35,7 @@ from labkit.practice.drills.catalog.shop import PAGE
 from labkit.practice.drills.drill import Drill, topic_of_fault
 from labkit.practice.drills.incident_file import load_incidents
 from labkit.practice.drills.runner import Runner
-from labkit.progress.review import Card, record_result
+from labkit.progress.review import ReviewCard, record_result
 from labkit.views.common.style import as_code, with_style
 
 __all__ = [
@@ -322,7 +322,7 @@ def describe(call: Call, drill: Drill, parent: str, observation: str = "") -> st
 def record_drill(drill: Drill, *, is_right: bool, needed_hints: bool = False) -> None:
     """Record the result of a drill for review, and update the start page."""
     for name in drill.names:
-        card = Card(DRILL_KEY + name, topic_of_fault(name))
+        card = ReviewCard(DRILL_KEY + name, topic_of_fault(name))
         record_result(card, is_right=is_right, now=time.time(), needed_hints=needed_hints)
     update_start_page()
 

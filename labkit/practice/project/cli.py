@@ -23,7 +23,7 @@ from labkit.commands.terminal import run_for_lab
 from labkit.coursecopy.learner_copy import refresh_start_page
 from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.course_directory import course_files
-from labkit.judging.card import EVIDENCE_INDENT, Card, Remark, Row
+from labkit.judging.card import EVIDENCE_INDENT, Card, Remark, RequirementRow
 from labkit.kubeapi.programs import tools_directory
 from labkit.outline.navigation import Navigation
 from labkit.practice.drills.session import chapter_title, program, say
@@ -212,7 +212,7 @@ def check(call: Call) -> int:
 
 def _card(call: Call, milestone: Milestone, findings: Findings) -> Card:
     """Return the verdict. The requirements that are met were listed as the check went."""
-    rows = [Row(**fields) for fields in findings.rows if fields["outcome"] != "met"]
+    rows = [RequirementRow(**fields) for fields in findings.rows if fields["outcome"] != "met"]
     if findings.unmet:
         return Card("unmet", "Not yet. Change your files, save them, and check again.", rows)
     if findings.undecided:

@@ -11,7 +11,7 @@ from textwrap import dedent
 from typing import Any
 
 from labkit.coursefiles.answers import record
-from labkit.judging.card import Row
+from labkit.judging.card import RequirementRow
 from labkit.judging.checklist import row_of
 from labkit.judging.checks import evaluate
 from labkit.practice.project.milestones import MILESTONES, Milestone
@@ -33,7 +33,7 @@ class Findings:
     problems: dict[str, str | None] = field(default_factory=dict)
     undecided: str = ""
     rows: list[dict[str, Any]] = field(default_factory=list)
-    """The fields of each Row of the learner's card."""
+    """The fields of each `RequirementRow` of the learner's card."""
 
     @classmethod
     def from_answers(cls, answers: Mapping[str, Any]) -> Findings:
@@ -77,7 +77,9 @@ def judge(
             row = row_of(result)
             if result.state == "ungradable" and not requirement.is_gate:
                 del findings.problems[requirement.title]
-                row = Row(row.title, "not judged", observations=[f"left out: {result.problem}"])
+                row = RequirementRow(
+                    row.title, "not judged", observations=[f"left out: {result.problem}"]
+                )
             elif result.outcome == "not judged":
                 findings.undecided = findings.undecided or result.problem
             else:

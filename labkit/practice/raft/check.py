@@ -11,7 +11,7 @@ from typing import Any
 from labkit.judging.checks import CannotJudge, Missing, Verdict, expect
 from labkit.judging.state.program import ProgramTimeout
 from labkit.judging.state.world import World
-from labkit.practice.raft.history import EDITION, PROPERTIES, History, Stage
+from labkit.practice.raft.history import EDITION, PROPERTIES, History, RaftStage
 from labkit.practice.raft.search import examine
 
 _STAGE_TIMEOUT_S = 90.0
@@ -37,7 +37,7 @@ def simulate_raft(world: World, file: str, stage: int, edition: int = EDITION) -
                 subject = file if function == "on_start" else f"{function} in {file}"
                 raise Missing(f"a response from {subject}", found=error.found) from None
 
-        return examine(call, Stage(stage), edition)
+        return examine(call, RaftStage(stage), edition)
 
 
 def show_raft(history: History, file: str, stage: int) -> None:

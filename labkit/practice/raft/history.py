@@ -24,7 +24,7 @@ SHORT_STEPS = 24
 """The longest history that the view shows without scrolling."""
 
 
-class Stage(IntEnum):
+class RaftStage(IntEnum):
     """The exercise's stages. Each needs those before it."""
 
     TIMEOUTS = 1
@@ -113,14 +113,14 @@ Goal = Literal["election", "heartbeat", "replication", "commit", "follower commi
 """What a cluster must achieve. Each needs those before it."""
 
 
-class Mistake(NamedTuple):
+class RaftMistake(NamedTuple):
     """A step's departure from figure 2 of the paper.
 
     With `delays`, a correct Raft may do the same, so it only explains why that goal was missed.
     One that `is_minor` fails a stage, but is never the reason why another property broke.
     """
 
-    stage: Stage
+    stage: RaftStage
     fact: str
     advice: str
     delays: Goal | None = None
@@ -148,7 +148,7 @@ class HistoryStep:
     has_failed: bool = False
     is_stuck: bool = False
     """Whether the call used up its time or its memory."""
-    mistakes: Sequence[Mistake] = ()
+    mistakes: Sequence[RaftMistake] = ()
 
     @property
     def server(self) -> int:
@@ -193,7 +193,7 @@ class History:
     size: int
     steps: Sequence[HistoryStep]
     violation: PropertyViolation | None = None
-    cause: tuple[int, Mistake] | None = None
+    cause: tuple[int, RaftMistake] | None = None
 
     @property
     def explanation(self) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from labkit.practice.raft.effects import TIMEOUT_MS_MAX
-from labkit.practice.raft.history import HEARTBEAT_MS, Goal, PropertyViolation, Stage
+from labkit.practice.raft.history import HEARTBEAT_MS, Goal, PropertyViolation, RaftStage
 from labkit.practice.raft.simulation import RaftSimulation
 
 _SPLIT_VOTES = 20
@@ -78,7 +78,7 @@ def require_progress(cluster: RaftSimulation) -> None:
             raise violation
 
     wait("replication", cluster.running, lacks_entry)
-    if cluster.stage >= Stage.COMMITS:
+    if cluster.stage >= RaftStage.COMMITS:
         wait("commit", [leader], lacks_commit)
         wait("follower commit", cluster.running, lacks_commit)
 
@@ -127,7 +127,7 @@ def _elect(cluster: RaftSimulation) -> int:
     """Let the running servers campaign in turn, the best log first, and return the winner."""
     running = cluster.running
     order = sorted(running, key=lambda server: cluster.states[server].last_entry, reverse=True)
-    candidates = order * 4 if cluster.stage >= Stage.TERMS else order[:1]
+    candidates = order * 4 if cluster.stage >= RaftStage.TERMS else order[:1]
     rounds = []
     for candidate in candidates:
         if leader := _current_leader(cluster):

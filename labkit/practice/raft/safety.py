@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import NamedTuple
 
-from labkit.practice.raft.history import HistoryStep, Log, LogEntry, PropertyViolation, Stage
+from labkit.practice.raft.history import HistoryStep, Log, LogEntry, PropertyViolation, RaftStage
 
 
 class _Commit(NamedTuple):
@@ -59,15 +59,15 @@ class Ledger:
             length = common_length(state.log, self.leader_logs.get(message.term, ()))
             self.stored[key] = max(self.stored[key], length)
 
-    def judge(self, step: HistoryStep, number: int, stage: Stage) -> None:
+    def judge(self, step: HistoryStep, number: int, stage: RaftStage) -> None:
         """Raise PropertyViolation if a recorded step breaks a property that `stage` must keep."""
         state = step.after
         if state.role == "leader" and (first := self.leaders[state.term]) != step.server:
             facts = f"S{first} and S{step.server} have both become leader of term {state.term}."
             raise PropertyViolation("Election Safety", facts, (first, step.server))
-        if stage >= Stage.REPLICATION and state.log != step.before.log:
+        if stage >= RaftStage.REPLICATION and state.log != step.before.log:
             _judge_log(step)
-        if stage >= Stage.COMMITS:
+        if stage >= RaftStage.COMMITS:
             self._judge_commits(step, number)
             self._judge_leaders(step)
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import NamedTuple
 
-from labkit.practice.raft.history import EDITION, LogEntry, RpcMessage, ServerState, Stage
+from labkit.practice.raft.history import EDITION, LogEntry, RaftStage, RpcMessage, ServerState
 from labkit.practice.raft.liveness import (
     require_accepted_heartbeats,
     require_progress,
@@ -30,7 +30,7 @@ _WITH_LOG = ServerState(term=4, log=(LogEntry(1, "x=1"), LogEntry(1, "x=2"), Log
 class FaultScenario(NamedTuple):
     """A script of faults for `size` servers, and what they must achieve after it."""
 
-    stage: Stage
+    stage: RaftStage
     size: int
     script: Script | None
     goal: Script | None = None
@@ -274,7 +274,7 @@ def _random_faults(seed: int, cluster: RaftSimulation) -> None:
         elif chance < 0.4 and leaders:
             cluster.heartbeat(rng.choice(leaders), *reachable)
         elif chance < 0.52:
-            if cluster.stage == Stage.COMMITS:  # these voters cannot compare logs yet
+            if cluster.stage == RaftStage.COMMITS:  # these voters cannot compare logs yet
                 server = max([server, *reachable], key=lambda peer: cluster.states[peer].last_entry)
             cluster.campaign(server, *reachable)
         elif chance < 0.56:
@@ -289,53 +289,53 @@ def _random_faults(seed: int, cluster: RaftSimulation) -> None:
 
 # The first of each stage is the run that the view shows when nothing fails.
 DIRECTED = (
-    FaultScenario(Stage.TIMEOUTS, 3, _two_timeouts),
-    FaultScenario(Stage.TIMEOUTS, 3, None, require_random_timeouts),
-    FaultScenario(Stage.VOTES, 3, _rivals),
-    FaultScenario(Stage.VOTES, 3, _minority_down, require_progress),
-    FaultScenario(Stage.VOTES, 5, _minority_down, require_progress),
-    FaultScenario(Stage.VOTES, 4, _two_pairs),
-    FaultScenario(Stage.VOTES, 5, _two_pairs),
-    FaultScenario(Stage.TERMS, 3, _leader_crash, require_progress),
-    FaultScenario(Stage.TERMS, 3, _deposed_leader),
-    FaultScenario(Stage.TERMS, 3, _late_vote),
-    FaultScenario(Stage.TERMS, 3, _late_vote_request),
-    FaultScenario(Stage.TERMS, 3, _outdated_candidate),
-    FaultScenario(Stage.TERMS, 5, _votes_of_two_terms),
-    FaultScenario(Stage.HEARTBEATS, 3, _rival_after_heartbeat),
-    FaultScenario(Stage.HEARTBEATS, 3, _minority_down, require_stable_leader),
-    FaultScenario(Stage.HEARTBEATS, 3, _isolated_leader, require_progress),
-    FaultScenario(Stage.REPLICATION, 3, _conflicting_logs, require_progress),
-    FaultScenario(Stage.REPLICATION, 3, _conflict_under_new_leader, require_progress),
-    FaultScenario(Stage.REPLICATION, 3, _late_entries, require_progress),
-    FaultScenario(Stage.REPLICATION, 3, _late_entries_of_earlier_term),
-    FaultScenario(Stage.REPLICATION, 3, _late_acknowledgement, require_progress),
-    FaultScenario(Stage.REPLICATION, 3, _repeated_refusal, require_progress),
-    FaultScenario(Stage.REPLICATION, 3, _acknowledgement_of_earlier_term),
-    FaultScenario(Stage.REPLICATION, 3, _acknowledgement_after_restart, require_progress),
-    FaultScenario(Stage.COMMITS, 3, None, require_progress),
-    FaultScenario(Stage.COMMITS, 5, _write_to_two),
-    FaultScenario(Stage.COMMITS, 4, _write_to_two),
-    FaultScenario(Stage.LOG_COMPARISON, 3, _candidate_without_entry),
-    FaultScenario(Stage.LOG_COMPARISON, 3, _candidate_with_shorter_log),
-    FaultScenario(Stage.LOG_COMPARISON, 3, _candidate_with_older_log, require_progress),
-    FaultScenario(Stage.COMMIT_RULE, 3, _figure_8),
+    FaultScenario(RaftStage.TIMEOUTS, 3, _two_timeouts),
+    FaultScenario(RaftStage.TIMEOUTS, 3, None, require_random_timeouts),
+    FaultScenario(RaftStage.VOTES, 3, _rivals),
+    FaultScenario(RaftStage.VOTES, 3, _minority_down, require_progress),
+    FaultScenario(RaftStage.VOTES, 5, _minority_down, require_progress),
+    FaultScenario(RaftStage.VOTES, 4, _two_pairs),
+    FaultScenario(RaftStage.VOTES, 5, _two_pairs),
+    FaultScenario(RaftStage.TERMS, 3, _leader_crash, require_progress),
+    FaultScenario(RaftStage.TERMS, 3, _deposed_leader),
+    FaultScenario(RaftStage.TERMS, 3, _late_vote),
+    FaultScenario(RaftStage.TERMS, 3, _late_vote_request),
+    FaultScenario(RaftStage.TERMS, 3, _outdated_candidate),
+    FaultScenario(RaftStage.TERMS, 5, _votes_of_two_terms),
+    FaultScenario(RaftStage.HEARTBEATS, 3, _rival_after_heartbeat),
+    FaultScenario(RaftStage.HEARTBEATS, 3, _minority_down, require_stable_leader),
+    FaultScenario(RaftStage.HEARTBEATS, 3, _isolated_leader, require_progress),
+    FaultScenario(RaftStage.REPLICATION, 3, _conflicting_logs, require_progress),
+    FaultScenario(RaftStage.REPLICATION, 3, _conflict_under_new_leader, require_progress),
+    FaultScenario(RaftStage.REPLICATION, 3, _late_entries, require_progress),
+    FaultScenario(RaftStage.REPLICATION, 3, _late_entries_of_earlier_term),
+    FaultScenario(RaftStage.REPLICATION, 3, _late_acknowledgement, require_progress),
+    FaultScenario(RaftStage.REPLICATION, 3, _repeated_refusal, require_progress),
+    FaultScenario(RaftStage.REPLICATION, 3, _acknowledgement_of_earlier_term),
+    FaultScenario(RaftStage.REPLICATION, 3, _acknowledgement_after_restart, require_progress),
+    FaultScenario(RaftStage.COMMITS, 3, None, require_progress),
+    FaultScenario(RaftStage.COMMITS, 5, _write_to_two),
+    FaultScenario(RaftStage.COMMITS, 4, _write_to_two),
+    FaultScenario(RaftStage.LOG_COMPARISON, 3, _candidate_without_entry),
+    FaultScenario(RaftStage.LOG_COMPARISON, 3, _candidate_with_shorter_log),
+    FaultScenario(RaftStage.LOG_COMPARISON, 3, _candidate_with_older_log, require_progress),
+    FaultScenario(RaftStage.COMMIT_RULE, 3, _figure_8),
 )
 _SINCE_EDITION_2 = (
-    FaultScenario(Stage.TIMEOUTS, 5, _two_timeouts, stored=_WITH_LOG),
-    FaultScenario(Stage.VOTES, 4, _minority_down, require_progress),
-    FaultScenario(Stage.HEARTBEATS, 3, None, require_stable_leader),
-    FaultScenario(Stage.HEARTBEATS, 3, None, require_accepted_heartbeats),
-    FaultScenario(Stage.REPLICATION, 3, _conflict_before_longer_tail, require_progress),
-    FaultScenario(Stage.COMMITS, 3, _request_ending_before_stale_entry),
+    FaultScenario(RaftStage.TIMEOUTS, 5, _two_timeouts, stored=_WITH_LOG),
+    FaultScenario(RaftStage.VOTES, 4, _minority_down, require_progress),
+    FaultScenario(RaftStage.HEARTBEATS, 3, None, require_stable_leader),
+    FaultScenario(RaftStage.HEARTBEATS, 3, None, require_accepted_heartbeats),
+    FaultScenario(RaftStage.REPLICATION, 3, _conflict_before_longer_tail, require_progress),
+    FaultScenario(RaftStage.COMMITS, 3, _request_ending_before_stale_entry),
 )
 
 
-def scenarios_of(stage: Stage, edition: int = EDITION) -> Iterator[FaultScenario]:
+def scenarios_of(stage: RaftStage, edition: int = EDITION) -> Iterator[FaultScenario]:
     """Yield the same runs every time, so that the grader finds what the learner has seen."""
     directed = DIRECTED + _SINCE_EDITION_2 if edition >= 2 else DIRECTED
     yield from (scenario for scenario in directed if scenario.stage <= stage)
-    if stage >= Stage.TERMS:
-        for number in range(_RANDOM_RUNS_LAST_STAGE if stage == max(Stage) else _RANDOM_RUNS):
+    if stage >= RaftStage.TERMS:
+        for number in range(_RANDOM_RUNS_LAST_STAGE if stage == max(RaftStage) else _RANDOM_RUNS):
             script = partial(_random_faults, 1000 * stage + number)
             yield FaultScenario(stage, 5 if number % 3 == 2 else 3, script, require_progress)

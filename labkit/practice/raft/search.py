@@ -13,9 +13,9 @@ from labkit.practice.raft.history import (
     Goal,
     History,
     HistoryStep,
-    Mistake,
     PropertyViolation,
-    Stage,
+    RaftMistake,
+    RaftStage,
 )
 from labkit.practice.raft.liveness import GoalMissed
 from labkit.practice.raft.scenarios import DIRECTED, FaultScenario, scenarios_of
@@ -38,7 +38,7 @@ class _Run(NamedTuple):
         return self.history.violation.name if self.history.violation else ""
 
 
-def examine(call: Call, stage: Stage, edition: int = EDITION) -> History:
+def examine(call: Call, stage: RaftStage, edition: int = EDITION) -> History:
     """Return a short history that breaks a property, or else a typical one of this stage.
 
     A run that only breaks a rule of figure 2 teaches less than one that shows the harm, such as two
@@ -49,7 +49,7 @@ def examine(call: Call, stage: Stage, edition: int = EDITION) -> History:
         run = _play(call, stage, scenario)
         if run.property_name == _RULES:
             broken_rule = broken_rule or run
-            if scenario.stage == Stage.TIMEOUTS:
+            if scenario.stage == RaftStage.TIMEOUTS:
                 break  # every other run begins with an election
         elif run.property_name:
             history = _shrink(call, stage, run)
@@ -62,7 +62,7 @@ def examine(call: Call, stage: Stage, edition: int = EDITION) -> History:
     return _play(call, stage, typical).history
 
 
-def _play(call: Call, stage: Stage, scenario: FaultScenario) -> _Run:
+def _play(call: Call, stage: RaftStage, scenario: FaultScenario) -> _Run:
     cluster = RaftSimulation(call, scenario.size, stage)
     violation, fault_count = None, 0
     try:
@@ -87,7 +87,7 @@ def _play(call: Call, stage: Stage, scenario: FaultScenario) -> _Run:
 
 def _cause(
     steps: list[HistoryStep], violation: PropertyViolation | None
-) -> tuple[int, Mistake] | None:
+) -> tuple[int, RaftMistake] | None:
     mistakes = [(at, mistake) for at, step in enumerate(steps) for mistake in step.mistakes]
     for at, mistake in mistakes:
         if not mistake.delays and not (mistake.is_minor and violation):
@@ -113,7 +113,7 @@ def _explain(size: int, steps: list[HistoryStep], violation: PropertyViolation |
         violation = PropertyViolation(_RULES, "", (steps[-1].server,))
     if cause and not steps[cause[0]].is_defined:
         advice = "The file defines no function of this name. Check its spelling."
-        cause = cause[0], Mistake(cause[1].stage, cause[1].fact, advice)
+        cause = cause[0], RaftMistake(cause[1].stage, cause[1].fact, advice)
     return History(size, steps, violation, cause)
 
 
@@ -122,7 +122,7 @@ def _replay(actions: Sequence[Action], cluster: RaftSimulation) -> None:
         cluster.perform(action)
 
 
-def _shrink(call: Call, stage: Stage, run: _Run) -> History:
+def _shrink(call: Call, stage: RaftStage, run: _Run) -> History:
     """Leave out ever smaller blocks of actions, as long as the same property breaks."""
     if run.history.steps and run.history.steps[-1].is_stuck:
         return run.history  # each replay would wait for the time limit

@@ -12,11 +12,11 @@ from labkit.practice.raft.history import (
     ActionKind,
     HistoryStep,
     MessageKey,
-    Mistake,
     PropertyViolation,
+    RaftMistake,
+    RaftStage,
     RpcMessage,
     ServerState,
-    Stage,
 )
 from labkit.practice.raft.log_rules import log_mistakes
 from labkit.practice.raft.safety import Ledger
@@ -25,15 +25,15 @@ Call = Callable[[dict[str, Any]], Any]
 """Sends a call to the driver, and returns its reply."""
 
 _FUNCTIONS = {
-    "crash": ("", Stage.TIMEOUTS),
-    "restart": ("on_start", Stage.TIMEOUTS),
-    "timeout": ("on_election_timeout", Stage.TIMEOUTS),
-    "RequestVote": ("on_request_vote", Stage.VOTES),
-    "RequestVoteReply": ("on_request_vote_reply", Stage.VOTES),
-    "heartbeat": ("on_heartbeat_timeout", Stage.HEARTBEATS),
-    "AppendEntries": ("on_append_entries", Stage.HEARTBEATS),
-    "AppendEntriesReply": ("on_append_entries_reply", Stage.HEARTBEATS),
-    "write": ("on_client_request", Stage.REPLICATION),
+    "crash": ("", RaftStage.TIMEOUTS),
+    "restart": ("on_start", RaftStage.TIMEOUTS),
+    "timeout": ("on_election_timeout", RaftStage.TIMEOUTS),
+    "RequestVote": ("on_request_vote", RaftStage.VOTES),
+    "RequestVoteReply": ("on_request_vote_reply", RaftStage.VOTES),
+    "heartbeat": ("on_heartbeat_timeout", RaftStage.HEARTBEATS),
+    "AppendEntries": ("on_append_entries", RaftStage.HEARTBEATS),
+    "AppendEntriesReply": ("on_append_entries_reply", RaftStage.HEARTBEATS),
+    "write": ("on_client_request", RaftStage.REPLICATION),
 }
 """The function that each event calls, and the first stage in which it occurs."""
 _EXCHANGES_MAX = 60
@@ -51,7 +51,7 @@ class RaftSimulation:
     runs on any implementation, and so does any part of a recorded run.
     """
 
-    def __init__(self, call: Call, size: int, stage: Stage) -> None:
+    def __init__(self, call: Call, size: int, stage: RaftStage) -> None:
         self.size, self.stage = size, stage
         self.states = dict.fromkeys(range(1, size + 1), ServerState())
         self.steps: list[HistoryStep] = []
@@ -194,7 +194,7 @@ class RaftSimulation:
         ]
         step.mistakes = [mistake for mistake in mistakes if mistake.stage <= self.stage]
         # Commits are safe only with the last two stages.
-        if self.stage >= Stage.COMMITS and len(step.mistakes) < len(mistakes):
+        if self.stage >= RaftStage.COMMITS and len(step.mistakes) < len(mistakes):
             raise BeyondStage
         self._ledger.judge(step, len(self.steps), self.stage)
 
@@ -229,10 +229,10 @@ def _is_possible(kind: ActionKind, role: str) -> bool:
     return kind == "restart" or role != "down"
 
 
-def _restart_mistakes(step: HistoryStep) -> Iterator[Mistake]:
+def _restart_mistakes(step: HistoryStep) -> Iterator[RaftMistake]:
     before, after = (
         (state.term, state.voted_for, state.log) for state in (step.before, step.after)
     )
     if step.action.kind == "restart" and before != after:
         advice = "`currentTerm`, `votedFor` and `log` come from the disk. Leave them as they are."
-        yield Mistake(Stage.VOTES, "changes its persistent state when it restarts", advice)
+        yield RaftMistake(RaftStage.VOTES, "changes its persistent state when it restarts", advice)

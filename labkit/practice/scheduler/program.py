@@ -34,7 +34,7 @@ Handler = Callable[[str, str, Any], Any]
 """Serves a method, a path and a body. Raises KubeError."""
 
 
-class Mistake(Exception):
+class SchedulerMistake(Exception):
     """What the learner's program did wrong. `rule` names its kind, and `pod` is a Pod's key."""
 
     def __init__(self, message: str, hint: str, *, rule: str = "", pod: str = "") -> None:
@@ -43,7 +43,7 @@ class Mistake(Exception):
 
 
 class LearnerProgram:
-    """A running worker. Its methods raise Mistake."""
+    """A running worker. Its methods raise SchedulerMistake."""
 
     def __init__(self, program: Program, file: str) -> None:
         self._program, self._file = program, file
@@ -72,13 +72,13 @@ class LearnerProgram:
                 case [str(), dict() | None, int() | None]:
                     writes.append(Write(*item))
                 case [str(), dict() | None, str()]:
-                    raise Mistake(
+                    raise SchedulerMistake(
                         "`reconcile` returned a Write whose third argument is text.",
                         "Pass `NEW` without quotes, or `view.get(key).revision`, which is the "
                         "`resourceVersion` as a number.",
                     )
                 case _:
-                    raise Mistake(
+                    raise SchedulerMistake(
                         "`reconcile` did not return a list of valid Writes.",
                         "Every path returns a list, if only `[]`. A Write takes a key as text, "
                         "a dictionary or `None`, and optionally `NEW` or a `.revision`.",
@@ -88,7 +88,7 @@ class LearnerProgram:
     def _require(self, name: str, parameters: str) -> None:
         if name not in self.functions:
             hint = f"Write `def {name}({parameters}):`, and save the file."
-            raise Mistake(f"{self._file} has no function `{name}`.", hint)
+            raise SchedulerMistake(f"{self._file} has no function `{name}`.", hint)
 
     def _call(self, request: JsonDict, handler: Handler | None = None) -> Any:
         subject = f"Loading {self._file}" if request["call"] == "load" else f"`{request['call']}`"
@@ -99,7 +99,7 @@ class LearnerProgram:
                     return result
                 case {"error": str(text), "type": str(rule)}:
                     hint = _HINTS.get(rule, _ANY_ERROR)
-                    raise Mistake(f"{subject} failed: {text[:600]}", hint, rule=rule)
+                    raise SchedulerMistake(f"{subject} failed: {text[:600]}", hint, rule=rule)
                 case {"method": str(method), "path": str(path), "body": body} if handler:
                     try:
                         self._program.send({"body": handler(method, path, body)})
@@ -107,7 +107,7 @@ class LearnerProgram:
                         self._program.send({"refusal": error.status, "code": error.code})
                 case _:
                     hint = "Only `schedule` may use `api`; `reconcile` returns Writes."
-                    raise Mistake(f"{subject} sent an unexpected message.", hint)
+                    raise SchedulerMistake(f"{subject} sent an unexpected message.", hint)
 
     def _receive(self, subject: str) -> Any:
         start = time.monotonic()
@@ -120,14 +120,14 @@ class LearnerProgram:
             ) from None
         except Missing as error:
             hint = "The process must not exit, and every loop must end."
-            raise Mistake(f"{subject} failed: {error.found}", hint) from None
+            raise SchedulerMistake(f"{subject} failed: {error.found}", hint) from None
         finally:
             self._used_s += time.monotonic() - start
 
 
 @contextmanager
 def start_program(world: World, file: str) -> Iterator[LearnerProgram]:
-    """Load a file in a process that ends with the block. Raises Missing or Mistake."""
+    """Load a file in a process that ends with the block. Raises Missing or SchedulerMistake."""
     with world.start(file, "-m", worker.__name__, PurePath(file).name) as program:
         try:
             program.receive(_START_TIMEOUT_S)  # none of the learner's code has run yet

@@ -11,7 +11,7 @@ from labkit.cluster.kube.scheduler.preemption import priority
 from labkit.cluster.kube.taints import tolerates
 from labkit.kubeapi.pod_resources import format_amount, pod_totals
 from labkit.kubeapi.quantity import exact
-from labkit.practice.scheduler.program import Mistake
+from labkit.practice.scheduler.program import SchedulerMistake
 
 SCHEDULER_NAME = "my-scheduler"
 _RESOURCES = ("cpu", "memory")
@@ -42,7 +42,7 @@ def name_of(obj: JsonDict) -> str:
 
 @dataclass(frozen=True)
 class Placement:
-    """The nodes by name and the Pods by key, at one moment. Its checks raise Mistake."""
+    """The nodes by name and the Pods by key, at one moment. Its checks raise SchedulerMistake."""
 
     nodes: dict[str, JsonDict]
     pods: dict[str, JsonDict]
@@ -129,5 +129,5 @@ def _request(pod: JsonDict, resource: str) -> Fraction:
     return pod_totals(pod["spec"], "requests").get(resource, Fraction())
 
 
-def _mistake(rule: str, pod: str, message: str) -> Mistake:
-    return Mistake(message, _HINTS[rule], rule=rule, pod=pod)
+def _mistake(rule: str, pod: str, message: str) -> SchedulerMistake:
+    return SchedulerMistake(message, _HINTS[rule], rule=rule, pod=pod)

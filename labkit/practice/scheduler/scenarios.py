@@ -22,7 +22,7 @@ _IMAGE = "busybox:1.38-musl"
 
 
 @dataclass(frozen=True)
-class Scenario:
+class SchedulerScenario:
     """Nodes, which get the names node-1 and up, and Pods. `hints` replace those of the rules."""
 
     title: str
@@ -102,8 +102,8 @@ _GO_ON = (
 )
 
 _BINDING = (
-    Scenario("Two Pods wait", [_node(), _node()], _replicas(2)),
-    Scenario(
+    SchedulerScenario("Two Pods wait", [_node(), _node()], _replicas(2)),
+    SchedulerScenario(
         "Not every Pod is yours to bind",
         [_node(), _node()],
         [
@@ -116,13 +116,13 @@ _BINDING = (
 )
 
 _LABELS_AND_TAINTS = (
-    Scenario(
+    SchedulerScenario(
         "Pods select nodes by a label",
         [_node(disk="hdd"), _node(disk="ssd", zone="a"), _node()],
         [_pod("db", nodeSelector={"disk": "ssd"}), _pod("web")],
         {"waiting": "A node may have more labels than the selector, and no taints at all."},
     ),
-    Scenario(
+    SchedulerScenario(
         "One Pod fits nowhere",
         [_node(disk="ssd", zone="a"), _node(disk="hdd", zone="b")],
         [_pod("db", nodeSelector={"disk": "ssd", "zone": "b"}), _pod("web")],
@@ -134,7 +134,7 @@ _LABELS_AND_TAINTS = (
             ),
         },
     ),
-    Scenario(
+    SchedulerScenario(
         "Every node has a taint",
         [_node("4 4Gi", _PAYROLL), _node("4 4Gi", _CORDON), _node("4 4Gi", _REPAIR)],
         [_pod("web")],
@@ -143,7 +143,7 @@ _LABELS_AND_TAINTS = (
             "it. Having tolerations is not enough: every Pod gets two by default."
         },
     ),
-    Scenario(
+    SchedulerScenario(
         "Tolerations that match, and some that do not",
         [_node("4 4Gi", _PAYROLL)],
         [
@@ -161,7 +161,7 @@ _LABELS_AND_TAINTS = (
             "`effect` it matches any, and with `Exists` any value. `operator` may be absent.",
         },
     ),
-    Scenario(
+    SchedulerScenario(
         "Two taints, and one that is only a preference",
         [
             _node("4 4Gi", _PAYROLL, _REPAIR, disk="ssd"),
@@ -176,25 +176,25 @@ _LABELS_AND_TAINTS = (
 )
 
 _RESOURCES = (
-    Scenario(
+    SchedulerScenario(
         "Large Pods and small nodes",
         [_node("1 1Gi"), _node("2 2097152Ki")],
         [_pod("api", "1500m 512Mi"), _pod("cache", "250m 3Gi"), _pod("video", "3 256Mi")],
         {"waiting": _UNITS, "ValueError": _UNITS},
     ),
-    Scenario(
+    SchedulerScenario(
         "The node has a Pod already",
         [_node("2 2Gi")],
         [_on(1, "report", "1500m 1Gi"), _pod("api", "1 512Mi")],
         _lack_of_room("Subtract the requests of the node's Pods, whichever scheduler bound them."),
     ),
-    Scenario(
+    SchedulerScenario(
         "A Pod has been bound, but has not started",
         [_node("2 2Gi")],
         [_on(1, "report", "1500m 1Gi", phase=""), _pod("api", "1 512Mi")],
         _lack_of_room("A Pod takes its room once it has a `nodeName`, also in the phase Pending."),
     ),
-    Scenario(
+    SchedulerScenario(
         "Several containers, and none or all of the room",
         [_node("2 2Gi")],
         [_pod("api", "1500m 1Gi", "1"), _pod("db", "2 2Gi"), _pod("tool", "")],
@@ -203,13 +203,13 @@ _RESOURCES = (
             "waiting": "A Pod that fills a node exactly still fits, and a missing request is 0.",
         },
     ),
-    Scenario(
+    SchedulerScenario(
         "Two Pods have finished",
         [_node("2 2Gi")],
         [_on(1, "job-1", "2 1Gi", "Succeeded"), _on(1, "job-2", "2 1Gi", "Failed"), _pod("web")],
         {"waiting": "A Pod in the phase `Succeeded` or `Failed` takes no room."},
     ),
-    Scenario(
+    SchedulerScenario(
         "Five Pods, and room for four",
         [_node("1 1Gi"), _node("2 2Gi"), _node("1 2Gi")],
         _replicas(5, "750m 512Mi"),
@@ -224,7 +224,7 @@ _RESOURCES = (
 )
 
 _SCORES = (
-    Scenario(
+    SchedulerScenario(
         "One node is emptier than the others",
         [_node(), _node(), _node()],
         [
@@ -236,21 +236,21 @@ _SCORES = (
         ],
         is_scored=True,
     ),
-    Scenario(
+    SchedulerScenario(
         "CPU and memory disagree",
         [_node(), _node(), _node()],
         [_on(1, "cache", "250m 3Gi"), _on(2, "db", "1 1Gi"), _on(3, "video", "3"), _pod("web")],
         {"score": f"{_BOTH} Divide each by the node's allocatable amount."},
         is_scored=True,
     ),
-    Scenario(
+    SchedulerScenario(
         "Nodes of different sizes",
         [_node("1 1Gi"), _node(), _node("16 16Gi")],
         [_on(2, "db", "1 1Gi"), _on(3, "report", "10 10Gi"), _pod("web", "750m 768Mi")],
         {"score": "Score the share of the node that would be free after adding this Pod."},
         is_scored=True,
     ),
-    Scenario(
+    SchedulerScenario(
         "Six replicas",
         [_node("2 2Gi"), _node(), _node("2 4Gi")],
         _replicas(6, "500m 512Mi"),
@@ -260,7 +260,7 @@ _SCORES = (
 )
 
 _QUEUE = (
-    Scenario(
+    SchedulerScenario(
         "Four Pods, and room for two",
         [_node("2 2Gi")],
         [
@@ -270,7 +270,7 @@ _QUEUE = (
             _pod("report", "1 1Gi", priorityClassName="low"),
         ],
     ),
-    Scenario(
+    SchedulerScenario(
         "The cluster changes during the pass",
         [_node(), _node()],
         _replicas(4),
@@ -280,7 +280,7 @@ _QUEUE = (
 )
 
 _TOGETHER = (
-    Scenario(
+    SchedulerScenario(
         "Three PodSets, and a Pod that none of them owns",
         [_node(), _node(), _node()],
         [_pod("web-1", nodeName="node-1", phase="Running")],
@@ -289,7 +289,7 @@ _TOGETHER = (
     ),
 )
 
-SCENARIOS: dict[int, Sequence[Scenario]] = {
+SCENARIOS: dict[int, Sequence[SchedulerScenario]] = {
     1: _BINDING,
     2: _LABELS_AND_TAINTS,
     3: _RESOURCES,
@@ -299,9 +299,9 @@ SCENARIOS: dict[int, Sequence[Scenario]] = {
 }
 """The first edition's scenarios of each stage. Stages 6 and 7 begin with the model checker."""
 
-_SINCE_EDITION_2: dict[int, Sequence[Scenario]] = {
+_SINCE_EDITION_2: dict[int, Sequence[SchedulerScenario]] = {
     2: (
-        Scenario(
+        SchedulerScenario(
             "A taint without a value, after a preference",
             [_node("4 4Gi", {"key": "slow", "effect": "PreferNoSchedule"}, _REPAIR)],
             [
@@ -316,7 +316,7 @@ _SINCE_EDITION_2: dict[int, Sequence[Scenario]] = {
         ),
     ),
     3: (
-        Scenario(
+        SchedulerScenario(
             "Memory in every unit, on a node that keeps some for itself",
             # Odd numbers, because an API server rewrites 1024Mi as 1Gi.
             [merge_patched(_node("4 2097153Ki"), {"status": {"capacity": _amounts("8 8Gi")}})],
@@ -336,7 +336,7 @@ _SINCE_EDITION_2: dict[int, Sequence[Scenario]] = {
         ),
     ),
     4: (
-        Scenario(
+        SchedulerScenario(
             "The emptiest node is the less balanced one",
             [_node(), _node()],
             [_on(1, "db", "2 2Gi"), _on(2, "video", "3400m"), _pod("web")],
@@ -345,7 +345,7 @@ _SINCE_EDITION_2: dict[int, Sequence[Scenario]] = {
         ),
     ),
     6: (
-        Scenario(
+        SchedulerScenario(
             "Three PodSets with the same labels, two of them with the same name",
             [_node()],
             [_pod("visitor", nodeName="node-1", phase="Running")],
@@ -354,7 +354,7 @@ _SINCE_EDITION_2: dict[int, Sequence[Scenario]] = {
         ),
     ),
     7: (
-        Scenario(
+        SchedulerScenario(
             "A Pod succeeds",
             [_node()],
             [],
@@ -363,10 +363,14 @@ _SINCE_EDITION_2: dict[int, Sequence[Scenario]] = {
             judges_only_pods=True,
         ),
     ),
-    8: (Scenario("A Pod succeeds", [_node()], [], pod_sets=[_pod_set("job", 2)], ends_pod=True),),
+    8: (
+        SchedulerScenario(
+            "A Pod succeeds", [_node()], [], pod_sets=[_pod_set("job", 2)], ends_pod=True
+        ),
+    ),
 }
 
 
-def scenarios_of(stage: int, edition: int = EDITION) -> list[Scenario]:
+def scenarios_of(stage: int, edition: int = EDITION) -> list[SchedulerScenario]:
     added = _SINCE_EDITION_2.get(stage, ()) if edition >= 2 else ()
     return [*SCENARIOS.get(stage, ()), *added]

@@ -11,7 +11,7 @@ from labkit.cluster.kube.pods import node_of
 from labkit.controller import NEW, RESOURCE, KubeError, View, Write
 from labkit.controller.api import collection_path, key_of, send_write
 from labkit.judging.state.kube_api import LabKubeApi
-from labkit.practice.scheduler.program import ENDLESS, LearnerProgram, Mistake
+from labkit.practice.scheduler.program import ENDLESS, LearnerProgram, SchedulerMistake
 from labkit.practice.scheduler.rules import Placement, name_of
 from labkit.views.scheduler.placement import PlacementStep
 
@@ -24,7 +24,7 @@ _WRITES_MARGIN = 30
 
 
 class SchedulerRun:
-    """A run on the whole cluster, in which no placement is judged. Its methods raise Mistake."""
+    """A run on the whole cluster that judges no placement. Its methods raise SchedulerMistake."""
 
     def __init__(self, api: LabKubeApi, program: LearnerProgram) -> None:
         self.api, self._program = api, program
@@ -73,12 +73,12 @@ class SchedulerRun:
         self._idle_requests += 1
         if self._idle_requests > _IDLE_REQUESTS_MAX:
             message = f"`schedule` sent {_IDLE_REQUESTS_MAX} requests without binding a Pod."
-            raise Mistake(message, ENDLESS)
+            raise SchedulerMistake(message, ENDLESS)
         if method == "GET" and (match := _READ.fullmatch(path)):
             return self._read(match[1].rpartition("/")[2], path)
         if method == "POST" and (match := _BIND.fullmatch(path)):
             return self.bind(f"pods/{match[1]}/{match[2] or _binding_name(body)}", path, body)
-        raise Mistake(
+        raise SchedulerMistake(
             f"`schedule` sent {method} {path[:200]}, which this scheduler may not.",
             "It may get `/api/v1/nodes` and `/api/v1/pods`, without a watch, and post to "
             "`/api/v1/namespaces/NAMESPACE/pods/NAME/binding`, with the Pod's namespace and name.",
@@ -127,7 +127,7 @@ class SchedulerRun:
         for write in writes:
             if not _WRITABLE.fullmatch(write.key):
                 hint = "The key of a Pod is `pods/NAMESPACE/NAME`; that of the PodSet is `key`."
-                raise Mistake(f"`reconcile` writes the key {write.key[:200]}.", hint)
+                raise SchedulerMistake(f"`reconcile` writes the key {write.key[:200]}.", hint)
             name = write.key.rpartition("/")[2]
             try:
                 self.write(write)
@@ -145,17 +145,21 @@ class SchedulerRun:
         """Send one of the controller's writes. Raises KubeError."""
         send_write(self.api, write)
 
-    def _endless_writes(self, write: Write) -> Mistake:
+    def _endless_writes(self, write: Write) -> SchedulerMistake:
         message = f"`reconcile` never stops writing, now to {write.key}."
         if self.refusal:
             hint = (
                 "A new Pod needs a name that no Pod in its namespace has, whatever its owner. "
                 "An update needs the whole object and its current `.revision`."
             )
-            return Mistake(f"{message}\nThe API server refuses: {self.refusal}", hint)
+            return SchedulerMistake(f"{message}\nThe API server refuses: {self.refusal}", hint)
         if write.based_on == NEW:
-            return Mistake(message, "Give each new Pod the owner reference by which you count it.")
-        return Mistake(message, "Write only what differs. If all is as desired, return `[]`.")
+            return SchedulerMistake(
+                message, "Give each new Pod the owner reference by which you count it."
+            )
+        return SchedulerMistake(
+            message, "Write only what differs. If all is as desired, return `[]`."
+        )
 
 
 def _binding_name(binding: Any) -> str:

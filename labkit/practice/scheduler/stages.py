@@ -14,10 +14,10 @@ from labkit.controller.api import define_pod_sets
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.kube_api import LabKubeApi
 from labkit.judging.state.world import World
-from labkit.practice.scheduler.program import LearnerProgram, Mistake, start_program
-from labkit.practice.scheduler.scenarios import EDITION, SCENARIOS, Scenario, scenarios_of
+from labkit.practice.scheduler.program import LearnerProgram, SchedulerMistake, start_program
+from labkit.practice.scheduler.scenarios import EDITION, SCENARIOS, SchedulerScenario, scenarios_of
 from labkit.practice.scheduler.session import SchedulerRun
-from labkit.practice.scheduler.trial import Trial
+from labkit.practice.scheduler.trial import SchedulerTrial
 from labkit.practice.scheduler.trial_cluster import trial_cluster
 from labkit.views.judge.picture import judge_state
 from labkit.views.scheduler.placement import placement_state
@@ -91,21 +91,21 @@ def _run(world: World, file: str, work: Callable[[LearnerProgram], FileResult]) 
     try:
         with start_program(world, file) as program:
             return replace(work(program), output=program.output)
-    except Mistake as mistake:
+    except SchedulerMistake as mistake:
         return FileResult(False, mistake.message, mistake.hint)
 
 
 def _play(
-    api: LabKubeApi, stage: int, scenarios: list[Scenario], program: LearnerProgram
+    api: LabKubeApi, stage: int, scenarios: list[SchedulerScenario], program: LearnerProgram
 ) -> FileResult:
     picture = None
     with trial_cluster(api) as cluster:
         for number, scenario in enumerate(scenarios, 1):
             title = f"Scenario {number} of {len(scenarios)}: {scenario.title}"
-            trial = Trial(cluster, program, scenario)
+            trial = SchedulerTrial(cluster, program, scenario)
             try:
                 trial.run()
-            except Mistake as mistake:
+            except SchedulerMistake as mistake:
                 return _failure(trial, mistake, title, cluster.suffix)
             picture = placement_state(title, trial.steps, cluster.suffix)
     return FileResult(True, f"It was right in every scenario of stage {stage}.", picture=picture)
@@ -119,14 +119,16 @@ def _control(api: LabKubeApi, file: str, program: LearnerProgram) -> FileResult:
             session.run_controller()
         if "schedule" in program.functions or "reconcile" not in program.functions:
             session.run_scheduler()
-    except Mistake as mistake:
+    except SchedulerMistake as mistake:
         return _failure(session, mistake, title)
     summary = "has made its changes" if session.steps[1:] else "has changed nothing"
     picture = placement_state(title, session.steps)
     return FileResult(True, f"{file} {summary}, and has stopped.", picture=picture)
 
 
-def _failure(session: SchedulerRun, mistake: Mistake, title: str, suffix: str = "") -> FileResult:
+def _failure(
+    session: SchedulerRun, mistake: SchedulerMistake, title: str, suffix: str = ""
+) -> FileResult:
     message = mistake.message.replace(suffix, "")
     session.record(message.partition("\n")[0].replace("`", ""), mistake.pod, is_mistake=True)
     return FileResult(False, message, mistake.hint, placement_state(title, session.steps, suffix))
@@ -143,7 +145,7 @@ def _search(searches: list[dict[str, Any]], program: LearnerProgram) -> FileResu
             raise fault.error
         message = fault.say
         hint = _as_sentence(fault.hint or _COUNT)
-        if isinstance(fault.error, Mistake):
+        if isinstance(fault.error, SchedulerMistake):
             message, hint = fault.error.message, fault.error.hint
             has_pod_set = any(not key.startswith("pods/") for key in verdict.history[-1].heard)
             if fault.error.rule in ("TypeError", "AttributeError"):

@@ -8,19 +8,21 @@ from labkit.base.types import JsonDict
 from labkit.cluster.kube.pods import is_active, node_of
 from labkit.controller import NEW, RESOURCE, Write
 from labkit.controller.api import MERGE_PATCH, collection_path, key_of, send_write
-from labkit.practice.scheduler.program import LearnerProgram, Mistake
+from labkit.practice.scheduler.program import LearnerProgram, SchedulerMistake
 from labkit.practice.scheduler.rules import name_of
-from labkit.practice.scheduler.scenarios import Scenario
+from labkit.practice.scheduler.scenarios import SchedulerScenario
 from labkit.practice.scheduler.session import SchedulerRun
 from labkit.practice.scheduler.trial_cluster import TrialCluster
 
 _OWNERSHIP = "A Pod belongs to the PodSet whose `uid` is in its `ownerReferences`, and to no other."
 
 
-class Trial(SchedulerRun):
+class SchedulerTrial(SchedulerRun):
     """A session that sees only a scenario's objects, and ends at the first mistake."""
 
-    def __init__(self, cluster: TrialCluster, program: LearnerProgram, scenario: Scenario) -> None:
+    def __init__(
+        self, cluster: TrialCluster, program: LearnerProgram, scenario: SchedulerScenario
+    ) -> None:
         super().__init__(cluster.api, program)
         self._cluster, self._scenario = cluster, scenario
         self._races = list(scenario.races)
@@ -28,7 +30,7 @@ class Trial(SchedulerRun):
         """What the user has last asked of each PodSet."""
 
     def run(self) -> None:
-        """Play the scenario. Raises Mistake."""
+        """Play the scenario. Raises SchedulerMistake."""
         self._cluster.load(self._scenario)
         self.observe("The scenario begins.")
         try:
@@ -37,7 +39,7 @@ class Trial(SchedulerRun):
             if not self._scenario.judges_only_pods:
                 self.run_scheduler()
                 self.placement.check_complete()
-        except Mistake as mistake:
+        except SchedulerMistake as mistake:
             if mistake.rule == "waiting" and self.refusal:
                 mistake.message += f"\nThe API server refused a Binding: {self.refusal}"
                 mistake.hint = "Compare your Binding with that of stage 1."
@@ -67,10 +69,12 @@ class Trial(SchedulerRun):
         _, namespace, name = write.key.split("/")
         if namespace not in self._cluster.namespaces:
             hint = "Create each Pod in the `metadata.namespace` of its PodSet."
-            raise Mistake(f"`reconcile` writes {write.key}, outside the PodSet's namespace.", hint)
+            raise SchedulerMistake(
+                f"`reconcile` writes {write.key}, outside the PodSet's namespace.", hint
+            )
         if write.based_on != NEW and write.key in self.steps[0].pods:
             message = f"`reconcile` changes {name}, which no PodSet owns."
-            raise Mistake(message, _OWNERSHIP, pod=write.key)
+            raise SchedulerMistake(message, _OWNERSHIP, pod=write.key)
         match write.value:
             case {"status": {"replicas": int(reported)}} if write.key in self._replicas:
                 if not self._scenario.judges_only_pods:
@@ -101,7 +105,7 @@ class Trial(SchedulerRun):
         """Check a reported count. During a call's writes, `placement` still matches its view."""
         pod_set = self._pod_sets().get(key)
         if pod_set and reported != (count := len(self._active_pods(pod_set))):
-            raise Mistake(
+            raise SchedulerMistake(
                 f"`reconcile` sets `status.replicas` of {name_of(pod_set)} to {reported}, but the "
                 f"number of its active Pods in the view is {count}.",
                 f"A status reports what exists, not what is wanted or being created. {_OWNERSHIP}",
@@ -124,30 +128,32 @@ class Trial(SchedulerRun):
         pod_sets = self._pod_sets()
         for key, replicas in self._replicas.items():
             if key not in pod_sets:
-                raise Mistake(f"`reconcile` deleted {key}.", "Delete a Pod by its own `.key`.")
+                raise SchedulerMistake(
+                    f"`reconcile` deleted {key}.", "Delete a Pod by its own `.key`."
+                )
             self._check_pod_set(pod_sets[key], replicas, count_hint)
 
     def _check_pod_set(self, pod_set: JsonDict, replicas: int, count_hint: str) -> None:
         name, template = name_of(pod_set), pod_set["spec"]["template"]
         if (stored := pod_set["spec"]["replicas"]) != replicas:
-            raise Mistake(
+            raise SchedulerMistake(
                 f"A user asked for {replicas} replicas of {name}, but the controller set {stored}.",
                 "It wrote back an old copy. Give the Write the `.revision` that you have read.",
             )
         owned = self._active_pods(pod_set)
         if len(owned) != replicas:
             message = f"The PodSet {name} owns {len(owned)} active Pods instead of {replicas}."
-            raise Mistake(message, count_hint)
+            raise SchedulerMistake(message, count_hint)
         for key, pod in owned.items():
             labels = pod["metadata"].get("labels", {})
             has_labels = labels.items() >= template["metadata"]["labels"].items()
             if not has_labels or pod["spec"]["schedulerName"] != template["spec"]["schedulerName"]:
                 hint = "Copy the labels and the whole `spec` from the PodSet's `spec.template`."
-                raise Mistake(f"{name_of(pod)} differs from its template.", hint, pod=key)
+                raise SchedulerMistake(f"{name_of(pod)} differs from its template.", hint, pod=key)
         if self._scenario.judges_only_pods:
             return
         if (reported := pod_set.get("status", {}).get("replicas", "missing")) != replicas:
-            raise Mistake(
+            raise SchedulerMistake(
                 f"`status.replicas` of the PodSet {name} is {reported}, but should be {replicas}.",
                 "Write the number of active Pods to `status.replicas` whenever it differs.",
             )

@@ -16,7 +16,7 @@ from labkit.controller.api import MERGE_PATCH, collection_path, define_pod_sets
 from labkit.judging.state.kube_api import LabKubeApi
 from labkit.kubeapi.merge_patch import merge_patched
 from labkit.practice.scheduler.rules import name_of
-from labkit.practice.scheduler.scenarios import NAMESPACES, PRIORITIES, Scenario
+from labkit.practice.scheduler.scenarios import NAMESPACES, PRIORITIES, SchedulerScenario
 
 _LABEL = "labkit.example/trial"
 """The label of a trial's cluster-scoped objects. Its value is the trial's start time and ID."""
@@ -59,7 +59,7 @@ class TrialCluster:
                             self._delete_pods(name_of(obj))
                         self.api.request("DELETE", f"{path}/{name_of(obj)}")
 
-    def load(self, scenario: Scenario) -> None:
+    def load(self, scenario: SchedulerScenario) -> None:
         """Replace the previous scenario's objects."""
         if scenario.pod_sets:
             define_pod_sets(self.api)

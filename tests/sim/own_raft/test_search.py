@@ -11,7 +11,7 @@ from xml.etree import ElementTree
 import pytest
 
 from labkit.practice.raft.driver import Driver
-from labkit.practice.raft.history import EDITION, SHORT_STEPS, History, Stage
+from labkit.practice.raft.history import EDITION, SHORT_STEPS, History, RaftStage
 from labkit.practice.raft.search import examine
 from labkit.practice.raft.view import RaftHistoryView
 
@@ -27,7 +27,7 @@ def random_state() -> Iterator[None]:
 
 def simulate(source: str, stage: int, edition: int = EDITION) -> History:
     driver = Driver("myraft.py", source)
-    return examine(lambda call: json.loads(driver.handle(call)), Stage(stage), edition)
+    return examine(lambda call: json.loads(driver.handle(call)), RaftStage(stage), edition)
 
 
 @pytest.mark.long
@@ -132,4 +132,4 @@ def test_a_misspelt_function_is_named() -> None:
 
 @pytest.mark.parametrize("reply", [None, [], {"passed": True}, {"output": "", "state": 1}])
 def test_a_forged_reply_fails(reply: object) -> None:
-    assert examine(lambda _: reply, Stage.TIMEOUTS).violation.name == "Valid Calls"
+    assert examine(lambda _: reply, RaftStage.TIMEOUTS).violation.name == "Valid Calls"

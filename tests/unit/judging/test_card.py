@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.judging.card import Card, Remark, Row
+from labkit.judging.card import Card, Remark, RequirementRow
 from labkit.judging.checklist import Checklist, evaluate_all
 from labkit.judging.checks import Check, CheckResult, Verdict
 from labkit.judging.expectations import expect_output
@@ -13,7 +13,9 @@ from labkit.tutor.feedback import wrong_answer_card
 from labkit.tutor.obstacles import missing_package
 from tests.unit.gradebook.pages.pages import parse, texts
 
-GONE = Row("hello still exists", "unmet", "", ["observed: none"], hints=["Keep it.", "Name it."])
+GONE = RequirementRow(
+    "hello still exists", "unmet", "", ["observed: none"], hints=["Keep it.", "Name it."]
+)
 
 
 def test_the_result_comes_first_then_one_hint_then_the_evidence():
@@ -29,7 +31,11 @@ def test_the_result_comes_first_then_one_hint_then_the_evidence():
 
 
 def test_long_logs_later_problems_and_many_met_requirements_are_folded():
-    rows = [*[Row("fine", "met")] * 4, Row("builds", "unmet", log="step\n" * 9), GONE]
+    rows = [
+        *[RequirementRow("fine", "met")] * 4,
+        RequirementRow("builds", "unmet", log="step\n" * 9),
+        GONE,
+    ]
     card = Card("unmet", "Not yet.", rows, output="a\n" * 40)
     page = parse(f"<body>{card.html}</body>")
     assert texts(page, ".//summary") == [
@@ -43,7 +49,7 @@ def test_long_logs_later_problems_and_many_met_requirements_are_folded():
 @pytest.mark.parametrize("lines", [1, 9])
 def test_every_field_stays_text(lines):
     text = '"><img>\x1b[2J\n' * lines
-    row = Row(text, "unmet", "", [text], text, [text])
+    row = RequirementRow(text, "unmet", "", [text], text, [text])
     remarks = [Remark(text, text, download=text), Remark(text, text, is_folded=True)]
     card = Card("unmet", text, [row, row], text, remarks)
     assert "<img" not in card.html

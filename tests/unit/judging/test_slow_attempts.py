@@ -11,7 +11,7 @@ from labkit.judging.state import waiting
 def test_an_attempt_that_outlasts_the_wait_is_repeated_once(monkeypatch, wait_s, attempts):
     clock = SimpleNamespace(now=0, monotonic=lambda: clock.now, sleep=lambda _: None)
     monkeypatch.setattr(waiting, "time", clock)
-    wait = waiting.Wait(wait_s)
+    wait = waiting.CheckWait(wait_s)
     clock.now += 40
     while wait.pause():
         clock.now += 40

@@ -14,7 +14,7 @@ from labkit.outline.lesson import (
     source_of,
 )
 from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.journal import Journal
+from labkit.tutor.journal import ChapterJournal
 
 CHAPTERS = sorted((course_files() / "notebooks").glob("*.ipynb"))
 
@@ -68,8 +68,8 @@ def test_a_gap_is_named_by_its_goal():
 def test_of_two_open_gaps_in_sight_the_selected_or_the_nearer_is_judged():
     gap = cell("code", "print(1)", "lower", gap={"text": "1"})
     lesson = read_lesson("99", {"cells": [*SMALL["cells"], gap]})
-    assert Journal().gap_in_sight(lesson, "", ["lower", "sum"]).id == "lower"
-    assert Journal().gap_in_sight(lesson, "sum", ["lower", "sum"]).id == "sum"
+    assert ChapterJournal().gap_in_sight(lesson, "", ["lower", "sum"]).id == "lower"
+    assert ChapterJournal().gap_in_sight(lesson, "sum", ["lower", "sum"]).id == "sum"
 
 
 def test_a_lesson_is_parsed_into_parts_and_steps_with_their_answers():

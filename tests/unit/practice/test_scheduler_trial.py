@@ -11,9 +11,9 @@ from labkit.controller import RESOURCE, KubeError
 from labkit.controller.api import collection_path
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.kubeapi.merge_patch import merge_patched
-from labkit.practice.scheduler.program import Mistake
+from labkit.practice.scheduler.program import SchedulerMistake
 from labkit.practice.scheduler.scenarios import NAMESPACES, PRIORITIES, SCENARIOS
-from labkit.practice.scheduler.trial import Trial
+from labkit.practice.scheduler.trial import SchedulerTrial
 
 ROOT = Path(__file__).parents[3]
 SOLUTION = read_notebook(ROOT / "exercises/build-scheduler/solution.ipynb")
@@ -82,7 +82,7 @@ def run_controller(source):
     program = SimpleNamespace(
         reconcile=lambda *args: list(module["reconcile"](*args)), schedule=lambda _handler: None
     )
-    trial = Trial(FakeCluster(), program, replace(SCENARIOS[8][0], nodes=[]))
+    trial = SchedulerTrial(FakeCluster(), program, replace(SCENARIOS[8][0], nodes=[]))
     trial.run()
     return [pod_set["status"]["replicas"] for pod_set in trial.objects(RESOURCE)]
 
@@ -93,5 +93,5 @@ def test_a_status_with_the_active_pods_is_accepted(name):
 
 
 def test_a_status_with_the_wanted_count_is_rejected():
-    with pytest.raises(Mistake, match=r"of web to 2, but .* in the view is 0"):
+    with pytest.raises(SchedulerMistake, match=r"of web to 2, but .* in the view is 0"):
         run_controller(MODEL.replace('{"replicas": len(active)}', '{"replicas": replicas}'))

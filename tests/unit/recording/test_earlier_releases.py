@@ -10,7 +10,7 @@ from IPython.core.inputtransformer2 import TransformerManager
 
 from labkit.cli import main
 from labkit.client.ownership import record
-from labkit.exam.attempt import Attempt
+from labkit.exam.attempt import ExamAttempt
 from labkit.exam.definition import Exam
 from labkit.exam.replay import Replay
 from labkit.recording import repeat
@@ -74,7 +74,7 @@ def test_a_secret_that_a_restart_has_cleared_is_asked_for(short_tmp):
 def test_its_exam_journal_is_replayed(monkeypatch):
     assert main(["exam", "assign", "exam-1", "networks"]) == 0
     exercise = Exam.load(Path("exam-1")).exercises[0]
-    replay = Replay(exercise, Attempt(STORED["journal"], 60).work_on("task-1"))
+    replay = Replay(exercise, ExamAttempt(STORED["journal"], 60).work_on("task-1"))
     sources = [cell.source for cell in replay.notebook.cells]
     assert f"_exam.write('{STUDENT_HOME}/note', b'text\\n', is_executable=False)" in sources
     calls = []

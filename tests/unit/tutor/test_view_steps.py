@@ -8,7 +8,7 @@ import pytest
 from labkit.outline.lesson import Gap, Lesson, Part, Premise, Step, Wait
 from labkit.tutor import detours as detours_module
 from labkit.tutor.detours import Detours, Repair
-from labkit.tutor.journal import Journal
+from labkit.tutor.journal import ChapterJournal
 from labkit.tutor.view_steps import ViewSteps
 from labkit.views.common import faults
 from labkit.views.common.actions import ActionResult, Effect
@@ -31,7 +31,7 @@ class Chapter:
     """A part with these steps, without a kernel and a lab."""
 
     def __init__(self, *steps):
-        self.journal = Journal(part=1)
+        self.journal = ChapterJournal(part=1)
         lesson = Lesson("99", "Test", (Part(1, "Test", 5),), steps)
         shell = SimpleNamespace(user_ns={})
         state = SimpleNamespace(journal=self.journal, lesson=lesson, shell=shell, has_started=True)

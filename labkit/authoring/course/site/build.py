@@ -26,7 +26,7 @@ from labkit.coursefiles.course_config import Course, load_course
 from labkit.coursefiles.course_directory import SOURCE
 from labkit.coursefiles.notebook_file import read_document
 from labkit.kubeapi.programs import installed_programs
-from labkit.outline.index import Chapter, chapters_of, lesson_of
+from labkit.outline.index import ChapterInfo, chapters_of, lesson_of
 from labkit.sandbox.temporary_lab import TemporaryLab
 
 __all__ = ["SiteBuild", "build_course_site", "site_build"]
@@ -110,7 +110,7 @@ class SiteBuild:
         replace_file(record, json.dumps(hashes, indent=1) + "\n", mode=0o644)
 
 
-def _lacks_upstream(chapter: Chapter) -> bool:
+def _lacks_upstream(chapter: ChapterInfo) -> bool:
     parts = lesson_of(chapter).parts
     return bool(parts) and "upstream" in parts[0].needs.split() and not installed_programs()
 

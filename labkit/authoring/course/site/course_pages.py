@@ -9,7 +9,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from labkit.authoring.course.site.chapter import RUN_IT, Cell, ChapterText, code_block
-from labkit.authoring.course.site.figures import Sample
+from labkit.authoring.course.site.figures import OpeningScene
 from labkit.authoring.course.site.pages import Menu, Pages
 from labkit.authoring.course.site.route import cells_of_parts
 from labkit.authoring.course.site.run import Run, kept_run
@@ -20,7 +20,7 @@ from labkit.coursefiles.markup import is_on_route, read_marks, source_of
 from labkit.coursefiles.notebook_file import read_document
 from labkit.coursefiles.pictures import source_with_pictures
 from labkit.coursefiles.schedule import week_dates
-from labkit.outline.index import Chapter, exercise_title, lesson_of
+from labkit.outline.index import ChapterInfo, exercise_title, lesson_of
 from labkit.outline.navigation import Navigation
 
 __all__ = ["CoursePages"]
@@ -56,7 +56,7 @@ class CoursePages:
         routes = [route for route in course.routes.values() if route.is_default and route.parts]
         self._route = routes[0] if routes else None
         self._on_route = list(self._route.chapters) if self._route else []
-        self._samples: list[tuple[Sample, Chapter]] = []
+        self._samples: list[tuple[OpeningScene, ChapterInfo]] = []
 
     def add(self) -> Menu:
         """Add all pages, and return their menu."""
@@ -122,7 +122,7 @@ class CoursePages:
             lines.append("")
         return "\n".join(lines)
 
-    def _chapters_of(self, section: Section) -> list[Chapter]:
+    def _chapters_of(self, section: Section) -> list[ChapterInfo]:
         return [c for c in self._chapters.values() if c.notebook in section.chapters]
 
     def _sections(self) -> dict[str, list[tuple[str, str]]]:
@@ -138,7 +138,7 @@ class CoursePages:
                 sections.setdefault(section.title, []).extend(links)
         return sections
 
-    def _add_chapter(self, chapter: Chapter) -> None:
+    def _add_chapter(self, chapter: ChapterInfo) -> None:
         run = kept_run(chapter.notebook, self._runs)
         text = ChapterText(self._pages, lesson_of(chapter), run)
         self._samples += [(sample, chapter) for sample in text.figures.samples]
@@ -156,7 +156,7 @@ class CoursePages:
     def _route_page(self, number: str) -> str:
         return f"notebooks/route-{self._chapters[number].notebook.stem}.md"
 
-    def _route_text(self, chapter: Chapter, text: ChapterText, cells: list[Cell]) -> str:
+    def _route_text(self, chapter: ChapterInfo, text: ChapterText, cells: list[Cell]) -> str:
         assert self._route is not None
         cells = [cell for cell in cells if is_on_route(cell, self._route.name)]
         blocks = []
@@ -199,7 +199,7 @@ class CoursePages:
         )
 
 
-def _page_of(chapter: Chapter) -> str:
+def _page_of(chapter: ChapterInfo) -> str:
     return f"notebooks/{chapter.notebook.stem}.md"
 
 

@@ -17,7 +17,7 @@ from labkit.coursefiles.action_marks import matches
 from labkit.outline.lesson import Step
 from labkit.views.common.page import Scene, recording_page
 
-__all__ = ["Figures", "Sample"]
+__all__ = ["Figures", "OpeningScene"]
 
 _MAX_DELAY_MS = 1000
 _OPENING = "views/opening.html"
@@ -26,7 +26,7 @@ _NO_ACTIONS = "The buttons that change the lab are left out."
 
 
 @dataclass(frozen=True)
-class Sample:
+class OpeningScene:
     """A scene that could open the site. `module` is the code of its view."""
 
     module: str
@@ -62,7 +62,7 @@ class Figures:
         """Each view as its cell opened it."""
         self.after_cell: dict[str, str] = {}
         """The docked view, for each later cell that changed it."""
-        self.samples: list[Sample] = []
+        self.samples: list[OpeningScene] = []
         steps_by_id = {step.id: step for step in steps}
         about_actions = _ACTIONS_BELOW if any(step.actions for step in steps) else _NO_ACTIONS
         for number, (widget, moments) in enumerate(run.views.items(), 1):
@@ -84,7 +84,7 @@ class Figures:
                     scenes.append(scene)
             self.of_widget[widget] = _frame(address, 0, scenes[0])
             for index, scene in enumerate(scenes):
-                self.samples.append(Sample(str(view_class._esm), scene, index in answers))
+                self.samples.append(OpeningScene(str(view_class._esm), scene, index in answers))
             pages.add_text(path, recording_page("A recorded view", str(view_class._esm), scenes))
 
 

@@ -10,7 +10,7 @@ from labkit.coursefiles.files import course_files
 from labkit.notebook.jupyter.course_handlers import find_course
 from labkit.notebook.jupyter.course_outline import outline, revision
 from labkit.notebook.jupyter.workloads import container_row
-from labkit.progress.review import Card, record_result
+from labkit.progress.review import ReviewCard, record_result
 from labkit.progress.store import (
     record_checks,
     record_last_part,
@@ -145,7 +145,9 @@ def test_a_week_shows_its_dates(copy):
 
 @pytest.mark.usefixtures("copy")
 def test_a_drill_that_needed_hints_counts_as_solved_and_returns():
-    assert record_result(Card("drill:x", "volumes"), is_right=False, now=0, needed_hints=True).due
+    assert record_result(
+        ReviewCard("drill:x", "volumes"), is_right=False, now=0, needed_hints=True
+    ).due
     assert "| ●●○○○ | 1 of 1 right (1 with hints) |" in start_page(course_files())
 
 

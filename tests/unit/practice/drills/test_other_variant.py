@@ -11,7 +11,7 @@ from labkit.lesson_labs.incident_records import IncidentRecord, save_incident
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.choice import other_variant, unrepaired_variants
 from labkit.practice.drills.incident import REPAIRED_VARIANTS, drill_of
-from labkit.progress.review import Card, record_result
+from labkit.progress.review import ReviewCard, record_result
 from labkit.progress.store import save_state
 
 KINDS = set(INCIDENTS["volumes"].variants)
@@ -41,7 +41,7 @@ def drawn(*, is_repeatable=True):
 def test_no_seed_draws_the_own_fault_until_it_is_repaired():
     assert drawn() == KINDS - {OWN}
     for kind in KINDS - {OWN}:
-        record_result(Card(f"drill:{kind}", "volumes"), is_right=True, now=0)
+        record_result(ReviewCard(f"drill:{kind}", "volumes"), is_right=True, now=0)
     assert drawn(is_repeatable=False) == KINDS - {OWN}
     save_state(REPAIRED_VARIANTS, {"volumes": OWN})
     assert drawn() == KINDS
@@ -68,6 +68,6 @@ def test_a_variant_cannot_be_asked_for_by_name_and_no_refusal_tells_the_own(kind
 
 
 def test_the_own_fault_is_not_due_for_review(capsys):
-    record_result(Card(f"drill:{OWN}", "volumes"), is_right=False, now=0)
+    record_result(ReviewCard(f"drill:{OWN}", "volumes"), is_right=False, now=0)
     assert cli.main(["drill", "--review"]) != 0
     assert "no drill is due" in capsys.readouterr().err

@@ -30,7 +30,7 @@ from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
 from labkit.practice.drills.model import Scenario
 from labkit.practice.drills.runner import command_lines
 from labkit.progress.released import current_key
-from labkit.progress.review import DAY_S, Card, cards, due_cards, record_result
+from labkit.progress.review import DAY_S, ReviewCard, cards, due_cards, record_result
 from labkit.progress.store import TOPICS
 from labkit.tutor.questions import read_question
 from tests.wire.drill_fakes import FAKES, WRONG_REPAIRS, wrong_answers
@@ -193,7 +193,7 @@ def test_an_assigned_seed_gives_the_drill_of_the_release() -> None:
 
 
 def test_a_missed_drill_can_be_made_up_at_once(capsys: pytest.CaptureFixture[str]) -> None:
-    card = Card("drill:volume-name", "volumes")
+    card = ReviewCard("drill:volume-name", "volumes")
     record_result(card, is_right=False, now=time.time())
     assert cli.main(["review"]) == 0
     assert "Drills missed: 1" in capsys.readouterr().out
@@ -205,7 +205,7 @@ def test_a_missed_drill_can_be_made_up_at_once(capsys: pytest.CaptureFixture[str
 
 
 def test_intervals_grow_and_a_wrong_answer_resets_them() -> None:
-    card, now, days = Card("drill:volume-name", "volumes"), 0.0, []
+    card, now, days = ReviewCard("drill:volume-name", "volumes"), 0.0, []
     for is_right in (False, True, True, False, True, True, True, True):
         due = record_result(card, is_right=is_right, now=now).due
         assert due is not None

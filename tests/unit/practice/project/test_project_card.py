@@ -3,12 +3,14 @@
 from dataclasses import asdict
 
 from labkit import cli
-from labkit.judging.card import Row
+from labkit.judging.card import RequirementRow
 from labkit.practice.project.findings import Findings
 
 
 def test_progress_is_followed_by_one_card_with_the_evidence(tmp_path, monkeypatch, capsys):
-    row = Row("It builds", "unmet", observations=["observed: it failed"], hints=["Add FROM."])
+    row = RequirementRow(
+        "It builds", "unmet", observations=["observed: it failed"], hints=["Add FROM."]
+    )
 
     def check_project(_milestone, _directory, notify):
         notify(row.text)
