@@ -4,7 +4,7 @@ The simplest cell is a heading and a magic. If the command read a file, the cell
 contents of that time, because the student may have edited the file since:
 
     # Typed in a terminal [c3], after a pause of 8 s
-    from labkit.commands.recording import repeat
+    from … import repeat
     with repeat.as_typed(files={'web.yaml': 'kind: Deployment…'}):
         %kubectl apply -f web.yaml
 
