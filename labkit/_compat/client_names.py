@@ -10,7 +10,7 @@ from labkit.client.engine_api import EngineApi
 from labkit.client.ownership.actor import Actor
 from labkit.client.ownership.engine_guard import _PRUNE, EngineGuard
 from labkit.client.ownership.files import clear_directory
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 
 
 class ChapterGuard:
@@ -29,7 +29,7 @@ class ChapterGuard:
         return guard.check(method, request)
 
 
-def remove_files(chosen: list[Entry]) -> list[str]:
+def remove_files(chosen: list[OwnershipEntry]) -> list[str]:
     """Move the work directories among `chosen` to the trash, and return those that stay."""
     kept = []
     for entry in chosen:

@@ -10,7 +10,7 @@ from labkit.client.ownership import current
 from labkit.commands.grammar.tree import Call
 from labkit.notebook.magics.docker import run_docker
 from labkit.notebook.magics.lab import run_lab
-from labkit.notebook.magics.line import Notebook
+from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.session import CHAPTER_LABEL
 
 
@@ -59,7 +59,7 @@ def course(call: Call) -> int:
     return cli.main(call.args, call.surface)
 
 
-def run_cluster(notebook: Notebook, group: str, text: str, *, keep: bool) -> Any:
+def run_cluster(notebook: NotebookKernel, group: str, text: str, *, keep: bool) -> Any:
     """Run a cluster command that has its own magic, such as `%swarm …`."""
     if group == "swarm":
         return run_docker(notebook, text, None, keep=keep, is_swarm=True)

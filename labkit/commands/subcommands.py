@@ -11,7 +11,7 @@ from collections.abc import Callable
 from importlib import import_module
 
 
-class Entry:
+class CommandEntry:
     """One command. It is a plain class, because a dataclass would slow every start.
 
     `terminal` is its handler in `labkit`, and `magic` the one in `labkit.notebook.magics`. Where a
@@ -37,53 +37,53 @@ class Entry:
 
 GROUPS = {
     "Learn": {
-        "lab": Entry("Open JupyterLab on the course", terminal="notebook.terminal:lab"),
-        "handin": Entry(
+        "lab": CommandEntry("Open JupyterLab on the course", terminal="notebook.terminal:lab"),
+        "handin": CommandEntry(
             "Pack an exercise into one file, and show its mark",
             terminal="exercise.hand_in:main",
             instead="%handin",
         ),
-        "again": Entry(
+        "again": CommandEntry(
             "Start this part, exercise or drill again",
             magic="exercise:run_again",
             operands="[--up-to CELL]",
         ),
-        "route": Entry(
+        "route": CommandEntry(
             "Choose your route through the course",
             magic="lab:run_route",
             operands="NAME",
             instead="labkit course route",
         ),
-        "drill": Entry(
+        "drill": CommandEntry(
             "Repair a broken application, given the symptom",
             terminal="practice.drills.cli:run_in_terminal",
             magic="kernel_lab:run_practice drill",
             operands="[TOPIC|COMMAND]",
         ),
-        "review": Entry(
+        "review": CommandEntry(
             "Repeat what you got wrong",
             terminal="practice.drills.review:run_in_terminal",
             magic="lab:run_practice drills.review",
             operands="[CHOICE]",
         ),
-        "exam": Entry(
+        "exam": CommandEntry(
             "Take a timed exam, or write a supervised one",
             terminal="exam.cli:run_in_terminal",
             magic="kernel_lab:run_practice exam",
             operands="COMMAND",
         ),
-        "project": Entry(
+        "project": CommandEntry(
             "Check the milestones of your own application",
             terminal="practice.project.cli:run_in_terminal",
             magic="lab:run_practice project.cli",
             operands="COMMAND",
         ),
-        "leave": Entry(
+        "leave": CommandEntry(
             "Remove what a chapter or an exercise's setup created",
             magic="chapter:leave",
             operands="[[exercise] NN]",
         ),
-        "trash": Entry(
+        "trash": CommandEntry(
             "List, restore or empty what the course moved aside",
             terminal="commands.lab.trash:main",
             magic="lab:run_trash",
@@ -91,118 +91,118 @@ GROUPS = {
         ),
     },
     "Teach": {
-        "course": Entry(
+        "course": CommandEntry(
             "Write, check and publish a course, or list its chapters",
             terminal="authoring.course.cli:main",
             operands="COMMAND",
         ),
-        "exercise": Entry(
+        "exercise": CommandEntry(
             "Write, validate and release an exercise without a course",
             terminal="authoring.exercise.cli:main",
             operands="COMMAND",
         ),
-        "grade": Entry("Grade a class of notebooks", terminal="gradebook.grade_cli:main"),
-        "gradebook": Entry(
+        "grade": CommandEntry("Grade a class of notebooks", terminal="gradebook.grade_cli:main"),
+        "gradebook": CommandEntry(
             "Review grades and return them",
             terminal="gradebook.cli:main",
             operands="COMMAND",
         ),
-        "images": Entry(
+        "images": CommandEntry(
             "List the course's images, or bundle them for an offline class",
             terminal="commands.lab.images:main",
             operands="COMMAND",
         ),
     },
     "Run": {
-        "docker": Entry(
+        "docker": CommandEntry(
             "Run a docker command in the lab",
             terminal="terminal.entry_points:docker",
             operands="COMMAND",
             instead="%docker",
         ),
-        "compose": Entry(
+        "compose": CommandEntry(
             "Run a Docker Compose command in the lab",
             terminal="terminal.entry_points:docker compose",
             operands="COMMAND",
             instead="%compose",
         ),
-        "kubectl": Entry(
+        "kubectl": CommandEntry(
             "Run a kubectl command on the lab's cluster",
             terminal="terminal.entry_points:kubectl",
             operands="COMMAND",
             instead="%kubectl",
         ),
-        "swarm": Entry(
+        "swarm": CommandEntry(
             "Start or stop the lab's swarm, or run a docker command on it",
             terminal="terminal.entry_points:swarm",
             operands="COMMAND",
             instead="%swarm",
         ),
-        "kube": Entry(
+        "kube": CommandEntry(
             "Start, stop or inspect the lab's Kubernetes cluster",
             terminal="commands.lab.kube:run_in_terminal",
             magic="lab:run_kube",
             operands="COMMAND",
         ),
-        "host": Entry(
+        "host": CommandEntry(
             "Run a command on the lab host", terminal="commands.lab.host:main", instead="%host"
         ),
-        "env": Entry(
+        "env": CommandEntry(
             "Point docker and kubectl at your lab, or at a lesson's",
             terminal="commands.lab.daemon:main env",
             magic="kernel_lab:run_env",
             operands="[LAB]",
         ),
-        "open": Entry(
+        "open": CommandEntry(
             "Open a port of a container, service/NAME or localhost, or show terminal commands",
             magic="lab:run_open",
             operands="[NAME[:PORT]]",
         ),
-        "jobs": Entry(
+        "jobs": CommandEntry(
             "List or stop background commands", magic="lab:run_jobs", operands="[stop NUMBER|all]"
         ),
-        "until": Entry(
+        "until": CommandEntry(
             "Rerun a command until a line matches (--count N, --timeout S)",
             magic="lab:explain_until",
             operands="PATTERN -- COMMAND",
         ),
     },
     "Observe and experiment": {
-        "view": Entry(
+        "view": CommandEntry(
             "Draw the lab's state, such as its namespaces or layers",
             terminal="notebook.terminal:main view",
             magic="view:run_view",
             operands="NAME [WORDS] [--still] [--dock]",
         ),
-        "explain": Entry(
+        "explain": CommandEntry(
             "Find out what is wrong with a name, a URL or the whole lab",
             terminal="notebook.explain_command:run_in_terminal",
             instead="%explain",
         ),
-        "source": Entry(
+        "source": CommandEntry(
             "Show the engine's code for a step, or list the steps",
             terminal="views.source.command:main",
             magic="lab:run_source",
             operands="[STEP|TOPIC]",
         ),
-        "capture": Entry(
+        "capture": CommandEntry(
             "Capture packets of a container, a network or the host",
             terminal="commands.lab.capture:run_in_terminal",
             magic="lab:run_capture",
             operands="WHOSE [FILTER]",
         ),
-        "measure": Entry(
+        "measure": CommandEntry(
             "Sample a container's CPU and memory use over time",
             magic="lab:run_measure",
             operands="CONTAINER",
         ),
-        "load": Entry(
+        "load": CommandEntry(
             "Send requests to a service, and count those that fail",
             terminal="commands.lab.load:run_in_terminal",
             magic="lab:run_load",
             operands="SERVICE [-- COMMAND]",
         ),
-        "chaos": Entry(
+        "chaos": CommandEntry(
             "Inject faults into the cluster",
             terminal="commands.swarm:main chaos",
             magic="lab:run_cluster_command chaos",
@@ -210,40 +210,42 @@ GROUPS = {
         ),
     },
     "Your lab": {
-        "status": Entry(
+        "status": CommandEntry(
             "Show what runs and where, and any warnings",
             terminal="commands.lab.daemon:main status",
             magic="lab:run_status",
         ),
-        "doctor": Entry(
+        "doctor": CommandEntry(
             "Check this machine; in a terminal, --course also runs lessons",
             terminal="commands.lab.daemon:main doctor",
             magic="lab:run_doctor",
         ),
-        "setup": Entry("Prepare this machine for a lab without root", terminal="setup.cli:main"),
-        "up": Entry(
+        "setup": CommandEntry(
+            "Prepare this machine for a lab without root", terminal="setup.cli:main"
+        ),
+        "up": CommandEntry(
             "Start the daemon (it also starts automatically)",
             terminal="commands.lab.daemon:main up",
             magic="lab:run_up",
         ),
-        "down": Entry(
+        "down": CommandEntry(
             "Stop every container and the daemon",
             terminal="commands.lab.daemon:main down",
             magic="lab:run_down",
         ),
-        "repair": Entry(
+        "repair": CommandEntry(
             "Repair damaged records and images",
             terminal="commands.lab.daemon:main repair",
             magic="lab:run_as_in_terminal repair",
             operands="[--force]",
         ),
-        "reset": Entry(
+        "reset": CommandEntry(
             "Delete everything the lab has created",
             terminal="commands.lab.daemon:main reset",
             magic="lab:run_reset",
             operands="[--force] [NAME...]",
         ),
-        "report": Entry(
+        "report": CommandEntry(
             "Write a report to send for help",
             terminal="commands.lab.daemon:main report",
             magic="lab:run_as_in_terminal report",
@@ -254,70 +256,72 @@ GROUPS = {
 """The commands that the help describes, by who needs them."""
 
 MORE = {
-    "chapter": Entry(
+    "chapter": CommandEntry(
         "Start a chapter and record what it creates", magic="lab:begin_chapter", operands="NN"
     ),
-    "clock": Entry(
+    "clock": CommandEntry(
         "Switch between Docker's timeouts and faster ones",
         terminal="commands.swarm:main clock",
         magic="lab:run_cluster_command clock",
         operands="[docker|fast]",
     ),
-    "begin": Entry(
+    "begin": CommandEntry(
         "Give an exercise's notebook a lab of its own",
         magic="exercise:run_begin",
         operands="EXERCISE",
     ),
-    "completion": Entry("Set up Tab completion in bash, zsh or fish", terminal="completion:main"),
-    "control": Entry(
+    "completion": CommandEntry(
+        "Set up Tab completion in bash, zsh or fish", terminal="completion:main"
+    ),
+    "control": CommandEntry(
         "Be the cluster's controller and scheduler, by hand or with your code",
         terminal="practice.manual_control:run_in_terminal",
         magic="controller:control",
         operands="[COMMAND|FUNCTION|FILE|stop]",
     ),
-    "elections": Entry(
+    "elections": CommandEntry(
         "Time the leader elections of a simulated Raft cluster",
         magic="lab:run_elections",
         operands="[TIMEOUT_MS…]",
     ),
-    "judge": Entry(
+    "judge": CommandEntry(
         "Test a controller against crashes and stale reads",
         magic="lab:run_judge",
         operands="FUNCTION|FILE [--hasty|--stage N]",
     ),
-    "logs": Entry(
+    "logs": CommandEntry(
         "Show the daemon's log",
         terminal="commands.lab.logs:main",
         magic="lab:run_logs",
         operands="[LINES]",
     ),
-    "move": Entry(
+    "move": CommandEntry(
         "Move the lab's data to its other kernel", terminal="commands.lab.daemon:main move"
     ),
-    "nodes": Entry(
+    "nodes": CommandEntry(
         "Manage simulated nodes: add, rm, stop, …",
         terminal="commands.swarm:main nodes",
         magic="lab:run_cluster_command nodes",
         operands="[COMMAND]",
     ),
-    "raft": Entry(
+    "raft": CommandEntry(
         "Show each manager's Raft state",
         terminal="commands.swarm:main raft",
         magic="lab:run_cluster_command raft",
         operands="[--short]",
     ),
-    "separate": Entry(
+    "separate": CommandEntry(
         "Use a second lab in this notebook, beside your own",
         magic="chapter:separate",
         operands="[off]",
     ),
-    "tools": Entry(
+    "tools": CommandEntry(
         "Install Helm, kubectl and the upstream control plane",
         terminal="commands.lab.tools:main",
         magic="lab:run_tools",
         operands="[install [NAME]]",
     ),
-    "verdict": Entry(
+    "verdict": CommandEntry(
         "Show how a container's seccomp filter treats a syscall",
         magic="lab:run_verdict",
         operands="CONTAINER CALL [ARG…]",
@@ -326,13 +330,13 @@ MORE = {
 """The commands that the help only names."""
 
 HIDDEN = {
-    "rehearse": Entry(
+    "rehearse": CommandEntry(
         "Grade your notebook as the instructor will",
         terminal="exercise.rehearsal:main",
         instead="%rehearse",
     ),
-    "check": Entry("Check an exercise", instead="%check"),
-    "hint": Entry("Show a hint for an exercise", instead="%hint"),
+    "check": CommandEntry("Check an exercise", instead="%check"),
+    "hint": CommandEntry("Show a hint for an exercise", instead="%hint"),
 }
 """What the help omits: superseded commands, and magics that are easily taken for commands."""
 

@@ -12,7 +12,7 @@ from labkit.base.types import Json
 READ, WRITE, SEARCH = 4, 2, 1
 
 
-class Entry(NamedTuple):
+class FileMetadata(NamedTuple):
     """A file's metadata, and the first names in it if it is a directory."""
 
     mode: int
@@ -35,7 +35,7 @@ class User(NamedTuple):
     groups: Sequence[int]
     is_exempt: bool
 
-    def may(self, access: int, entry: Entry) -> bool:
+    def may(self, access: int, entry: FileMetadata) -> bool:
         shift = 3 if entry.gid in self.groups else 0
         if entry.uid == self.uid:
             shift = 6
@@ -69,8 +69,8 @@ class Mount(NamedTuple):
 class Files(NamedTuple):
     """The facts of one container. A path is None if it is missing, and absent if it is unknown."""
 
-    entries: Mapping[str, Entry | None] = {}
-    image: Mapping[str, Entry | None] = {}
+    entries: Mapping[str, FileMetadata | None] = {}
+    image: Mapping[str, FileMetadata | None] = {}
     mounts: Sequence[Mount] = ()
     processes: Sequence[Json] = ()
     users: Sequence[User] = ()
@@ -107,7 +107,7 @@ def parse_files(response: Json) -> Files:
     """Return the facts in a response of GET /v1/diagnosis/files."""
     entries, image = {}, {}
     for path, (own, built) in response["entries"].items():
-        entries[path], image[path] = own and Entry(**own), built and Entry(**built)
+        entries[path], image[path] = own and FileMetadata(**own), built and FileMetadata(**built)
     mounts = [Mount(**row) for row in response["mounts"]]
     users = [User(*row) for row in response["users"]]
     sites, pages = response.get("unread_sites", ()), response.get("unserved_pages", ())

@@ -7,7 +7,7 @@ from functools import cache
 from pathlib import Path
 
 from labkit.base.types import Json, JsonDict
-from labkit.commands.compose_file.collection_kinds import ListOf, MapOf, Record
+from labkit.commands.compose_file.collection_kinds import ListOf, MapOf, RecordKind
 from labkit.commands.compose_file.kinds import (
     Choice,
     Duration,
@@ -49,7 +49,7 @@ def _as_openapi(kind: Kind, parent: str, name: str) -> Json:
     key = f"{parent}.{name}"
     description = DESCRIPTIONS.get(key) or DESCRIPTIONS.get(name, "")
     schema: JsonDict = {"description": f"{description} {_FORMS.get(type(kind), '')}".strip()}
-    if isinstance(kind, Record):
+    if isinstance(kind, RecordKind):
         fields = {field: _as_openapi(child, name, field) for field, child in kind.fields.items()}
         schema.update(type="" if kind.short else "object", properties=fields, required=kind.needs)
     elif isinstance(kind, MapOf):

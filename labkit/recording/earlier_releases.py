@@ -12,13 +12,13 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.paths import LabPaths
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 from labkit.recording.folder import MAX_FILES, FileVersion
 from labkit.recording.typed_command import TypedCommand
 from labkit.world.real.cipher import AesGcm
 
 
-def earlier_command(start: Entry, end: Mapping[str, Any] | None) -> TypedCommand:
+def earlier_command(start: OwnershipEntry, end: Mapping[str, Any] | None) -> TypedCommand:
     """Read a command that 0.7.0 stored in a file of its own.
 
     If that file is missing or cannot be decrypted, only the history's `start` and `end` are used.
@@ -53,7 +53,7 @@ def earlier_command(start: Entry, end: Mapping[str, Any] | None) -> TypedCommand
     return command
 
 
-def with_earlier_commands(entries: Sequence[Entry], code: str) -> list[Entry]:
+def with_earlier_commands(entries: Sequence[OwnershipEntry], code: str) -> list[OwnershipEntry]:
     """Return a history with `command` and `end` entries added for the commands of 0.6.0.
 
     That release stored no such entries and no times, only a command's line with each of its

@@ -245,7 +245,7 @@ class ExerciseHistory(Stage):
                     cells.append(_code_cell(source, f"restart-{index}" if "id" in cell else ""))
         return serialize({**document, "cells": cells}).encode()
 
-    def _state(self) -> tuple[list[record.Entry], SavedNotebook, dict[str, Item]]:
+    def _state(self) -> tuple[list[record.OwnershipEntry], SavedNotebook, dict[str, Item]]:
         from labkit.recording.earlier_releases import with_earlier_commands
 
         saved, inventory = self._saved(), self._take_inventory()
@@ -254,7 +254,7 @@ class ExerciseHistory(Stage):
         return entries, saved, inventory.items if inventory.is_complete else self._known
 
     def _terminal_work(
-        self, entries: list[record.Entry], saved: SavedNotebook, live: dict[str, Item]
+        self, entries: list[record.OwnershipEntry], saved: SavedNotebook, live: dict[str, Item]
     ) -> TerminalWork:
         from labkit.recording.terminal_cells import TerminalWork
 
@@ -338,4 +338,4 @@ class ExerciseHistory(Stage):
 
     def _add(self, step: str, kind: str, id_: str, name: str, detail: dict[str, Any]) -> None:
         with suppress(LabkitError):  # a full disk must not fail the student's cell
-            record.add(record.Entry(self._owner, step, kind, "", id_, name, detail))
+            record.add(record.OwnershipEntry(self._owner, step, kind, "", id_, name, detail))

@@ -24,7 +24,7 @@ from shlex import quote
 
 from labkit.base.errors import SystemFailure
 from labkit.client.ownership import history, record
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 from labkit.recording.folder import read_file, work_files
 
 KIND = "restart"
@@ -53,7 +53,7 @@ class Restart:
         lines = INCIDENT_LINE.finditer(source)
         return any(self.incident in line["arguments"].split() for line in lines)
 
-    def voids(self, request: Entry, names: Mapping[str, str]) -> bool:
+    def voids(self, request: OwnershipEntry, names: Mapping[str, str]) -> bool:
         """Return whether the restart removed the object that an earlier request changed.
 
         `names` maps IDs to names, for a request that addressed its object by ID.
@@ -97,10 +97,10 @@ def note_restart(restart: Restart) -> None:
         owner, run = current
         detail = asdict(restart) | {"at": time.time(), "run": run}
         with suppress(SystemFailure):  # a full disk must not fail the student's command
-            record.add(Entry.event(owner, os.urandom(6).hex(), KIND, detail))
+            record.add(OwnershipEntry.event(owner, os.urandom(6).hex(), KIND, detail))
 
 
-def last_restarts(entries: Sequence[Entry]) -> dict[str, Restart]:
+def last_restarts(entries: Sequence[OwnershipEntry]) -> dict[str, Restart]:
     """Return each incident's last restart by its entry's step. Earlier ones no longer matter."""
     last = {entry.detail["incident"]: entry for entry in entries if entry.kind == KIND}
     return {entry.step: Restart(**entry.detail) for entry in last.values()}
@@ -111,7 +111,7 @@ def starts_again(source: str) -> bool:
     return any("--again" in line["arguments"].split() for line in INCIDENT_LINE.finditer(source))
 
 
-def without_voided_requests(entries: Sequence[Entry]) -> list[Entry]:
+def without_voided_requests(entries: Sequence[OwnershipEntry]) -> list[OwnershipEntry]:
     """Return a history without the cells' requests that a restart has voided."""
     names, runs = _names(entries), {entry.step for entry in entries if entry.kind == "run"}
     voided = set()
@@ -122,7 +122,7 @@ def without_voided_requests(entries: Sequence[Entry]) -> list[Entry]:
     return [entry for entry in entries if id(entry) not in voided]
 
 
-def voided_commands(entries: Sequence[Entry], waits: Collection[str]) -> set[str]:
+def voided_commands(entries: Sequence[OwnershipEntry], waits: Collection[str]) -> set[str]:
     """Return the IDs of the typed commands that a restart has made void.
 
     `waits` are the IDs of the commands that only wait, and so send no request. The commands of one
@@ -140,10 +140,10 @@ def voided_commands(entries: Sequence[Entry], waits: Collection[str]) -> set[str
     return voided
 
 
-def _attempts(entries: Sequence[Entry]) -> Iterator[tuple[Restart, list[Entry]]]:
+def _attempts(entries: Sequence[OwnershipEntry]) -> Iterator[tuple[Restart, list[OwnershipEntry]]]:
     """Yield each incident's last restart, with the entries since the incident was first built."""
     for step, restart in last_restarts(entries).items():
-        earlier: list[Entry] = []
+        earlier: list[OwnershipEntry] = []
         for entry in entries:
             if entry.step == step:
                 break
@@ -152,7 +152,7 @@ def _attempts(entries: Sequence[Entry]) -> Iterator[tuple[Restart, list[Entry]]]
         yield restart, earlier
 
 
-def _names(entries: Sequence[Entry]) -> dict[str, str]:
+def _names(entries: Sequence[OwnershipEntry]) -> dict[str, str]:
     names = {}
     for entry in entries:
         for id_, (name, *_) in entry.detail.get("names", {}).items():

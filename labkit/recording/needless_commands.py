@@ -14,7 +14,7 @@ import re
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 from labkit.coursefiles.course_panel import PANEL_CELL
 from labkit.coursefiles.markup import is_work
 from labkit.recording.command_line import is_reader
@@ -27,9 +27,11 @@ _CREATION = re.compile(
 _RUNS_ONCE = ("/start", "/pods", "/jobs")
 
 
-def needless_commands(history: Sequence[Entry], commands: Sequence[TypedCommand]) -> set[str]:
+def needless_commands(
+    history: Sequence[OwnershipEntry], commands: Sequence[TypedCommand]
+) -> set[str]:
     """Return the IDs of those `commands` that a replay can leave out."""
-    requests: dict[str, list[Entry]] = defaultdict(list)
+    requests: dict[str, list[OwnershipEntry]] = defaultdict(list)
     last_creations = {}
     for entry in history:
         if entry.kind == "request":
@@ -62,7 +64,7 @@ def only_looks(command: TypedCommand) -> bool:
 
 
 def _only_creates(
-    command: TypedCommand, requests: Sequence[Entry], last_creations: Mapping[str, str]
+    command: TypedCommand, requests: Sequence[OwnershipEntry], last_creations: Mapping[str, str]
 ) -> bool:
     """Return whether removing a command's objects would undo all that it did."""
     has_mounts = any(map(command.line.flags.get, ("volume", "mount", "volumes-from")))
@@ -79,14 +81,14 @@ def _only_creates(
     return True
 
 
-def _removes(requests: Sequence[Entry], creations: Sequence[Entry]) -> bool:
+def _removes(requests: Sequence[OwnershipEntry], creations: Sequence[OwnershipEntry]) -> bool:
     """Return whether `requests` remove exactly the objects of `creations`."""
     if not requests or not all(map(is_removal, requests)):
         return False
     return set(map(_object_of, requests)) == set(map(_object_of, creations))
 
 
-def _object_of(request: Entry) -> tuple[str, str]:
+def _object_of(request: OwnershipEntry) -> tuple[str, str]:
     """Return the collection and the name, such as ("/containers", "web")."""
     path = request.detail["request"].partition(" ")[2]
     if is_removal(request):

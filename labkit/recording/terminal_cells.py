@@ -30,7 +30,7 @@ from shlex import quote
 from labkit.base.errors import LabkitError
 from labkit.base.text_files import read_text
 from labkit.client.ownership.files import stamp
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 from labkit.coursefiles.course_panel import PANEL_CELL
 from labkit.coursefiles.markup import is_work
 from labkit.coursefiles.writefile_cell import parse_writefile
@@ -106,7 +106,7 @@ class TerminalWork:
 
     def __init__(
         self,
-        history: Sequence[Entry],
+        history: Sequence[OwnershipEntry],
         saved: SavedNotebook,
         live: Collection[str],
         directory: Path,
@@ -128,8 +128,8 @@ class TerminalWork:
                 if (written := parse_writefile(source)) and not written.appends:
                     self._writers[written.name] = cell_id
         self._ids, self._sources = list(self._cells), list(self._cells.values())
-        self._runs: list[Entry] = []
-        self._entries: dict[str, list[Entry]] = defaultdict(list)
+        self._runs: list[OwnershipEntry] = []
+        self._entries: dict[str, list[OwnershipEntry]] = defaultdict(list)
         for entry in history:
             self._entries[entry.step].append(entry)
             if entry.kind == "run" and entry.id != PANEL_CELL and is_work(entry.detail["source"]):
@@ -162,7 +162,7 @@ class TerminalWork:
         if self._ids:
             self._place()
 
-    def _has(self, run: Entry) -> bool:
+    def _has(self, run: OwnershipEntry) -> bool:
         """Return whether a cell of the notebook still has the source that this run had."""
         return run.detail["source"] in self._sources
 
@@ -273,7 +273,7 @@ class TerminalWork:
         cursor.passed, cursor.copies = set(self._ids[: cursor.lowest + 1]), 0
         cursor.last_command = cursor.lowest
 
-    def _place_run(self, run: Entry, cursor: _Cursor) -> None:
+    def _place_run(self, run: OwnershipEntry, cursor: _Cursor) -> None:
         if run.step in self.overwritten:
             self._add(cursor, _with_heading(_RESTORED, run.step, self.overwritten[run.step]))
             cursor.last_command = cursor.lowest
@@ -296,7 +296,7 @@ class TerminalWork:
         elif cursor.passed and (source := self._lost_removals(run)):
             self._add(cursor, source)
 
-    def _acts_again(self, run: Entry, cursor: _Cursor) -> bool:
+    def _acts_again(self, run: OwnershipEntry, cursor: _Cursor) -> bool:
         """Return whether a run must be repeated further down than its cell stands."""
         if starts_again(run.detail["source"]):  # `_place_restart` finds its place
             return False
@@ -328,7 +328,7 @@ class TerminalWork:
         cursor.last_command = cursor.lowest
         cursor.undone |= self._cells_about(restart, range(start + 1, cursor.lowest + 1))
 
-    def _earlier_work(self, restart: Restart, start: int) -> dict[int, Entry]:
+    def _earlier_work(self, restart: Restart, start: int) -> dict[int, OwnershipEntry]:
         """Return the last run of each cell below `start` that has not run since a restart."""
         last_runs = {run.id: run for run in self._runs}
         earlier = {}
@@ -338,7 +338,7 @@ class TerminalWork:
                 earlier[position] = run
         return earlier
 
-    def _may_have_acted(self, run: Entry) -> bool:
+    def _may_have_acted(self, run: OwnershipEntry) -> bool:
         """Return False for a run that has only read the lab, or recorded an answer."""
         source = self._cells[run.id]
         has_written = any(entry.detail.get("files") for entry in self._entries[run.step])
@@ -371,10 +371,10 @@ class TerminalWork:
                     cells.append(f"%%writefile {quote(name)}\n{read_text(self._directory / name)}")
         return [cell for cell in cells if cell not in below]
 
-    def _requests(self, run: Entry) -> list[Entry]:
+    def _requests(self, run: OwnershipEntry) -> list[OwnershipEntry]:
         return [entry for entry in self._entries[run.step] if entry.kind == "request"]
 
-    def _lost_removals(self, run: Entry) -> str:
+    def _lost_removals(self, run: OwnershipEntry) -> str:
         """Return a cell that repeats the removals in a run whose code is gone, or "".
 
         The student may have removed a mistyped command's container in a cell, and then deleted that
@@ -386,10 +386,10 @@ class TerminalWork:
             return ""
         return "\n".join([heading(run.step), *lines])
 
-    def _has_failed(self, run: Entry) -> bool:
+    def _has_failed(self, run: OwnershipEntry) -> bool:
         return any(entry.detail.get("has_failed") for entry in self._entries[run.step])
 
-    def _counts(self, run: Entry) -> bool:
+    def _counts(self, run: OwnershipEntry) -> bool:
         """Return whether a run stands for its cell in the walk.
 
         It does not if the cell is gone, or if a later run has corrected it.

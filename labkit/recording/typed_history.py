@@ -30,7 +30,7 @@ from labkit.recording.store import Fact, Store
 from labkit.recording.typed_command import TypedCommand, read_commands
 
 
-def stored_commands(entries: Sequence[record.Entry]) -> dict[str, TypedCommand]:
+def stored_commands(entries: Sequence[record.OwnershipEntry]) -> dict[str, TypedCommand]:
     """Return each command of a history by ID. One whose record cannot be read has an omission."""
     starts = [entry for entry in entries if entry.kind == "command"]
     if not starts:
@@ -52,7 +52,7 @@ def stored_commands(entries: Sequence[record.Entry]) -> dict[str, TypedCommand]:
     return commands
 
 
-def effective_commands(entries: Sequence[record.Entry]) -> list[TypedCommand]:
+def effective_commands(entries: Sequence[record.OwnershipEntry]) -> list[TypedCommand]:
     """Return a history's commands, without those that failed before they had any effect."""
     may_have_acted = set()
     for entry in entries:
@@ -96,7 +96,7 @@ def record_typed(
         start = store.add("command", id=command_id, line=shlex.join(line.argv), **fields)
         pasted = describe_pasted(" ".join(line.argv), objects or ())
         detail = {"at": start["at"], "is_installed": is_installed, "pasted": pasted}
-        entry = record.Entry.event(owner, command_id, "command", detail)
+        entry = record.OwnershipEntry.event(owner, command_id, "command", detail)
         record.add(entry._replace(name=line.program))
     except (OSError, SystemFailure) as error:  # the command may be the one that frees the disk
         _warn(error)
@@ -108,7 +108,7 @@ def record_typed(
                 created, written = _results(start, line, root, fields["status"])
                 end = store.add(kind, id=command_id, created=created, **fields)
                 detail = {"at": end["at"], "status": end["status"], "stamps": written}
-                record.add(record.Entry.event(owner, command_id, "end", detail))
+                record.add(record.OwnershipEntry.event(owner, command_id, "end", detail))
             else:
                 store.add(kind, id=command_id, **fields)
         except (OSError, SystemFailure) as error:

@@ -21,7 +21,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain, combinations
 
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 from labkit.coursefiles.markup import is_work
 from labkit.judging.report import TERMINAL, Unsaved
 from labkit.recording import incident_restarts
@@ -49,8 +49,8 @@ class _Period:
 
     source: str | None = None
     step: str = ""
-    requests: list[Entry] = field(default_factory=list)
-    typed: dict[str, list[Entry]] = field(default_factory=dict)
+    requests: list[OwnershipEntry] = field(default_factory=list)
+    typed: dict[str, list[OwnershipEntry]] = field(default_factory=dict)
     """The requests of each command that was typed meanwhile, by its ID."""
     names: Mapping[str, list[str]] = field(default_factory=dict)
     """The name of each object that existed meanwhile, and the volumes that it mounts, by ID."""
@@ -72,12 +72,12 @@ class _Period:
             return []
         return [i for i, (name, *_) in self.names.items() if target == name or i.startswith(target)]
 
-    def objects(self, requests: Sequence[Entry]) -> tuple[str, ...]:
+    def objects(self, requests: Sequence[OwnershipEntry]) -> tuple[str, ...]:
         """Return the names of the objects that these requests addressed."""
         return tuple(sorted({self.name_of(request.name) for request in requests if request.name}))
 
 
-def current_cells(history: Sequence[Entry], saved: SavedNotebook) -> dict[str, str]:
+def current_cells(history: Sequence[OwnershipEntry], saved: SavedNotebook) -> dict[str, str]:
     """Return the notebook's code by cell ID: the file's, and what has run since it was saved."""
     cells = dict(saved.cells)
     for entry in history:
@@ -89,7 +89,7 @@ def current_cells(history: Sequence[Entry], saved: SavedNotebook) -> dict[str, s
 
 
 def find_unsaved(
-    history: Sequence[Entry],
+    history: Sequence[OwnershipEntry],
     saved: SavedNotebook,
     live: Collection[str],
     offered_files: Collection[str] = (),
@@ -107,7 +107,7 @@ def find_unsaved(
 
 
 def overwritten_code(
-    history: Sequence[Entry], saved: SavedNotebook, live: Collection[str]
+    history: Sequence[OwnershipEntry], saved: SavedNotebook, live: Collection[str]
 ) -> dict[str, str]:
     """Return the code that is no longer in any cell and may have a lasting effect, by run ID."""
     comparison = _Comparison(_periods(history), current_cells(history, saved), saved, live)
@@ -119,7 +119,7 @@ def overwritten_code(
 
 
 def lasting_commands(
-    history: Sequence[Entry], saved: SavedNotebook, live: Collection[str]
+    history: Sequence[OwnershipEntry], saved: SavedNotebook, live: Collection[str]
 ) -> dict[str, tuple[str, ...]]:
     """Return the typed commands whose effect may still be in the lab.
 
@@ -136,10 +136,10 @@ def lasting_commands(
     return lasting
 
 
-def _periods(history: Sequence[Entry]) -> list[_Period]:
+def _periods(history: Sequence[OwnershipEntry]) -> list[_Period]:
     """Split a history into runs and the intervals between them. The last one has not ended."""
     periods: dict[str, _Period] = {}
-    requests_of: dict[str, list[Entry]] = {}
+    requests_of: dict[str, list[OwnershipEntry]] = {}
     pause = _Period()
     for entry in incident_restarts.without_voided_requests(history):
         if entry.kind == incident_restarts.KIND:
@@ -231,7 +231,7 @@ class _Comparison:
                 yield period, list(self._missing_from_cell(period, commands, later))
 
     def _missing_from_pause(
-        self, period: _Period, commands: Mapping[str, list[Entry]]
+        self, period: _Period, commands: Mapping[str, list[OwnershipEntry]]
     ) -> Iterator[Unsaved]:
         for command, requests in commands.items():
             if not command:
@@ -250,7 +250,10 @@ class _Comparison:
                     yield Unsaved(f"{title} was {verb} between two cells, by no cell", "", (name,))
 
     def _missing_from_cell(
-        self, period: _Period, commands: Mapping[str, list[Entry]], later: Sequence[_Period]
+        self,
+        period: _Period,
+        commands: Mapping[str, list[OwnershipEntry]],
+        later: Sequence[_Period],
     ) -> Iterator[Unsaved]:
         source = (period.source or "").strip()
         if any(_extends(other.source or "", source) for other in later):
@@ -276,9 +279,9 @@ class _Comparison:
         else:
             yield from (Unsaved(_EDITED, command, objects) for command, objects in lost.items())
 
-    def _lasting_commands(self, period: _Period) -> dict[str, list[Entry]]:
+    def _lasting_commands(self, period: _Period) -> dict[str, list[OwnershipEntry]]:
         """Return the requests of each command whose effect may still be in the lab."""
-        commands: dict[str, list[Entry]] = {}
+        commands: dict[str, list[OwnershipEntry]] = {}
         for request in period.requests:
             commands.setdefault(request.detail["command"], []).append(request)
         for command, requests in list(commands.items()):
@@ -286,7 +289,7 @@ class _Comparison:
                 del commands[command]
         return commands
 
-    def lasts(self, period: _Period, request: Entry) -> bool:
+    def lasts(self, period: _Period, request: OwnershipEntry) -> bool:
         """Return whether a request may have an effect on the lab that a replay would lack."""
         ids = period.ids_of(request.name)
         gone = [id_ for id_ in ids if id_ not in self._live]
@@ -366,11 +369,11 @@ def _extends(later: str, source: str) -> bool:
     return magic.startswith("%%") and later.startswith(f"{magic}\n") and body in later
 
 
-def _is_interactive(requests: Sequence[Entry]) -> bool:
+def _is_interactive(requests: Sequence[OwnershipEntry]) -> bool:
     return any(request.detail.get("is_interactive") for request in requests)
 
 
-def is_removal(request: Entry) -> bool:
+def is_removal(request: OwnershipEntry) -> bool:
     return str(request.detail["request"]).startswith("DELETE")
 
 

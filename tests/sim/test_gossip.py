@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter
-from labkit.cluster.gossip import Gossip, GossipOptions, Member, Record, Status, Table
+from labkit.cluster.gossip import Gossip, GossipOptions, GossipRecord, Member, Status, Table
 from labkit.cluster.gossip.simulation import Group, measure
 from labkit.cluster.gossip.types import Ack, Ping, PingRequest, Sync
 from labkit.world.sim.network import Link
@@ -155,7 +155,11 @@ def test_unknown_messages_and_invalid_options_are_refused() -> None:
 
 
 def test_replicas_converge_in_any_order_of_updates() -> None:
-    records = [Record("a", 1, 1, "x"), Record("a", 1, 3, None), Record("a", 2, 4, "y")]
+    records = [
+        GossipRecord("a", 1, 1, "x"),
+        GossipRecord("a", 1, 3, None),
+        GossipRecord("a", 2, 4, "y"),
+    ]
     for order in (records, records[::-1], [records[1], records[0], records[2]]):
         table = Table(9)
         assert any(list(table.merge_all(order)))
@@ -165,17 +169,17 @@ def test_replicas_converge_in_any_order_of_updates() -> None:
 
 def test_a_stale_update_does_not_revive_a_deleted_record() -> None:
     table = Table(9)
-    table.merge(Record("a", 1, 2, None))
-    assert not table.merge(Record("a", 1, 1, "x"))
+    table.merge(GossipRecord("a", 1, 2, None))
+    assert not table.merge(GossipRecord("a", 1, 1, "x"))
     assert table.live() == {}
 
 
 def test_only_the_owner_writes_a_record() -> None:
     table = Table(2)
-    table.merge(Record("a", 1, 1, "x"))
+    table.merge(GossipRecord("a", 1, 1, "x"))
     with pytest.raises(Conflict, match="belongs to node 1"):
         table.put("a", "mine")
-    table.merge(Record("a", 1, 2, None))
+    table.merge(GossipRecord("a", 1, 2, None))
     table.put("a", "mine now")
 
 

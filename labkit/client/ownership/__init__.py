@@ -15,12 +15,12 @@ from labkit.client.ownership.actor import Actor, act_for, acting_for, current
 
 if TYPE_CHECKING:
     from labkit.client.ownership.names import conflicts
-    from labkit.client.ownership.record import Entry, entries
+    from labkit.client.ownership.record import OwnershipEntry, entries
     from labkit.client.ownership.removal import Removal, fingerprint, remove
 
 __all__ = [
     "Actor",
-    "Entry",
+    "OwnershipEntry",
     "Removal",
     "act_for",
     "acting_for",
@@ -32,7 +32,7 @@ __all__ = [
 ]
 
 _MODULES = {
-    "Entry": "record",
+    "OwnershipEntry": "record",
     "entries": "record",
     "Removal": "removal",
     "fingerprint": "removal",

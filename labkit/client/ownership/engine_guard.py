@@ -23,7 +23,7 @@ from labkit.client.ownership.engine_objects import (
     labels_of,
 )
 from labkit.client.ownership.guard import Guard, interrupt_deferred
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 from labkit.client.streams import Response
 
 if TYPE_CHECKING:
@@ -273,7 +273,7 @@ class EngineGuard(Guard):
                 added.append(self.entry("swarm", swarm["Cluster"]["ID"], ""))
             record.add(*added)
 
-    def _container_entries(self, identifier: str, request: Request) -> list[Entry]:
+    def _container_entries(self, identifier: str, request: Request) -> list[OwnershipEntry]:
         details = self.engine.inspect("container", identifier)
         name = details.get("Name", "").lstrip("/") or request.query.get("name") or identifier[:12]
         host = request.body.get("HostConfig") or {}
@@ -287,7 +287,7 @@ class EngineGuard(Guard):
             *(self.entry("volume", volume, volume) for volume in created),
         ]
 
-    def _add_or_undo(self, *added: Entry) -> None:
+    def _add_or_undo(self, *added: OwnershipEntry) -> None:
         """Record a new object. If that fails, remove it: it would block the next attempt."""
         try:
             record.add(*added)

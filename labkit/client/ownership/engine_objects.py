@@ -8,7 +8,7 @@ from typing import Any
 
 from labkit.base.errors import NotFound
 from labkit.client.engine_api import EngineApi
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 
 __all__ = [
     "POD_LABEL",
@@ -84,7 +84,11 @@ class Engine:
         return self._id
 
     def owns(
-        self, recorded: Iterable[Entry], kind: str, details: Mapping[str, Any], tag: str = ""
+        self,
+        recorded: Iterable[OwnershipEntry],
+        kind: str,
+        details: Mapping[str, Any],
+        tag: str = "",
     ) -> bool:
         """Return whether an object, or an image's `tag`, is among `recorded`."""
         identifier = identity(kind, details)

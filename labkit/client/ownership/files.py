@@ -13,7 +13,7 @@ from pathlib import Path
 
 from labkit.base.errors import SystemFailure
 from labkit.client.ownership import record
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 from labkit.client.trash import notice
 from labkit.client.trash.files import FileTrash, move
 from labkit.client.trash.snapshot import Snapshot
@@ -35,7 +35,7 @@ __all__ = [
 _MARKER = ".labkit-id"
 """The file that holds a work directory's ID. Inode numbers are reused, and change in a copy."""
 _FOLDER = "folder"
-_watched: list[Entry] = []
+_watched: list[OwnershipEntry] = []
 """The work directories of the owner that this process acts for."""
 
 
@@ -49,7 +49,7 @@ def stamp(path: str) -> str:
     return _FOLDER if is_folder else f"{status.st_size}:{status.st_mtime_ns}"
 
 
-def _exists(directory: Entry) -> bool:
+def _exists(directory: OwnershipEntry) -> bool:
     try:
         # After a merge in git, the file has the ID of each computer.
         return directory.id.encode() in Path(directory.name, _MARKER).read_bytes().split()
@@ -57,7 +57,7 @@ def _exists(directory: Entry) -> bool:
         return False
 
 
-def directories(owner: str) -> list[Entry]:
+def directories(owner: str) -> list[OwnershipEntry]:
     """Return the owner's work directories."""
     return [e for e in record.entries(owner) if e.kind == "directory" and _exists(e)]
 
@@ -96,7 +96,7 @@ def create_directory(owner: str, step: str, parent: Path, name: str) -> Path:  #
             return Path(directory.name)
     names = itertools.chain([name], (f"{name}-{number}" for number in itertools.count(2)))
     path = next(parent / name for name in names if not os.path.lexists(parent / name))
-    directory = Entry(
+    directory = OwnershipEntry(
         owner, step="", kind="directory", place="", id=os.urandom(16).hex(), name=str(path)
     )
     record.add(directory)
@@ -113,11 +113,11 @@ def create_directory(owner: str, step: str, parent: Path, name: str) -> Path:  #
     return path
 
 
-def _snapshot(directory: Entry) -> Snapshot:
+def _snapshot(directory: OwnershipEntry) -> Snapshot:
     return Snapshot(Path(directory.name), directory.id, directory.owner)
 
 
-def _begin(directory: Entry) -> None:
+def _begin(directory: OwnershipEntry) -> None:
     try:
         _snapshot(directory).begin()
     except OSError as error:
@@ -152,7 +152,9 @@ def changed_files(owner: str) -> list[dict[str, str]]:
     return [_snapshot(directory).changes() for directory in directories(owner)]
 
 
-def clear_directory(directory: Entry, *, remove: bool, keep: Collection[Path] = ()) -> None:
+def clear_directory(
+    directory: OwnershipEntry, *, remove: bool, keep: Collection[Path] = ()
+) -> None:
     """Move a work directory's files to the trash, except `keep` and the directories around them.
 
     Raises SystemFailure if others stay in place.

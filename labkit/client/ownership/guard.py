@@ -15,7 +15,7 @@ from labkit.base.sanitize import for_terminal
 from labkit.client.errors import api_error
 from labkit.client.ownership import record
 from labkit.client.ownership.actor import Actor
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 from labkit.lesson_labs.labs import current_lab
 
 __all__ = ["Guard", "interrupt_deferred", "is_shared"]
@@ -63,7 +63,7 @@ class Guard:
         self.is_shared = is_shared(place)
 
     @cached_property
-    def permitted(self) -> list[Entry]:
+    def permitted(self) -> list[OwnershipEntry]:
         """The objects that the owner may change."""
         return record.course_entries(self.actor.owner)
 
@@ -71,9 +71,9 @@ class Guard:
         """Return the IDs of the permitted objects of these kinds."""
         return {entry.id for entry in self.permitted if entry.kind in kinds}
 
-    def entry(self, kind: str, identifier: str, name: str, **detail: Any) -> Entry:
+    def entry(self, kind: str, identifier: str, name: str, **detail: Any) -> OwnershipEntry:
         """Return the entry for an object that this request has created."""
-        return Entry(*self.actor, kind, self.place, identifier, name, detail)
+        return OwnershipEntry(*self.actor, kind, self.place, identifier, name, detail)
 
     def refusal(self, subject: str, reason: str = "") -> LabkitError:
         """Return the error for a request that would change `subject`, which is the learner's."""

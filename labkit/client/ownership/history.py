@@ -146,4 +146,6 @@ def _note(run: tuple[str, str], method: str, path: str, target: str, **detail: A
         return
     detail |= {"command": command, "request": f"{method} {path}"}
     with suppress(SystemFailure):  # a full disk must not fail the student's command
-        record.add(record.Entry(*run, kind="request", place="", id="", name=target, detail=detail))
+        record.add(
+            record.OwnershipEntry(*run, kind="request", place="", id="", name=target, detail=detail)
+        )

@@ -10,7 +10,7 @@ from labkit.client.chapter_scope import Request
 from labkit.client.ownership import record
 from labkit.client.ownership.engine_objects import Engine
 from labkit.client.ownership.guard import Guard
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 
 __all__ = ["ImageRecorder"]
 
@@ -56,7 +56,7 @@ class ImageRecorder:
         pulled = str(self._request.query.get("fromImage") or "")
         # Base images are a cache that all chapters, and the learner, go on using.
         detail = {"engine": engine.id, "is_cache": bool(pulled) and not _LOOPBACK.match(pulled)}
-        added: list[Entry] = []
+        added: list[OwnershipEntry] = []
         taken = []
         for tag in sorted(self._tags & after.keys()):
             previous = before.get(tag)
@@ -89,7 +89,7 @@ class ImageRecorder:
         details = {"Id": identifier, "RepoTags": [tag]}
         return self._engine.owns(self._guard.permitted, "image", details, tag)
 
-    def _failed_steps(self) -> list[Entry]:
+    def _failed_steps(self) -> list[OwnershipEntry]:
         """Return the containers that a build has left."""
         if self._containers is None:
             return []

@@ -23,7 +23,7 @@ from labkit.client.ownership.kube_objects import (
     title,
 )
 from labkit.client.ownership.lab_objects import Lab
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 
 __all__ = ["KubeGuard"]
 
@@ -92,7 +92,7 @@ class KubeGuard(Guard):
         self.cluster.client.close()
 
     @cached_property
-    def _own_cluster(self) -> Entry | None:
+    def _own_cluster(self) -> OwnershipEntry | None:
         identifier = Lab().inventory()["cluster"] if self.place == LAB else None
         return next((e for e in self.permitted if (e.kind, e.id) == ("cluster", identifier)), None)
 
@@ -142,7 +142,7 @@ class KubeGuard(Guard):
         refusal = self.refusal(subject, reason)
         return CommandError(f"error: {refusal.message}", hint=refusal.hint)
 
-    def entry_for(self, value: Object, collection: str) -> Entry:
+    def entry_for(self, value: Object, collection: str) -> OwnershipEntry:
         """Return the entry for a new object."""
         metadata = value["metadata"]
         detail: dict[str, Any] = {"path": f"{collection}/{metadata['name']}"}

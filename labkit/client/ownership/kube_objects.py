@@ -11,7 +11,7 @@ from labkit.base.errors import CommandError
 from labkit.base.paths import LabPaths
 from labkit.client.kube_api import KubeApi, KubeError
 from labkit.client.kubeconfig import read_context
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 
 __all__ = ["LAB", "Cluster", "Object", "is_system", "lab_cluster", "place_of", "title"]
 
@@ -141,7 +141,7 @@ class Cluster:
             else []
         )
 
-    def owns(self, recorded: list[Entry], value: Object, depth: int = 0) -> bool:
+    def owns(self, recorded: list[OwnershipEntry], value: Object, depth: int = 0) -> bool:
         """Return whether an object is among `recorded`, or was made by a controller for one."""
         uids = {entry.id for entry in recorded if entry.kind == "object"}
         metadata = value["metadata"]
@@ -165,7 +165,7 @@ class Cluster:
                 return True
         return False
 
-    def foreign(self, recorded: list[Entry], values: Iterable[Object]) -> list[str]:
+    def foreign(self, recorded: list[OwnershipEntry], values: Iterable[Object]) -> list[str]:
         """Return the names of the objects that the owner did not create, except dependents."""
         initial = {uid for entry in recorded for uid in entry.detail.get("initial", ())}
         return [
@@ -183,7 +183,7 @@ def _root(api_version: str) -> str:
     return "/api/v1" if api_version == "v1" else f"/apis/{api_version}"
 
 
-def _is_claim_of(entry: Entry, claim: Mapping[str, Any]) -> bool:
+def _is_claim_of(entry: OwnershipEntry, claim: Mapping[str, Any]) -> bool:
     """Return whether a recorded StatefulSet made a claim. Kubernetes links them only by name."""
     claims = entry.detail.get("claims")
     return (

@@ -6,7 +6,7 @@ from labkit.base.polling import wait_until
 from labkit.client.kube_api import KubeError
 from labkit.client.ownership import data
 from labkit.client.ownership.kube_objects import LAB, Cluster, Object
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 
 __all__ = ["remove_objects"]
 
@@ -23,8 +23,8 @@ _OWN_FINALIZERS = ("kubernetes.io/", "foregroundDeletion", "orphan", "batch.kube
 
 
 def remove_objects(
-    cluster: Cluster, chosen: list[Entry]
-) -> tuple[list[Entry], list[tuple[Entry, str]]]:
+    cluster: Cluster, chosen: list[OwnershipEntry]
+) -> tuple[list[OwnershipEntry], list[tuple[OwnershipEntry, str]]]:
     """Delete the objects and wait until they are gone.
 
     Returns those that were removed, and those that were kept with the reason.

@@ -17,7 +17,7 @@ from labkit.client.ownership.engine_objects import (
     is_anonymous,
     labels_of,
 )
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 
 __all__ = ["Lab", "foreign_swarm_objects", "node_engine"]
 
@@ -35,7 +35,7 @@ def node_engine(node: str) -> Engine:
     return Engine(EngineApi(f"unix://{socket}"))
 
 
-def foreign_swarm_objects(manager: Engine, recorded: list[Entry]) -> list[str]:
+def foreign_swarm_objects(manager: Engine, recorded: list[OwnershipEntry]) -> list[str]:
     """Return the names of the services, secrets, configs and networks of other owners."""
     filters = {"network": {"filters": {"scope": ["swarm"]}}}
     return [
@@ -46,7 +46,7 @@ def foreign_swarm_objects(manager: Engine, recorded: list[Entry]) -> list[str]:
     ]
 
 
-def _foreign_images(node: Engine, recorded: list[Entry]) -> list[str]:
+def _foreign_images(node: Engine, recorded: list[OwnershipEntry]) -> list[str]:
     """Return the names of the images that neither the owner, a registry nor the lab host has."""
     host, foreign = node_engine("default"), []
     known = {entry.id for entry in recorded}
@@ -93,7 +93,7 @@ class Lab:
             return {}
         return {**status, "id": self.inventory()["swarm"] or status["id"]}
 
-    def foreign_on_node(self, recorded: list[Entry], node: str) -> list[str]:
+    def foreign_on_node(self, recorded: list[OwnershipEntry], node: str) -> list[str]:
         """Return the names of the objects on the owner's node that the owner did not create.
 
         A node that is down is started for this. If that fails, it may hold anything.
@@ -119,7 +119,7 @@ class Lab:
         if self.send("GET", "/v1/chaos")["wires"]:
             self.send("POST", "/v1/chaos", {"action": "heal"})
 
-    def _foreign_on_engine(self, recorded: list[Entry], node: str) -> list[str]:
+    def _foreign_on_engine(self, recorded: list[OwnershipEntry], node: str) -> list[str]:
         engine, foreign, task_volumes = node_engine(node), [], set()
         with closing(engine.client):
             for container in engine.list_all("container"):
@@ -142,7 +142,9 @@ class Lab:
             foreign += _foreign_images(engine, recorded)
         return [f"{name} on {node}" for name in foreign]
 
-    def foreign_in_swarm(self, recorded: list[Entry], swarm: Mapping[str, Any]) -> list[str]:
+    def foreign_in_swarm(
+        self, recorded: list[OwnershipEntry], swarm: Mapping[str, Any]
+    ) -> list[str]:
         """Return the names of the swarm's members and objects that the owner did not create."""
         inventory = self.inventory()
         ids = {entry.id for entry in recorded}
@@ -156,7 +158,7 @@ class Lab:
                 foreign.append(f"node {name}")
         return foreign or _when_recovered(lambda: self._ask_leader(recorded), "labkit swarm down")
 
-    def _ask_leader(self, recorded: list[Entry]) -> list[str]:
+    def _ask_leader(self, recorded: list[OwnershipEntry]) -> list[str]:
         self._heal()
         swarm = self.swarm()
         if all(node["kind"] == "hollow" for node in swarm.get("nodes", ())):
@@ -167,7 +169,7 @@ class Lab:
         with closing(engine.client):
             return foreign_swarm_objects(engine, recorded)
 
-    def foreign_in_cluster(self, recorded: list[Entry]) -> list[str]:
+    def foreign_in_cluster(self, recorded: list[OwnershipEntry]) -> list[str]:
         """Return the names of the cluster's nodes and objects that the owner did not create.
 
         A cluster that is down may hold anything. The exception is an upstream control plane that

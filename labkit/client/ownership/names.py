@@ -19,7 +19,7 @@ from labkit.client.ownership.engine_objects import Engine, labels_of
 from labkit.client.ownership.guard import is_shared
 from labkit.client.ownership.lab_guard import finish_creations
 from labkit.client.ownership.lab_objects import Lab
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 from labkit.client.spawn import ensure_daemon
 
 __all__ = ["conflicts", "removal_commands"]
@@ -60,7 +60,7 @@ def conflicts(owner: str, names: Mapping[str, Any]) -> dict[str, str | None]:
     for kind in names.keys() - _KINDS:
         raise InvalidParameter(f"unknown kind of name: {kind}", hint=f"one of: {', '.join(_KINDS)}")
     finish_creations()
-    by_owner: dict[str, list[Entry]] = {}
+    by_owner: dict[str, list[OwnershipEntry]] = {}
     for entry in record.course_entries(owner):
         by_owner.setdefault(entry.owner, []).append(entry)
     for other in record.owners():

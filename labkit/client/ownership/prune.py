@@ -11,7 +11,7 @@ from labkit.base.errors import Conflict, Forbidden, NotFound
 from labkit.client.errors import api_error
 from labkit.client.ownership.data import saving_volumes
 from labkit.client.ownership.engine_objects import Engine, is_anonymous, labels_of
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 from labkit.client.streams import Response
 
 __all__ = ["prune"]
@@ -20,7 +20,11 @@ _FILTERS = {"image": ("dangling",), "volume": ("all",)}
 
 
 def prune(
-    engine: Engine, recorded: list[Entry], kind: str, query: Mapping[str, Any], owner: str = ""
+    engine: Engine,
+    recorded: list[OwnershipEntry],
+    kind: str,
+    query: Mapping[str, Any],
+    owner: str = "",
 ) -> Response:
     """Remove the unused objects among `recorded`, and return the response of Docker's `prune`."""
     given = query.get("filters") or {}

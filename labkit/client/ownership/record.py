@@ -19,12 +19,12 @@ from urllib.parse import quote, unquote
 from labkit.base.errors import SystemFailure
 from labkit.base.paths import LabPaths
 
-__all__ = ["Entry", "add", "course_entries", "damage", "entries", "forget", "owners"]
+__all__ = ["OwnershipEntry", "add", "course_entries", "damage", "entries", "forget", "owners"]
 
 _SUFFIX = ".jsonl"
 
 
-class Entry(NamedTuple):
+class OwnershipEntry(NamedTuple):
     """One recorded object. `place` is a node of the lab, or the address of another target."""
 
     owner: str
@@ -36,7 +36,7 @@ class Entry(NamedTuple):
     detail: Mapping[str, Any] = {}
 
     @classmethod
-    def event(cls, owner: str, step: str, kind: str, detail: Mapping[str, Any]) -> Entry:
+    def event(cls, owner: str, step: str, kind: str, detail: Mapping[str, Any]) -> OwnershipEntry:
         """Return an entry that names no object, such as the start or the end of a command."""
         return cls(owner, step, kind, place="", id="", name="", detail=detail)
 
@@ -59,7 +59,7 @@ def _locked() -> Iterator[None]:
         yield
 
 
-def _line(entry: Entry) -> str:
+def _line(entry: OwnershipEntry) -> str:
     # The newline comes first, so that a line that was cut off cannot damage the next one.
     return "\n" + json.dumps(entry[1:])
 
@@ -78,7 +78,7 @@ def _append(path: Path, text: str) -> None:
         raise
 
 
-def add(*added: Entry) -> None:
+def add(*added: OwnershipEntry) -> None:
     """Record objects of one owner. Raises SystemFailure if the record cannot be written."""
     if not added:
         return
@@ -93,7 +93,7 @@ def add(*added: Entry) -> None:
         ) from error
 
 
-def entries(owner: str, lab: LabPaths | None = None) -> list[Entry]:
+def entries(owner: str, lab: LabPaths | None = None) -> list[OwnershipEntry]:
     """Return what `owner` has recorded in a lab, by default the selected one, oldest first."""
     return _read(_file(owner, lab), owner)
 
@@ -107,7 +107,7 @@ def copy_directories(home: Path, new_home: Path) -> None:
                 file.writelines(map(_line, directories))
 
 
-def _read(path: Path, owner: str) -> list[Entry]:
+def _read(path: Path, owner: str) -> list[OwnershipEntry]:
     try:
         lines = path.read_bytes().split(b"\n")
     except OSError:
@@ -115,7 +115,7 @@ def _read(path: Path, owner: str) -> list[Entry]:
     recorded = []
     for line in filter(None, lines):
         with suppress(ValueError, TypeError):
-            recorded.append(Entry(owner, *json.loads(line)))
+            recorded.append(OwnershipEntry(owner, *json.loads(line)))
     return recorded
 
 
@@ -133,7 +133,7 @@ def owners() -> list[str]:
     return sorted(unquote(path.stem) for path in _directory().glob(f"*{_SUFFIX}"))
 
 
-def course_entries(owner: str) -> list[Entry]:
+def course_entries(owner: str) -> list[OwnershipEntry]:
     """Return what `owner` may change: the objects of chapters, and of owners of its own kind.
 
     A chapter may not change an exercise's or a drill's objects, which hold the learner's answers.
@@ -142,7 +142,7 @@ def course_entries(owner: str) -> list[Entry]:
     return [entry for name in permitted for entry in entries(name)]
 
 
-def forget(owner: str, gone: Collection[Entry]) -> None:
+def forget(owner: str, gone: Collection[OwnershipEntry]) -> None:
     """Drop entries whose objects are gone. On a full disk they stay, which does no harm."""
     path, lines = _file(owner), set(map(_line, gone))
     if not lines:

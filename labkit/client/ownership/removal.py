@@ -24,7 +24,7 @@ from labkit.client.ownership.engine_objects import (
 )
 from labkit.client.ownership.lab_guard import finish_creations
 from labkit.client.ownership.lab_objects import Lab, foreign_swarm_objects, node_engine
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 from labkit.client.spawn import ensure_daemon
 from labkit.client.trash import notice
 
@@ -44,12 +44,12 @@ _POLL_S = 0.05
 class Removal(NamedTuple):
     """What was removed, and sentences on what was kept for the learner and what failed."""
 
-    removed: list[Entry]
+    removed: list[OwnershipEntry]
     kept: list[str]
     failed: list[str]
 
 
-def describe(objects: list[Entry]) -> str:
+def describe(objects: list[OwnershipEntry]) -> str:
     """Return a list of objects for a message, such as "containers db, web; volume data"."""
     names: dict[str, dict[str, None]] = {}
     for entry in objects:
@@ -71,7 +71,7 @@ def describe(objects: list[Entry]) -> str:
 class _Targets:
     """The connections to the places that entries name."""
 
-    def __init__(self, recorded: list[Entry]) -> None:
+    def __init__(self, recorded: list[OwnershipEntry]) -> None:
         self.lab = Lab()
         self._engines: dict[str, Engine] = {}
         self._clusters: dict[str, Cluster | None] = {}
@@ -117,7 +117,7 @@ class _Targets:
                 self._clusters[place] = lab_cluster()
         return self._clusters.get(place)
 
-    def has_name_of(self, entry: Entry) -> bool:
+    def has_name_of(self, entry: OwnershipEntry) -> bool:
         """Return whether an object has the entry's name. Raises LabkitError."""
         if entry.kind == "object":
             cluster = self.cluster(entry.place)
@@ -129,7 +129,7 @@ class _Targets:
             return entry.name in self.inventory["nodes"]
         return True  # it has no name, or exists as long as its nodes do
 
-    def inspect(self, entry: Entry) -> Mapping[str, Any]:
+    def inspect(self, entry: OwnershipEntry) -> Mapping[str, Any]:
         """Return the state of an entry's object, or an empty mapping if it is gone."""
         kind = entry.kind
         if kind in _ENGINE_KINDS or kind == "membership":
@@ -151,7 +151,7 @@ class _Targets:
         return {}
 
 
-def _inspect_on(engine: Engine, entry: Entry) -> Mapping[str, Any]:
+def _inspect_on(engine: Engine, entry: OwnershipEntry) -> Mapping[str, Any]:
     if entry.kind == "membership":
         swarm = engine.send("GET", "/info")["Swarm"]
         return dict(swarm) if swarm["NodeID"] == entry.id else {}
@@ -164,7 +164,7 @@ def _inspect_on(engine: Engine, entry: Entry) -> Mapping[str, Any]:
     return details if details and identity(kind, details) == entry.id else {}
 
 
-def existing(owner: str) -> list[Entry]:
+def existing(owner: str) -> list[OwnershipEntry]:
     """Return the owner's named objects that exist and can be reached."""
     recorded = [e for e in record.entries(owner) if e.kind not in ("file", "image")]
     present = []
@@ -176,7 +176,7 @@ def existing(owner: str) -> list[Entry]:
     return present
 
 
-def missing(recorded: list[Entry]) -> list[Entry]:
+def missing(recorded: list[OwnershipEntry]) -> list[OwnershipEntry]:
     """Return the entries whose objects are gone, and were not replaced by one of the same name."""
     gone = []
     with closing(_Targets(recorded)) as targets:
@@ -216,8 +216,8 @@ def remove(
     step: str | None = None,
     *,
     restoring: bool = False,
-    only: Callable[[Entry], bool] | None = None,
-    also: Sequence[Entry] = (),
+    only: Callable[[OwnershipEntry], bool] | None = None,
+    also: Sequence[OwnershipEntry] = (),
 ) -> Removal:
     """Remove what `owner`, or one of its steps, has recorded and `only` selects, and `also`.
 
@@ -260,7 +260,7 @@ def remove(
     return remover.result
 
 
-def _unfinished_swarms(recorded: list[Entry]) -> list[Entry]:
+def _unfinished_swarms(recorded: list[OwnershipEntry]) -> list[OwnershipEntry]:
     """Return the entries that `swarm init` would have added, had it not been interrupted."""
     added = []
     for entry in recorded:
@@ -276,14 +276,16 @@ def _unfinished_swarms(recorded: list[Entry]) -> list[Entry]:
 class _Remover:
     """One removal. The cluster, the swarm and nodes go first, and take their objects along."""
 
-    def __init__(self, chosen: list[Entry], recorded: list[Entry], *, is_one_step: bool) -> None:
+    def __init__(
+        self, chosen: list[OwnershipEntry], recorded: list[OwnershipEntry], *, is_one_step: bool
+    ) -> None:
         self._targets = _Targets(chosen)
         self._chosen = chosen
         self._recorded = recorded
         self._is_one_step = is_one_step
         self._services: set[str] = set()
         self.result = Removal([], [], [])
-        self.remaining: list[Entry] = []
+        self.remaining: list[OwnershipEntry] = []
 
     @property
     def has_kept_cluster(self) -> bool:
@@ -320,7 +322,7 @@ class _Remover:
                 else:
                     self.remaining.append(entry)
 
-    def _of_kind(self, kind: str) -> list[Entry]:
+    def _of_kind(self, kind: str) -> list[OwnershipEntry]:
         """Return the chosen entries of a kind. Images and a service's volume are on any node."""
         nodes = (*self._targets.inventory["running"], "default")  # borrowers before the lender
         return [
@@ -331,7 +333,7 @@ class _Remover:
         ]
 
     @contextmanager
-    def _reporting(self, entry: Entry) -> Iterator[None]:
+    def _reporting(self, entry: OwnershipEntry) -> Iterator[None]:
         try:
             yield
         except NotFound:
@@ -348,7 +350,7 @@ class _Remover:
         if foreign:
             raise Conflict(f"it holds {notice.abbreviate(foreign)}")
 
-    def _remove(self, entry: Entry, details: Mapping[str, Any]) -> None:
+    def _remove(self, entry: OwnershipEntry, details: Mapping[str, Any]) -> None:
         lab, kind = self._targets.lab, entry.kind
         is_held = {e.kind for e in self.remaining} & {"swarm", "cluster"}
         if kind == "box":
@@ -378,12 +380,12 @@ class _Remover:
             return
         self.result.removed.append(entry)
 
-    def _engine(self, entry: Entry) -> Engine:
+    def _engine(self, entry: OwnershipEntry) -> Engine:
         engine = self._targets.engine(entry.place)
         assert engine is not None
         return engine
 
-    def _remove_from_engine(self, entry: Entry, details: Mapping[str, Any]) -> bool:
+    def _remove_from_engine(self, entry: OwnershipEntry, details: Mapping[str, Any]) -> bool:
         engine, kind = self._engine(entry), entry.kind
         if kind == "container":
             engine.send("DELETE", f"/containers/{entry.id}", force=True)
@@ -417,7 +419,7 @@ class _Remover:
                 )
         return True
 
-    def _attached(self, engine: Engine, network: Entry) -> list[str]:
+    def _attached(self, engine: Engine, network: OwnershipEntry) -> list[str]:
         """Return a network's containers. Docker removes the network of a stopped one."""
         containers = engine.list_all("container", filters={"network": [network.name]})
         return [f"container {container['Names'][0].lstrip('/')}" for container in containers]

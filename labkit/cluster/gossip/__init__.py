@@ -3,7 +3,7 @@ NetworkDB.
 """
 
 from labkit.cluster.gossip.node import Gossip, GossipOptions
-from labkit.cluster.gossip.table import Record, Table
+from labkit.cluster.gossip.table import GossipRecord, Table
 from labkit.cluster.gossip.types import Change, Member, Status
 
-__all__ = ["Change", "Gossip", "GossipOptions", "Member", "Record", "Status", "Table"]
+__all__ = ["Change", "Gossip", "GossipOptions", "GossipRecord", "Member", "Status", "Table"]

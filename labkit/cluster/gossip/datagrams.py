@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.cluster.gossip.table import Record
+from labkit.cluster.gossip.table import GossipRecord
 from labkit.cluster.gossip.types import (
     Ack,
     Member,
@@ -77,8 +77,8 @@ def _members(rows: Any) -> tuple[Member, ...]:
     )
 
 
-def _records(rows: Any) -> tuple[Record, ...]:
+def _records(rows: Any) -> tuple[GossipRecord, ...]:
     return tuple(
-        Record(str(key), int(owner), int(time), value, str(scope))
+        GossipRecord(str(key), int(owner), int(time), value, str(scope))
         for key, owner, time, value, scope in rows
     )

@@ -13,7 +13,7 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.gossip.broadcast_queue import BroadcastQueue, retransmit_limit
-from labkit.cluster.gossip.table import Record, Table
+from labkit.cluster.gossip.table import GossipRecord, Table
 from labkit.cluster.gossip.types import (
     Ack,
     Change,
@@ -83,7 +83,9 @@ class Gossip:
         self._relays: dict[int, tuple[NodeId, int]] = {}
         self._suspects: dict[NodeId, int] = {}
         self._rumours: BroadcastQueue[NodeId, Member] = BroadcastQueue()
-        self._table_broadcasts: dict[str, BroadcastQueue[str, Record]] = {"": BroadcastQueue()}
+        self._table_broadcasts: dict[str, BroadcastQueue[str, GossipRecord]] = {
+            "": BroadcastQueue()
+        }
         """Pending table updates by scope; each is sent only to the members of its scope."""
         self.scopes: set[str] = set()
         self._out: list[tuple[NodeId, Message]] = []
@@ -307,7 +309,7 @@ class Gossip:
             updates = (self.members[recipient], *updates)  # so that the suspect can refute it
         return updates
 
-    def _queue_broadcast(self, record: Record) -> None:
+    def _queue_broadcast(self, record: GossipRecord) -> None:
         self._table_broadcasts.setdefault(record.scope, BroadcastQueue()).add(record.key, record)
 
     def _send_table_updates(self) -> None:
@@ -325,7 +327,7 @@ class Gossip:
             for peer in peers:
                 self._send(peer, Records(self.id, records))
 
-    def _merge_records(self, records: Iterable[Record]) -> None:
+    def _merge_records(self, records: Iterable[GossipRecord]) -> None:
         for_us = [r for r in records if not r.scope or r.scope in self.scopes]
         for record in self.table.merge_all(for_us, self._ticks):
             self._queue_broadcast(record)

@@ -12,10 +12,10 @@ from typing import Any, NamedTuple
 
 from labkit.base.errors import Conflict
 
-__all__ = ["Record", "Table"]
+__all__ = ["GossipRecord", "Table"]
 
 
-class Record(NamedTuple):
+class GossipRecord(NamedTuple):
     """One table record. `value` is None in a tombstone. An empty `scope` means all nodes."""
 
     key: str
@@ -40,28 +40,28 @@ class Table:
         """A counter that increases with every change to this replica."""
         self.clock = 0
         """The Lamport clock: at least as high as every timestamp that this node has received."""
-        self._records: dict[str, Record] = {}
+        self._records: dict[str, GossipRecord] = {}
         self._tombstones: dict[str, int] = {}
 
-    def put(self, key: str, value: Any, scope: str = "") -> Record:
+    def put(self, key: str, value: Any, scope: str = "") -> GossipRecord:
         """Write a record owned by this node. Raises Conflict if another node owns the key."""
         existing = self._records.get(key)
         if existing is not None and existing.owner != self.owner and not existing.is_tombstone:
             raise Conflict(f"cannot write {key!r}: it belongs to node {existing.owner}")
         self.clock += 1
         self.changes += 1
-        record = Record(key, self.owner, self.clock, value, scope)
+        record = GossipRecord(key, self.owner, self.clock, value, scope)
         self._records[key] = record
         return record
 
-    def delete(self, key: str, tick: int = 0) -> Record:
+    def delete(self, key: str, tick: int = 0) -> GossipRecord:
         """Replace a record with a tombstone. `tick` is the current time, used by `reap`."""
         existing = self._records.get(key)
         record = self.put(key, None, existing.scope if existing is not None else "")
         self._tombstones[key] = tick
         return record
 
-    def merge(self, record: Record, tick: int = 0) -> bool:
+    def merge(self, record: GossipRecord, tick: int = 0) -> bool:
         """Merge a record from another node. Return whether it was newer than the local one."""
         self.clock = max(self.clock, record.time)
         existing = self._records.get(record.key)
@@ -75,7 +75,7 @@ class Table:
             self._tombstones.pop(record.key, None)
         return True
 
-    def evict_owner(self, owner: int) -> list[Record]:
+    def evict_owner(self, owner: int) -> list[GossipRecord]:
         """Remove a dead node's records locally. Nothing is broadcast, as every node detects the
         failure.
         """
@@ -102,7 +102,7 @@ class Table:
         record = self._records.get(key)
         return record.value if record is not None else None
 
-    def everything(self, scopes: Collection[str] | None = None) -> tuple[Record, ...]:
+    def everything(self, scopes: Collection[str] | None = None) -> tuple[GossipRecord, ...]:
         """Return all records and tombstones for a full sync; with `scopes`, only those and unscoped
         ones.
         """
@@ -115,6 +115,6 @@ class Table:
         """Return the live values, in key order."""
         return {r.key: r.value for r in sorted(self._records.values()) if not r.is_tombstone}
 
-    def merge_all(self, records: Iterable[Record], tick: int = 0) -> Iterator[Record]:
+    def merge_all(self, records: Iterable[GossipRecord], tick: int = 0) -> Iterator[GossipRecord]:
         """Merge records and yield those that changed the table."""
         return (record for record in records if self.merge(record, tick))

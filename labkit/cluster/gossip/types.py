@@ -9,7 +9,7 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import NamedTuple, TypeAlias
 
-from labkit.cluster.gossip.table import Record
+from labkit.cluster.gossip.table import GossipRecord
 
 __all__ = [
     "Ack",
@@ -85,7 +85,7 @@ class Sync(NamedTuple):
 
     sender: NodeId
     members: tuple[Member, ...]
-    records: tuple[Record, ...]
+    records: tuple[GossipRecord, ...]
     reply: bool
 
 
@@ -93,7 +93,7 @@ class Records(NamedTuple):
     """Updates to the endpoint table."""
 
     sender: NodeId
-    records: tuple[Record, ...]
+    records: tuple[GossipRecord, ...]
 
 
 class Change(NamedTuple):

@@ -22,7 +22,7 @@ from labkit.cluster.raft.node import Node
 from labkit.cluster.raft.types import Entry, EntryKind, NodeId, Role, Snapshot
 from labkit.world.sim.disk import SimDisk
 
-__all__ = ["CheckedServer", "Judge", "Verdict", "Violation"]
+__all__ = ["CheckedServer", "Judge", "SafetyViolation", "Violation"]
 
 
 class CheckedServer(Protocol):
@@ -35,7 +35,7 @@ class CheckedServer(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class SafetyViolation:
     """A violated safety property, with its time and details."""
 
     promise: str
@@ -49,7 +49,7 @@ class Verdict:
 class Violation(AssertionError):
     """The error raised at the event that violates a safety property."""
 
-    def __init__(self, verdict: Verdict) -> None:
+    def __init__(self, verdict: SafetyViolation) -> None:
         super().__init__(str(verdict))
         self.verdict = verdict
 
@@ -94,7 +94,7 @@ class Judge:
         """The highest index that was acknowledged to a client."""
 
     def _fail(self, promise: str, facts: str) -> None:
-        raise Violation(Verdict(promise, self._server_now(), facts))
+        raise Violation(SafetyViolation(promise, self._server_now(), facts))
 
     def booted(self, server: CheckedServer) -> None:
         """Check a server that has booted; its log may be shorter than before, but not different."""

@@ -17,7 +17,7 @@ from labkit.commands.compose_file.nodes import (
     node_of,
 )
 
-__all__ = ["ListOf", "MapOf", "Record", "apply_output_format", "merge_entries"]
+__all__ = ["ListOf", "MapOf", "RecordKind", "apply_output_format", "merge_entries"]
 
 _NAME = re.compile(r"[a-zA-Z0-9._-]+\Z")
 _ANYTHING = Anything()
@@ -27,7 +27,7 @@ Short = Callable[[Node, str, FileContext], Any]
 
 
 @dataclass(frozen=True)
-class Record(Kind):
+class RecordKind(Kind):
     """A mapping with fixed keys, plus any `x-` keys. Fields are printed in the order given.
 
     `defaults` are added after all merging. `short` expands a scalar to a mapping. A key of
@@ -92,7 +92,7 @@ class Record(Kind):
 
 
 def _type_name(kind: Kind) -> str:
-    if isinstance(kind, Record | MapOf):
+    if isinstance(kind, RecordKind | MapOf):
         return "a mapping"
     return "a list" if isinstance(kind, ListOf) else "a string"
 
@@ -260,7 +260,7 @@ def apply_output_format(value: Any, kind: Kind | None) -> Any:
 
     Defaults are added and empty values omitted. Fixed keys are in schema order, others sorted.
     """
-    if isinstance(kind, Record) and isinstance(value, dict):
+    if isinstance(kind, RecordKind) and isinstance(value, dict):
         value = {**kind.defaults, **value}
         fields = {}
         for name in kind.fields:

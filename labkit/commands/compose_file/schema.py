@@ -7,7 +7,7 @@ come from this table. Source: compose-spec.json of the Compose Specification.
 from __future__ import annotations
 
 from labkit.commands.compose_file import short_syntax
-from labkit.commands.compose_file.collection_kinds import ListOf, MapOf, Record
+from labkit.commands.compose_file.collection_kinds import ListOf, MapOf, RecordKind
 from labkit.commands.compose_file.kinds import Choice, FileContext, Number
 from labkit.commands.compose_file.nodes import Node
 from labkit.commands.compose_file.special_kinds import (
@@ -50,7 +50,7 @@ from labkit.commands.compose_file.special_kinds import (
 __all__ = ["FILE", "SECTIONS", "SERVICE"]
 
 
-BUILD = Record(
+BUILD = RecordKind(
     {
         "context": Context(),
         "dockerfile": TEXT,
@@ -82,7 +82,7 @@ BUILD = Record(
 )
 
 DEVICE_REQUESTS = ListOf(
-    Record(
+    RecordKind(
         {
             "capabilities": TEXTS,
             "driver": TEXT,
@@ -94,7 +94,7 @@ DEVICE_REQUESTS = ListOf(
     expand=short_syntax.all_devices,
     single=True,
 )
-_UPDATE = Record(
+_UPDATE = RecordKind(
     {
         "parallelism": COUNT,
         "delay": TIME,
@@ -105,18 +105,18 @@ _UPDATE = Record(
     }
 )
 _LIMITS = {"cpus": REAL, "memory": SIZE, "pids": INT}
-_GENERIC = Record({"discrete_resource_spec": Record({"kind": TEXT, "value": INT})})
-DEPLOY = Record(
+_GENERIC = RecordKind({"discrete_resource_spec": RecordKind({"kind": TEXT, "value": INT})})
+DEPLOY = RecordKind(
     {
         "mode": TEXT,
         "replicas": COUNT,
         "labels": LABELS,
         "update_config": _UPDATE,
         "rollback_config": _UPDATE,
-        "resources": Record(
+        "resources": RecordKind(
             {
-                "limits": Record(_LIMITS),
-                "reservations": Record(
+                "limits": RecordKind(_LIMITS),
+                "reservations": RecordKind(
                     {
                         **_LIMITS,
                         "devices": DEVICE_REQUESTS,
@@ -125,13 +125,13 @@ DEPLOY = Record(
                 ),
             }
         ),
-        "restart_policy": Record(
+        "restart_policy": RecordKind(
             {"condition": TEXT, "delay": TIME, "max_attempts": COUNT, "window": TIME}
         ),
-        "placement": Record(
+        "placement": RecordKind(
             {
                 "constraints": TEXTS,
-                "preferences": ListOf(Record({"spread": TEXT})),
+                "preferences": ListOf(RecordKind({"spread": TEXT})),
                 "max_replicas_per_node": Number(0),
             }
         ),
@@ -141,7 +141,7 @@ DEPLOY = Record(
 )
 
 HOOKS = ListOf(
-    Record(
+    RecordKind(
         {
             "command": Command(),
             "user": TEXT,
@@ -153,7 +153,7 @@ HOOKS = ListOf(
     )
 )
 _INIT_CONTAINERS = ListOf(
-    Record(
+    RecordKind(
         {
             "command": Command(),
             "image": TEXT,
@@ -165,13 +165,13 @@ _INIT_CONTAINERS = ListOf(
         }
     )
 )
-_RATES = ListOf(Record({"path": TEXT, "rate": SIZE}))
-_WATCH = Record(
+_RATES = ListOf(RecordKind({"path": TEXT, "rate": SIZE}))
+_WATCH = RecordKind(
     {
         "path": PATH,
         "action": Choice(("rebuild", "sync", "restart", "sync+restart", "sync+exec")),
         "target": TEXT,
-        "exec": Record({**HOOKS.entry.fields}),  # type: ignore[attr-defined]
+        "exec": RecordKind({**HOOKS.entry.fields}),  # type: ignore[attr-defined]
         "include": SINGLE_OR_TEXTS,
         "ignore": SINGLE_OR_TEXTS,
         "initial_sync": FLAG,
@@ -179,7 +179,7 @@ _WATCH = Record(
     needs=("path", "action"),
 )
 
-HEALTHCHECK = Record(
+HEALTHCHECK = RecordKind(
     {
         "test": Test(),
         "timeout": TIME,
@@ -191,7 +191,7 @@ HEALTHCHECK = Record(
     }
 )
 
-PORT = Record(
+PORT = RecordKind(
     {
         "name": TEXT,
         "mode": TEXT,
@@ -212,7 +212,7 @@ MOUNT = Mount(
         "target": TEXT,
         "read_only": FLAG,
         "consistency": TEXT,
-        "bind": Record(
+        "bind": RecordKind(
             {
                 "selinux": Choice(("z", "Z")),
                 "propagation": TEXT,
@@ -221,14 +221,14 @@ MOUNT = Mount(
             },
             defaults={"create_host_path": True},
         ),
-        "volume": Record({"labels": LABELS, "nocopy": FLAG, "subpath": TEXT}),
-        "tmpfs": Record({"size": SIZE, "mode": ANY}),
-        "image": Record({"subpath": TEXT}),
+        "volume": RecordKind({"labels": LABELS, "nocopy": FLAG, "subpath": TEXT}),
+        "tmpfs": RecordKind({"size": SIZE, "mode": ANY}),
+        "image": RecordKind({"subpath": TEXT}),
     },
     needs=("type",),
 )
 
-ATTACHMENT = Record(
+ATTACHMENT = RecordKind(
     {
         "aliases": TEXTS,
         "driver_opts": OPTIONS,
@@ -243,7 +243,7 @@ ATTACHMENT = Record(
     nullable=True,
 )
 
-DEPENDENCY = Record(
+DEPENDENCY = RecordKind(
     {
         "condition": Choice(
             ("service_started", "service_healthy", "service_completed_successfully")
@@ -254,17 +254,17 @@ DEPENDENCY = Record(
     defaults={"required": True},
 )
 
-SERVICE = Record(
+SERVICE = RecordKind(
     {
         "profiles": TEXTS,
         "annotations": LABELS,
         "attach": SWITCH,
         "build": BUILD,
-        "develop": Record({"watch": ListOf(_WATCH)}, nullable=True),
-        "blkio_config": Record(
+        "develop": RecordKind({"watch": ListOf(_WATCH)}, nullable=True),
+        "blkio_config": RecordKind(
             {
                 "weight": INT,
-                "weight_device": ListOf(Record({"path": TEXT, "weight": INT})),
+                "weight_device": ListOf(RecordKind({"path": TEXT, "weight": INT})),
                 "device_read_bps": _RATES,
                 "device_read_iops": _RATES,
                 "device_write_bps": _RATES,
@@ -287,12 +287,12 @@ SERVICE = Record(
         "command": Command(),
         "configs": MOUNTED,
         "container_name": ContainerName(),
-        "credential_spec": Record({"config": TEXT, "file": TEXT, "registry": TEXT}),
+        "credential_spec": RecordKind({"config": TEXT, "file": TEXT, "registry": TEXT}),
         "depends_on": MapOf(DEPENDENCY, names=True, short=short_syntax.dependencies),
         "deploy": DEPLOY,
         "device_cgroup_rules": TEXTS,
         "devices": ListOf(
-            Record({"source": TEXT, "target": TEXT, "permissions": TEXT}, needs=("source",)),
+            RecordKind({"source": TEXT, "target": TEXT, "permissions": TEXT}, needs=("source",)),
             expand=short_syntax.long_device,
             key=source_or_target,
         ),
@@ -304,13 +304,13 @@ SERVICE = Record(
         "provider": ANY,
         "environment": PAIRS,
         "env_file": ListOf(
-            Record({"path": PATH, "required": FLAG, "format": TEXT}, needs=("path",)),
+            RecordKind({"path": PATH, "required": FLAG, "format": TEXT}, needs=("path",)),
             single=True,
             expand=short_syntax.long_env_file,
             key=lambda entry: entry["path"].value,
         ),
         "expose": LOOSE_TEXTS,
-        "extends": Record(
+        "extends": RecordKind(
             {"service": TEXT, "file": TEXT},
             short=short_syntax.single_field("service"),
             needs=("service",),
@@ -375,16 +375,16 @@ SERVICE = Record(
     may_be_empty=("deploy", "pid"),
 )
 
-NETWORK = Record(
+NETWORK = RecordKind(
     {
         "name": TEXT,
         "driver": TEXT,
         "driver_opts": OPTIONS,
-        "ipam": Record(
+        "ipam": RecordKind(
             {
                 "driver": TEXT,
                 "config": ListOf(
-                    Record(
+                    RecordKind(
                         {
                             "subnet": TEXT,
                             "gateway": TEXT,
@@ -411,11 +411,11 @@ NETWORK = Record(
 _BOUND = ("local", "bind")
 
 
-class _Volume(Record):
+class _Volume(RecordKind):
     """A top-level volume. With `driver: local` and `o: bind`, its `device` is a path."""
 
     def read(self, node: Node, path: str, reader: FileContext) -> Node:
-        volume = Record.read(self, node, path, reader)
+        volume = RecordKind.read(self, node, path, reader)
         options = volume.get("driver_opts") or Node({}, node.mark)
         driver, mount_options, device = (
             volume.get("driver"),
@@ -448,12 +448,14 @@ _SECRET_CONFIG_FIELDS = {
     "driver_opts": OPTIONS,
     "template_driver": TEXT,
 }
-SECRET = Record({name: kind for name, kind in _SECRET_CONFIG_FIELDS.items() if name != "content"})
-CONFIG = Record(
+SECRET = RecordKind(
+    {name: kind for name, kind in _SECRET_CONFIG_FIELDS.items() if name != "content"}
+)
+CONFIG = RecordKind(
     {name: kind for name, kind in _SECRET_CONFIG_FIELDS.items() if not name.startswith("driver")}
 )
 INCLUDE = ListOf(
-    Record(
+    RecordKind(
         {"path": SINGLE_OR_TEXTS, "project_directory": TEXT, "env_file": SINGLE_OR_TEXTS},
         short=short_syntax.single_field("path"),
         needs=("path",),
@@ -499,7 +501,7 @@ SECTIONS = {
 }
 """The top-level sections that define named objects."""
 
-FILE = Record(
+FILE = RecordKind(
     {"name": TEXT, **SECTIONS, "version": LOOSE, "include": INCLUDE, "models": ANY},
     advise=_top_level_hint,
 )

@@ -8,7 +8,7 @@ from typing import Any
 
 from labkit.base.quantities import parse_duration_ns
 from labkit.commands.compose_file import short_syntax
-from labkit.commands.compose_file.collection_kinds import ListOf, MapOf, Record
+from labkit.commands.compose_file.collection_kinds import ListOf, MapOf, RecordKind
 from labkit.commands.compose_file.kinds import (
     Anything,
     Choice,
@@ -157,12 +157,12 @@ class Test(Kind):
         return args.value
 
 
-class Ulimit(Record):
+class Ulimit(RecordKind):
     """A ulimit: one number for both limits, or separate soft and hard limits."""
 
     def read(self, node: Node, path: str, reader: FileContext) -> Node:
         if isinstance(node.value, dict):
-            return Record.read(self, node, path, reader)
+            return RecordKind.read(self, node, path, reader)
         return INT.read(node, path, reader)
 
 
@@ -176,14 +176,14 @@ class Hosts(Kind):
         return ListOf(TEXT).merge(old, new)
 
 
-class Logging(Record):
+class Logging(RecordKind):
     """A logging configuration. If a later file changes the driver, earlier options are dropped."""
 
     def merge(self, old: Node, new: Node) -> Node:
         before, after = old.get("driver"), new.get("driver")
         if before is not None and after is not None and before.value != after.value:
             return new
-        return Record.merge(self, old, new)
+        return RecordKind.merge(self, old, new)
 
 
 class Context(Kind):
@@ -196,11 +196,11 @@ class Context(Kind):
         return reader.locate(text)
 
 
-class Mount(Record):
+class Mount(RecordKind):
     """One entry of `volumes`."""
 
     def read(self, node: Node, path: str, reader: FileContext) -> Node:
-        mount = Record.read(self, node, path, reader)
+        mount = RecordKind.read(self, node, path, reader)
         kind, source = mount.get("type"), mount.get("source")
         if kind is not None and kind.value == "bind" and source is not None:
             mount.value["source"] = PATH.read(source, path, reader)
@@ -217,7 +217,7 @@ class External(Kind):
 
     def convert(self, node: Node, path: str, reader: FileContext) -> Any:
         if isinstance(node.value, dict):
-            return Record({"name": TEXT}).read(node, path, reader).value
+            return RecordKind({"name": TEXT}).read(node, path, reader).value
         return FLAG.read(node, path, reader).value
 
 
@@ -238,7 +238,7 @@ def source_or_target(mount: dict[str, Node]) -> object:
 
 
 MOUNTED = ListOf(
-    Record(
+    RecordKind(
         {"source": TEXT, "target": TEXT, "uid": LOOSE, "gid": LOOSE, "mode": Mode()},
         needs=("source",),
     ),

@@ -22,7 +22,7 @@ from labkit.host.isolation.capabilities import (
 from labkit.host.isolation.seccomp.profile import (
     Profile,
     Rule,
-    Verdict,
+    SeccompAction,
     applicable_rules,
     compile_profile,
     running_kernel,
@@ -259,6 +259,6 @@ def _allows_unconditionally(rule: Rule) -> bool:
 
 
 def _format_default_action(profile: Profile) -> str:
-    verdict: Verdict = profile.default
+    verdict: SeccompAction = profile.default
     number = errors.errorcode.get(verdict.errno, "") if verdict.errno else ""
     return f"{verdict.action} {number}".strip()

@@ -35,7 +35,7 @@ _PLAIN_WORD = re.compile(r"[\w.:/-]+", re.ASCII)
 
 
 @dataclass
-class Row:
+class WorkloadRow:
     """A container, a service or a Pod. `health` is `good`, `waiting`, `bad` or `none`."""
 
     name: str
@@ -104,7 +104,7 @@ def find_lab(folder: Path, notebook: Path) -> tuple[str, LabPaths | None]:
     return own
 
 
-def _group(title: str, command: str, rows: list[Row], note: str = "") -> JsonDict:
+def _group(title: str, command: str, rows: list[WorkloadRow], note: str = "") -> JsonDict:
     if len(rows) > _MAX_ROWS:
         note = f"The first {_MAX_ROWS} of {len(rows)} are shown."
     shown = sorted(rows, key=lambda row: row.name)[:_MAX_ROWS]
@@ -138,10 +138,10 @@ def _docker(node: str) -> str:
     return "docker" if node == DEFAULT_NODE else _line("docker --context", node)
 
 
-def container_row(details: JsonDict, node: str) -> Row:
+def container_row(details: JsonDict, node: str) -> WorkloadRow:
     """Return the row for a container's inspect document."""
     name, config = details["Name"].lstrip("/"), details["Config"]
-    row = Row(name, *_container_state(details["State"]), config["Image"].partition("@")[0])
+    row = WorkloadRow(name, *_container_state(details["State"]), config["Image"].partition("@")[0])
     is_running = details["State"]["Status"] == "running"
     labels = config.get("Labels") or {}
     row.offer_diagnosis(f"container/{name}")
@@ -172,7 +172,7 @@ def _container_state(state: JsonDict) -> tuple[str, str]:
     return status, "none"
 
 
-def _offer_container_pages(row: Row, settings: JsonDict) -> None:
+def _offer_container_pages(row: WorkloadRow, settings: JsonDict) -> None:
     addresses = [network["IPAddress"] for network in (settings.get("Networks") or {}).values()]
     address = next(filter(None, addresses), "localhost")
     for spec, bindings in (settings.get("Ports") or {}).items():
@@ -195,11 +195,13 @@ def _swarm_group(paths: LabPaths, managers: list[str]) -> JsonDict:
     return _group("Swarm services", "docker service ls", [], "No manager answers.")
 
 
-def _swarm_row(service: JsonDict, manager: str) -> Row:
+def _swarm_row(service: JsonDict, manager: str) -> WorkloadRow:
     name, status = service["Spec"]["Name"], service["ServiceStatus"]
     running, desired = status["RunningTasks"], status["DesiredTasks"]
     image = service["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"].partition("@")[0]
-    row = Row(name, f"{running}/{desired}", "good" if running == desired else "waiting", image)
+    row = WorkloadRow(
+        name, f"{running}/{desired}", "good" if running == desired else "waiting", image
+    )
     row.offer_diagnosis(f"service/{name}")
     row.offer("log", f"{_docker(manager)} service logs {_TAIL}", name)
     row.offer("view", "%lab view cluster")
@@ -232,14 +234,14 @@ def _by_namespace(lab: LabApi, resource: str) -> dict[str, list[Any]]:
     return objects
 
 
-def _pod_row(pod: JsonDict) -> Row:
+def _pod_row(pod: JsonDict) -> WorkloadRow:
     from labkit.targets.pod_summary import summarize_pod
 
     name, scope = pod["metadata"]["name"], ["-n", pod["metadata"]["namespace"]]
     containers = pod["spec"]["containers"]
     ready, status, health = summarize_pod(pod)
     images = ", ".join(container["image"] for container in containers)
-    row = Row(name, f"{ready} {status}", health, images)
+    row = WorkloadRow(name, f"{ready} {status}", health, images)
     row.offer_diagnosis(f"pod/{name}", *scope)
     all_containers = ["--all-containers", "--prefix"] if len(containers) > 1 else []
     row.offer("log", f"kubectl logs {_TAIL}", name, *scope, *all_containers)
@@ -259,10 +261,10 @@ def _pod_row(pod: JsonDict) -> Row:
     return row
 
 
-def _service_row(service: JsonDict, pods: list[Row]) -> Row:
+def _service_row(service: JsonDict, pods: list[WorkloadRow]) -> WorkloadRow:
     name, scope = service["metadata"]["name"], ["-n", service["metadata"]["namespace"]]
     spec = service["spec"]
-    row = Row(name, spec["type"], "none", spec.get("clusterIP", ""))
+    row = WorkloadRow(name, spec["type"], "none", spec.get("clusterIP", ""))
     row.offer("view", "%lab view compose", *scope)
     row.offer_diagnosis(f"svc/{name}", *scope)
     running = [pod for pod in pods if pod.health == "good"]

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from IPython.core.interactiveshell import InteractiveShell
 
-    from labkit.notebook.magics.line import Notebook
+    from labkit.notebook.magics.line import NotebookKernel
 
 __all__ = ["documented", "load_ipython_extension", "unload_ipython_extension"]
 
@@ -50,14 +50,14 @@ class _Loaded:
         self.update_watcher = UpdateWatcher(shell)
         self.matcher: Any = None
         self._shell = shell
-        self._notebook: Notebook | None = None
+        self._notebook: NotebookKernel | None = None
 
-    def notebook(self) -> Notebook:
+    def notebook(self) -> NotebookKernel:
         """Return the notebook that magics act on."""
         if self._notebook is None:
-            from labkit.notebook.magics.line import Notebook
+            from labkit.notebook.magics.line import NotebookKernel
 
-            self._notebook = Notebook(self._shell, self.session)
+            self._notebook = NotebookKernel(self._shell, self.session)
         return self._notebook
 
     def poll(
@@ -206,13 +206,13 @@ class CellAdvice(Stage):
 def documented() -> list[Callable[..., Any]]:
     """Return the functions of all magics, whose docstrings are their help texts."""
 
-    def no_notebook() -> Notebook:
+    def no_notebook() -> NotebookKernel:
         raise NotImplementedError
 
     return [_function(magic, no_notebook) for magic in MAGICS]
 
 
-def _function(magic: Magic, notebook: Callable[[], Notebook]) -> Any:
+def _function(magic: Magic, notebook: Callable[[], NotebookKernel]) -> Any:
     """Return the function that IPython calls for a magic."""
     from IPython.core.magic import no_var_expand
 
@@ -228,7 +228,9 @@ def _function(magic: Magic, notebook: Callable[[], Notebook]) -> Any:
     return run
 
 
-def _dispatch(name: str, notebook: Notebook, line: str, cell: str | None, *, keep: bool) -> Any:
+def _dispatch(
+    name: str, notebook: NotebookKernel, line: str, cell: str | None, *, keep: bool
+) -> Any:
     """Call a magic's handler, which is imported on its first use."""
     # IPython reads a cell with `docker-compose up` as `%docker -compose up`.
     suffix, _, rest = line.partition(" ")

@@ -16,7 +16,7 @@ from labkit.client import ownership
 from labkit.client.inherited import chosen_environment
 from labkit.client.ownership.actor import CHAPTER_VARIABLE, OWNER_VARIABLE
 from labkit.lesson_labs.labs import current_lab
-from labkit.notebook.magics.line import Notebook
+from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.session import CHAPTER_LABEL
 from labkit.notebook.magics.surface import NotebookSurface, show
 from labkit.tutor.journal import ChapterJournal, journal_path
@@ -35,7 +35,7 @@ def _owner(number: str) -> str:
     return f"chapter:{number}"
 
 
-def enter(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def enter(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     """Start a chapter: record what it creates from now on, and say where it runs."""
     from labkit.client.module_wait import wait_for_modules
     from labkit.targets.selection import selected_engine
@@ -114,7 +114,7 @@ def describe(status: Mapping[str, Any]) -> list[str]:
     return parts
 
 
-def leftovers(notebook: Notebook, number: str | None) -> dict[str, list[dict[str, Any]]]:
+def leftovers(notebook: NotebookKernel, number: str | None) -> dict[str, list[dict[str, Any]]]:
     """Return the objects labeled with chapter `number`, or with any chapter, by kind."""
     from labkit.client import is_daemon_running
     from labkit.targets.selection import selected_engine
@@ -155,7 +155,7 @@ def _counted(kind: str, objects: list[dict[str, Any]]) -> str:
     return for_terminal(f"{word} {', '.join(sorted(map(_name, objects)))}")
 
 
-def _left_sentences(notebook: Notebook, number: str) -> list[str]:
+def _left_sentences(notebook: NotebookKernel, number: str) -> list[str]:
     """Describe the objects left from this chapter's earlier run and from other chapters."""
     from labkit.client.ownership import record, removal
 
@@ -169,7 +169,7 @@ def _left_sentences(notebook: Notebook, number: str) -> list[str]:
     return sentences + _unrecorded(notebook, number, recorded)
 
 
-def _unrecorded(notebook: Notebook, number: str, recorded: set[str]) -> list[str]:
+def _unrecorded(notebook: NotebookKernel, number: str, recorded: set[str]) -> list[str]:
     """Describe what has the chapter's label, by inheritance or from an earlier release."""
     from labkit.client.ownership.engine_objects import SERVICE_LABEL, identity, labels_of
 
@@ -224,7 +224,7 @@ def require_names(number: str, names: Mapping[str, Any] | None, kind: str = "cha
         )
 
 
-def separate(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def separate(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     """Switch this kernel to a second lab, until `%lab leave` or `%lab separate off`."""
     if words not in ([], ["off"]):
         raise InvalidParameter(
@@ -275,7 +275,7 @@ def _end_separation(surface: NotebookSurface) -> None:
     surface.out("The separate lab has stopped, and this notebook uses your own lab again.\n")
 
 
-def leave(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def leave(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     """Remove what the chapter has recorded, and nothing else.
 
     Without a number the chapter ends with it. With one it only tidies up after an earlier run.

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-    from labkit.notebook.magics.line import Notebook
+    from labkit.notebook.magics.line import NotebookKernel
 
 __all__ = ["candidates", "install", "uninstall"]
 
@@ -17,7 +17,9 @@ _MAGIC = re.compile(r"(?:^|=\s*)\s*%{1,2}(docker|compose|kubectl|swarm|lab|expla
 _LAST_WORD = re.compile(r"(\S*)\Z")
 
 
-def candidates(notebook: Notebook, before_cursor: str) -> tuple[str, list[tuple[str, str]]] | None:
+def candidates(
+    notebook: NotebookKernel, before_cursor: str
+) -> tuple[str, list[tuple[str, str]]] | None:
     """Return the completions at the cursor as (prefix, [(word, type)]).
 
     Return None if the line is not a labkit magic. Errors yield no completions, because Tab must
@@ -48,7 +50,7 @@ def candidates(notebook: Notebook, before_cursor: str) -> tuple[str, list[tuple[
     return current, _docker(notebook, words, current)
 
 
-def _kubectl(notebook: Notebook, words: list[str], current: str) -> list[tuple[str, str]]:
+def _kubectl(notebook: NotebookKernel, words: list[str], current: str) -> list[tuple[str, str]]:
     from labkit.base.paths import LabPaths
     from labkit.commands.kubectl.completion import complete
 
@@ -69,7 +71,7 @@ def _swarm(words: list[str], current: str) -> list[tuple[str, str]]:
         return []
 
 
-def _lab(notebook: Notebook, words: list[str], current: str) -> list[tuple[str, str]]:
+def _lab(notebook: NotebookKernel, words: list[str], current: str) -> list[tuple[str, str]]:
     from labkit.notebook.magics.lab import SUBCOMMANDS
     from labkit.views import VIEWS
 
@@ -97,7 +99,7 @@ def _lab(notebook: Notebook, words: list[str], current: str) -> list[tuple[str, 
     return [(name, text) for name, text in completions if name.startswith(current)]
 
 
-def _docker(notebook: Notebook, words: list[str], current: str) -> list[tuple[str, str]]:
+def _docker(notebook: NotebookKernel, words: list[str], current: str) -> list[tuple[str, str]]:
     from labkit.base.errors import LabkitError
     from labkit.commands.docker_cli import complete
 
@@ -110,7 +112,7 @@ def _docker(notebook: Notebook, words: list[str], current: str) -> list[tuple[st
     return [(completion.text, completion.kind) for completion in completions]
 
 
-def _compose(notebook: Notebook, words: list[str], current: str) -> list[tuple[str, str]]:
+def _compose(notebook: NotebookKernel, words: list[str], current: str) -> list[tuple[str, str]]:
     from pathlib import Path
 
     from labkit.commands.compose import complete
@@ -119,7 +121,7 @@ def _compose(notebook: Notebook, words: list[str], current: str) -> list[tuple[s
     return [(completion.text, completion.kind) for completion in completions]
 
 
-def _matcher(get_notebook: Callable[[], Notebook]) -> Callable[..., Any]:
+def _matcher(get_notebook: Callable[[], NotebookKernel]) -> Callable[..., Any]:
     from IPython.core.completer import SimpleCompletion, context_matcher
 
     @context_matcher()  # type: ignore[untyped-decorator]
@@ -183,7 +185,9 @@ def _offset(context: Any) -> int:
     )
 
 
-def install(shell: InteractiveShell, get_notebook: Callable[[], Notebook]) -> Callable[..., Any]:
+def install(
+    shell: InteractiveShell, get_notebook: Callable[[], NotebookKernel]
+) -> Callable[..., Any]:
     """Add labkit's matcher to the shell's completer and return it for `uninstall`."""
     matcher = _matcher(get_notebook)
     shell.Completer.custom_matchers.append(matcher)

@@ -9,7 +9,7 @@ from typing import Any
 
 from labkit.commands.lab.shell import run_shell
 from labkit.notebook.magics.docker import docker_advice, show_remark, start_job
-from labkit.notebook.magics.line import Notebook
+from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.results import Lines, Rows
 from labkit.notebook.magics.surface import NotebookSurface, show
 from labkit.views.common.style import note_html
@@ -19,7 +19,7 @@ __all__ = ["run_compose"]
 _UNDERSTOOD = "understood: %compose up -d starts it"
 
 
-def run_compose(notebook: Notebook, text: str, cell: str | None, *, keep: bool) -> Any:
+def run_compose(notebook: NotebookKernel, text: str, cell: str | None, *, keep: bool) -> Any:
     """Run `%compose`. A `cell` is the Compose file, which later `%compose` lines also use."""
     stdin = None if cell is None else cell.encode()
     job: list[Any] = []

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.notebook.magics.line import Notebook
+from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.surface import NotebookSurface
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ _SHOWN = 20
 _EXAMPLE = "def reconcile(view, key, now): return []"
 
 
-def judge(notebook: Notebook, words: list[str], surface: NotebookSurface) -> Verdict | None:
+def judge(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> Verdict | None:
     """Test a controller in all short histories and show the first one in which it fails."""
     from labkit.controller import judge as tried
 
@@ -47,7 +47,9 @@ def judge(notebook: Notebook, words: list[str], surface: NotebookSurface) -> Ver
     return verdict
 
 
-def _function(notebook: Notebook, words: list[str], command: str) -> tuple[str, Callable[..., Any]]:
+def _function(
+    notebook: NotebookKernel, words: list[str], command: str
+) -> tuple[str, Callable[..., Any]]:
     """Return the name and the notebook function that the arguments specify."""
     function = notebook.namespace.get(words[0]) if len(words) == 1 else None
     if not callable(function):
@@ -67,7 +69,7 @@ def _where(error: Exception, function: Callable[..., Any]) -> str:
     return f"{type(error).__name__} in line {lines[-1].lineno} of the cell: {lines[-1].line}\n"
 
 
-def _is_manual_command(notebook: Notebook, words: list[str]) -> bool:
+def _is_manual_command(notebook: NotebookKernel, words: list[str]) -> bool:
     """Return whether the words are a command of manual control. A function's name comes first."""
     from labkit.practice.manual_control import TABLE
 
@@ -76,7 +78,7 @@ def _is_manual_command(notebook: Notebook, words: list[str]) -> bool:
     return words[0] in TABLE.index or not {"-h", "--help"}.isdisjoint(words)
 
 
-def control(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def control(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     """Run a function as the cluster's PodSet controller, stop it, or show its log."""
     session = notebook.session
     if _is_manual_command(notebook, words):

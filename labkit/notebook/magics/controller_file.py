@@ -10,7 +10,7 @@ from labkit.grader_mode import is_grading
 from labkit.judging.card import Card, printable
 from labkit.judging.checks import Outcome
 from labkit.notebook.magics.kubectl import ensure_cluster
-from labkit.notebook.magics.line import Notebook
+from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.surface import NotebookSurface
 from labkit.practice.scheduler.stages import (
     FileResult,
@@ -25,7 +25,7 @@ _OUTPUT_LINES = 30
 
 
 def judge_file(
-    notebook: Notebook, args: list[str], surface: NotebookSurface, *, waits: bool
+    notebook: NotebookKernel, args: list[str], surface: NotebookSurface, *, waits: bool
 ) -> None:
     """Model-check a file's controller, or play a stage's scenarios, and draw the result."""
     line = parse_command_line("%lab judge", JUDGE, args, surface)
@@ -49,7 +49,7 @@ def judge_file(
     _show(result, "met", surface)
 
 
-def control_file(notebook: Notebook, file: str, surface: NotebookSurface) -> None:
+def control_file(notebook: NotebookKernel, file: str, surface: NotebookSurface) -> None:
     """Run a file's controller and scheduler on the lab's cluster, and draw what they did."""
     ensure_cluster(notebook)
     _show(control_cluster(local_world(""), file), "not checked", surface)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.commands.lab.shell import run_shell
 from labkit.notebook.magics.grammar import MagicLine
-from labkit.notebook.magics.line import Notebook, docker_main
+from labkit.notebook.magics.line import NotebookKernel, docker_main
 from labkit.notebook.magics.results import Lines, Rows
 from labkit.notebook.magics.surface import NotebookSurface
 
@@ -21,7 +21,7 @@ _INTERRUPTED = 130
 
 
 def run_docker(
-    notebook: Notebook, text: str, cell: str | None, *, keep: bool, is_swarm: bool = False
+    notebook: NotebookKernel, text: str, cell: str | None, *, keep: bool, is_swarm: bool = False
 ) -> Any:
     """Run one line. `cell` is the command's stdin. With a final `&` the value is the job.
 
@@ -69,7 +69,7 @@ def run_docker(
     return result
 
 
-def _manage_swarm(notebook: Notebook, line: MagicLine, surface: NotebookSurface) -> int:
+def _manage_swarm(notebook: NotebookKernel, line: MagicLine, surface: NotebookSurface) -> int:
     """Run `%swarm up`, `status` or `down`."""
     from labkit.client import LabClient
     from labkit.commands.swarm import run
@@ -82,7 +82,7 @@ def _manage_swarm(notebook: Notebook, line: MagicLine, surface: NotebookSurface)
 
 
 def docker_advice(
-    notebook: Notebook, text: str, argv: Sequence[str], error: str, cell: str | None = None
+    notebook: NotebookKernel, text: str, argv: Sequence[str], error: str, cell: str | None = None
 ) -> str | None:
     """Return advice for the `docker ARGV` that has just failed."""
     from labkit.commands.advice.docker import advise_on_docker
@@ -114,7 +114,7 @@ def _session_keys(words: Sequence[str], client: Client) -> bytes | None:
     return detach_keys(words, client)
 
 
-def start_job(notebook: Notebook, title: str, script: str, stdin: bytes | None) -> Any:
+def start_job(notebook: NotebookKernel, title: str, script: str, stdin: bytes | None) -> Any:
     """Start a line in the background and show its panel."""
     job = notebook.session.jobs.start(title.rstrip().rstrip("&").rstrip(), script, stdin=stdin)
     from labkit.views import show_panel

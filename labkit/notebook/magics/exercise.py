@@ -35,7 +35,7 @@ from labkit.lesson_labs.labs import current_lab, is_enabled
 from labkit.notebook.jupyter import SERVER_VARIABLE
 from labkit.notebook.magics.exercise_setup import ExerciseSetup
 from labkit.notebook.magics.kernel_lab import KernelLab, run_practice
-from labkit.notebook.magics.line import Notebook
+from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.surface import NotebookSurface
 from labkit.views.common.output import in_vs_code, show
 
@@ -48,7 +48,7 @@ _SAVE_TIMEOUT_S = 15.0
 _PROGRESS = re.compile(rf"(?m)^{PREFIX}(.*)\n")
 
 
-def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
+def run_check(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
     """Judge the named exercise, or else this notebook's drill, task or exercise."""
     if _names_nothing(notebook, text) and (work_on := _outside_exercise(notebook, "check")):
         return notebook.guard(work_on, keep=keep)
@@ -90,7 +90,7 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
     return result
 
 
-def _names_nothing(notebook: Notebook, text: str) -> bool:
+def _names_nothing(notebook: NotebookKernel, text: str) -> bool:
     """Return whether a line is for whatever the kernel works on, which may be a drill or an exam.
 
     The course panel adds the level on screen without knowing that.
@@ -101,11 +101,11 @@ def _names_nothing(notebook: Notebook, text: str) -> bool:
     return not text.strip()
 
 
-def _is_button(notebook: Notebook) -> bool:
+def _is_button(notebook: NotebookKernel) -> bool:
     return IN_SIGHT in request_part(notebook.shell, "metadata")
 
 
-def _level(notebook: Notebook, flags: Flags, exercise: str | None) -> int | None:
+def _level(notebook: NotebookKernel, flags: Flags, exercise: str | None) -> int | None:
     """Return the value of --level. Raises InvalidParameter."""
     from labkit.exercise import instant
 
@@ -122,7 +122,7 @@ def _level(notebook: Notebook, flags: Flags, exercise: str | None) -> int | None
     raise InvalidParameter(f"the exercise has no check for level {flags['level']}", hint=hint)
 
 
-def _show_unapplied(notebook: Notebook) -> None:
+def _show_unapplied(notebook: NotebookKernel) -> None:
     from labkit.commands.unapplied.files import unapplied_in
     from labkit.tutor.feedback import unapplied_card
 
@@ -138,7 +138,7 @@ def _show_first_failure(report: Any) -> None:
 
 
 def _run(
-    notebook: Notebook,
+    notebook: NotebookKernel,
     program: str,
     table: Command,
     text: str,
@@ -153,11 +153,13 @@ def _run(
     notebook.guard(run, keep=False)
 
 
-def _is_replayed(notebook: Notebook) -> bool:
+def _is_replayed(notebook: NotebookKernel) -> bool:
     return notebook.pipeline.mode == "grader" or is_nbgrader_running() or not notebook.can_ask()
 
 
-def _outside_exercise(notebook: Notebook, action: str) -> Callable[[NotebookSurface], int] | None:
+def _outside_exercise(
+    notebook: NotebookKernel, action: str
+) -> Callable[[NotebookSurface], int] | None:
     """Return what `check`, `hint` or `again` does in a drill, an exam or a chapter."""
     if notebook.pipeline.mode == "grader":
         return None
@@ -214,7 +216,7 @@ def _refuse_in_exam(_: NotebookSurface) -> int:
     )
 
 
-def run_begin(notebook: Notebook, words: list[str], _surface: NotebookSurface) -> int:
+def run_begin(notebook: NotebookKernel, words: list[str], _surface: NotebookSurface) -> int:
     """Run `%lab begin EXERCISE`."""
     if len(words) != 1:
         raise InvalidParameter("%lab begin needs an exercise's name", hint="%lab begin 07-volumes")
@@ -223,7 +225,7 @@ def run_begin(notebook: Notebook, words: list[str], _surface: NotebookSurface) -
     return 0
 
 
-def _start_again_up_to(notebook: Notebook, cell_id: str) -> int:
+def _start_again_up_to(notebook: NotebookKernel, cell_id: str) -> int:
     from labkit.tutor.guide import guide_of
 
     guide = guide_of(notebook.shell)
@@ -236,7 +238,7 @@ def _start_again_up_to(notebook: Notebook, cell_id: str) -> int:
     return 0
 
 
-def run_again(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_again(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     """Run `%lab again`: start this notebook's drill, part or exercise again."""
     line = parse_command_line("%lab again", AGAIN, words, surface)
     if line is None:
@@ -259,11 +261,11 @@ def run_again(notebook: Notebook, words: list[str], surface: NotebookSurface) ->
     return 0
 
 
-def _setup(notebook: Notebook) -> ExerciseSetup:
+def _setup(notebook: NotebookKernel) -> ExerciseSetup:
     return notebook.pipeline.stage(ExerciseSetup)
 
 
-def _own_exercise(notebook: Notebook) -> str | None:
+def _own_exercise(notebook: NotebookKernel) -> str | None:
     """Return the directory of this notebook's exercise, which `%cd` does not change."""
     from labkit.grading.exercise_lookup import find_exercise
 
@@ -273,7 +275,7 @@ def _own_exercise(notebook: Notebook) -> str | None:
     return str(history.edition(find_exercise(None, history.path.parent)))
 
 
-def _with_history(notebook: Notebook, report: Any) -> Any:
+def _with_history(notebook: NotebookKernel, report: Any) -> Any:
     """Return a report with the work that the grader will not see, and the pasted IDs."""
     history = _setup(notebook).history
     if history is None or history.exercise != report.exercise or report.target:
@@ -282,7 +284,7 @@ def _with_history(notebook: Notebook, report: Any) -> Any:
     return replace(report, unsaved=tuple(unsaved) if report.score else (), pasted=tuple(pasted))
 
 
-def _add_missing_cell(notebook: Notebook, report: Any, surface: NotebookSurface) -> None:
+def _add_missing_cell(notebook: NotebookKernel, report: Any, surface: NotebookSurface) -> None:
     """Insert the missing code below this cell, as far as one cell can hold it."""
     from labkit.judging.report import TERMINAL
 
@@ -302,7 +304,7 @@ def _add_missing_cell(notebook: Notebook, report: Any, surface: NotebookSurface)
     )
 
 
-def _start_lab_if_selected(notebook: Notebook) -> None:
+def _start_lab_if_selected(notebook: NotebookKernel) -> None:
     from labkit.targets.selection import selected_engine
 
     # The grader starts the lab itself, and none for an exercise with `lab = false`.
@@ -318,7 +320,7 @@ def _points(reports: list[Any]) -> float:
     return float(reports[0].score)
 
 
-def run_hint(notebook: Notebook, text: str, *, keep: bool) -> Any:
+def run_hint(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
     """Show the next hint: for a drill, a task, the named check, or the first failing check."""
     if _names_nothing(notebook, text) and (work_on := _outside_exercise(notebook, "hint")):
         return notebook.guard(work_on, keep=False)
@@ -349,7 +351,7 @@ def run_hint(notebook: Notebook, text: str, *, keep: bool) -> Any:
     return _deliver(hints, keep=keep)
 
 
-def run_handin(notebook: Notebook, text: str) -> None:
+def run_handin(notebook: NotebookKernel, text: str) -> None:
     """Save the notebook, pack and grade it, and show the result. Unattended, it does nothing."""
     if _is_replayed(notebook) and "--help" not in text:
         return
@@ -388,7 +390,7 @@ def run_handin(notebook: Notebook, text: str) -> None:
 
 
 def _save_notebook(
-    notebook: Notebook, directory: Path, output: str, pasted: list[dict[str, Any]]
+    notebook: NotebookKernel, directory: Path, output: str, pasted: list[dict[str, Any]]
 ) -> Path | None:
     """Show the output on which labkit's JupyterLab extension saves. Return the file that has it.
 
@@ -412,7 +414,7 @@ def _save_notebook(
     return saved_file()
 
 
-def run_rehearse(notebook: Notebook, text: str) -> None:
+def run_rehearse(notebook: NotebookKernel, text: str) -> None:
     """Grade the saved notebook in a new lab, and show where that differs from the live lab.
 
     It does nothing in an unattended run: papermill and nbclient allow no input.

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.notebook.magics.docker import docker_advice
-from labkit.notebook.magics.line import Notebook, docker_main
+from labkit.notebook.magics.line import NotebookKernel, docker_main
 from labkit.notebook.magics.reasons import reason
 from labkit.notebook.magics.surface import NotebookSurface
 from labkit.targets.selection import require_lab_engine, selected_engine
@@ -33,7 +33,7 @@ _EXPLAINED = ("run", "start", "exec", "create")
 
 
 @dataclass(slots=True)
-class Recording:
+class RecordedRequests:
     """Requests of one command, and the kernel's steps fetched right after the start."""
 
     calls: list[dict[str, Any]] = field(default_factory=list)
@@ -126,12 +126,12 @@ def request_name(method: str, path: str) -> str:
     return table.get((method, parts[0], parts[-1]), "ask the daemon")
 
 
-def run_explain(notebook: Notebook, text: str, *, keep: bool) -> Any:
+def run_explain(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
     """Run one line and show its timeline; the view itself when the value is kept."""
     args = text.strip().removeprefix("container ").split()
     if not args or args[0] not in ("docker", *_EXPLAINED):
         return _diagnose(notebook, text, keep=keep)
-    recording = Recording()
+    recording = RecordedRequests()
 
     def work(surface: NotebookSurface) -> int:
         line = notebook.parse(text)
@@ -172,7 +172,7 @@ def run_explain(notebook: Notebook, text: str, *, keep: bool) -> Any:
     return None
 
 
-def _diagnose(notebook: Notebook, text: str, *, keep: bool) -> Any:
+def _diagnose(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
     from IPython.display import display
 
     from labkit.notebook.explain_command import explain, report_text
@@ -204,7 +204,7 @@ def _shown(text: str) -> str:
     return text.strip().removeprefix("docker ").strip()
 
 
-def _fetch(notebook: Notebook, path: str, recording: Recording) -> None:
+def _fetch(notebook: NotebookKernel, path: str, recording: RecordedRequests) -> None:
     """Fetch the kernel's steps and the processes while they are still running."""
     recording.started, recording.problem = path, ""
     kind, _, identifier = path.strip("/").partition("/")
@@ -259,7 +259,7 @@ def _link(role: str, text: str, pid: int | None, inside: int | None = None) -> d
     return {"role": role, "text": text, "pid": pid, "inside": inside}
 
 
-def timeline_state(title: str, recording: Recording) -> dict[str, Any]:
+def timeline_state(title: str, recording: RecordedRequests) -> dict[str, Any]:
     """Return the timeline view's state: steps in time order, in µs since the first."""
     timeline = recording.timeline or {}
     steps = [*recording.calls, *_by_our_clock(timeline.get("steps") or [], recording)]
@@ -296,7 +296,7 @@ def timeline_state(title: str, recording: Recording) -> dict[str, Any]:
     }
 
 
-def _by_our_clock(steps: list[dict[str, Any]], recording: Recording) -> list[dict[str, Any]]:
+def _by_our_clock(steps: list[dict[str, Any]], recording: RecordedRequests) -> list[dict[str, Any]]:
     min_lag_ns, max_lag_ns = recording.behind_ns
     if min_lag_ns <= 0 <= max_lag_ns or not steps:
         return steps

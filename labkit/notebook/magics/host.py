@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from labkit.base.errors import InvalidParameter
 from labkit.notebook.magics.grammar import substitute_text
-from labkit.notebook.magics.line import Notebook
+from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.results import Lines, Rows
 from labkit.notebook.magics.surface import NotebookSurface
 
@@ -17,7 +17,9 @@ _NODE = r"\s*--node[= ]\s*\S+"
 _END_OF_INPUT = b"\x04"
 
 
-def run_host(notebook: Notebook, text: str, cell: str | None, *, keep: bool) -> Rows | Lines | None:
+def run_host(
+    notebook: NotebookKernel, text: str, cell: str | None, *, keep: bool
+) -> Rows | Lines | None:
     """Run a line, or a cell as an sh script, on the lab host or, with `--node NAME`, on a node."""
 
     def work(surface: NotebookSurface) -> int:
@@ -42,7 +44,7 @@ def open_shell(argv: Sequence[str], surface: NotebookSurface) -> int:
     return open_terminal(argv, _END_OF_INPUT, surface, "host")
 
 
-def _argv(notebook: Notebook, text: str, cell: str | None) -> list[str]:
+def _argv(notebook: NotebookKernel, text: str, cell: str | None) -> list[str]:
     """Return the command of a line or cell, wrapped in sh if it uses shell syntax."""
     if match := re.match(_NODE, text):
         return [*notebook.parse(match[0]).words, *_argv(notebook, text[match.end() :], cell)]

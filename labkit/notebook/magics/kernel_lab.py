@@ -23,7 +23,7 @@ from labkit.lesson_labs.labs import PRACTICE, current_lab, is_enabled
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-    from labkit.notebook.magics.line import Notebook
+    from labkit.notebook.magics.line import NotebookKernel
     from labkit.notebook.magics.surface import NotebookSurface
 
 
@@ -101,7 +101,7 @@ def _show_note(text: str) -> None:
     show(text, with_style(f"<span class='lk-note'>{escape(text)}</span>"))
 
 
-def run_env(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_env(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     """Run `%lab env [LAB]`."""
     if len(words) > 1:
         raise InvalidParameter("%lab env takes at most the name of a lab", hint="%lab env own")
@@ -112,7 +112,7 @@ def run_env(notebook: Notebook, words: list[str], surface: NotebookSurface) -> i
     return 0
 
 
-def run_practice(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_practice(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     """Run `%lab drill` or `%lab exam`, and keep the notebook in its lab for as long as it lasts."""
     from labkit.client import LabClient
     from labkit.exam.definition import is_exam

@@ -11,7 +11,7 @@ from labkit.client.kubeconfig import chosen_kubeconfig
 from labkit.commands.lab.shell import run_shell
 from labkit.commands.surface import BufferSurface, Surface
 from labkit.notebook.magics.docker import start_job
-from labkit.notebook.magics.line import Notebook
+from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.results import Lines, Rows
 from labkit.notebook.magics.surface import NotebookSurface
 
@@ -22,7 +22,7 @@ _END_OF_INPUT = b"\x04"
 _PROGRAM = ("labkit", "kubectl")
 
 
-def run_kubectl(notebook: Notebook, text: str, cell: str | None, *, keep: bool) -> Any:
+def run_kubectl(notebook: NotebookKernel, text: str, cell: str | None, *, keep: bool) -> Any:
     """Run one line. `cell` is its stdin, for `-f -`. With a final `&` the value is the job."""
     stdin = None if cell is None else cell.encode()
     job: list[Any] = []
@@ -74,7 +74,7 @@ def run_kubectl(notebook: Notebook, text: str, cell: str | None, *, keep: bool) 
     return result
 
 
-def ensure_cluster(notebook: Notebook, words: tuple[str, ...] = ("get",)) -> None:
+def ensure_cluster(notebook: NotebookKernel, words: tuple[str, ...] = ("get",)) -> None:
     """Start the lab's cluster, unless the line or the environment names another."""
     from labkit.base.paths import LabPaths
 

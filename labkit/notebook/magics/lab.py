@@ -17,7 +17,7 @@ from labkit.exam_journal import refuse_during_exam
 from labkit.notebook.magics import chapter
 from labkit.notebook.magics.controller import judge
 from labkit.notebook.magics.grammar import MagicLine
-from labkit.notebook.magics.line import Notebook
+from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.surface import NotebookSurface
 from labkit.notebook.magics.until import run_until
 from labkit.views.common.output import show
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 __all__ = ["SUBCOMMANDS", "Subcommand", "run_lab", "usage"]
 
-_Run = Callable[[Notebook, list[str], NotebookSurface], int]
+_Run = Callable[[NotebookKernel, list[str], NotebookSurface], int]
 
 _HELP_THEMSELVES = frozenset(
     {
@@ -79,7 +79,7 @@ class Subcommand:
     run: _Run
 
 
-def run_lab(notebook: Notebook, text: str, *, keep: bool) -> Any:
+def run_lab(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
     """Run one line."""
     value: list[Any] = []
     fatal: list[str] = []
@@ -130,7 +130,7 @@ def run_lab(notebook: Notebook, text: str, *, keep: bool) -> Any:
 
 
 def _by_shell(
-    notebook: Notebook, text: str, line: MagicLine, surface: NotebookSurface, value: list[Any]
+    notebook: NotebookKernel, text: str, line: MagicLine, surface: NotebookSurface, value: list[Any]
 ) -> int:
     """Run a subcommand through sh, in the background or in a pipeline."""
     script = line.script(["labkit"])
@@ -147,25 +147,25 @@ def _by_shell(
     return 0
 
 
-def run_capture(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_capture(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.capture import run
 
     return run(words, _lab_for(notebook, words), surface, prog="%lab")
 
 
-def run_load(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_load(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.load import run
 
     return run(words, _lab_for(notebook, words), surface, prog="%lab")
 
 
-def run_measure(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_measure(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.measure import run
 
     return run(words, notebook.session.docker(), surface)
 
 
-def run_elections(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_elections(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.notebook.magics.elections import run
 
     return run(words, _lab_for(notebook, words), surface)
@@ -182,7 +182,7 @@ def _expect(words: list[str], allowed: int, name: str) -> None:
         raise InvalidParameter(f"%lab {name}: too many arguments", hint=f"%lab {name} --help")
 
 
-def run_status(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_status(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "status")
     from labkit.base.paths import LabPaths
     from labkit.base.version import __version__
@@ -211,21 +211,23 @@ def run_status(notebook: Notebook, words: list[str], surface: NotebookSurface) -
     return 0
 
 
-def run_cluster_command(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_cluster_command(
+    notebook: NotebookKernel, words: list[str], surface: NotebookSurface
+) -> int:
     from labkit.commands.swarm import run
 
     group, *args = words
     return run(group, args, _lab_for(notebook, args), surface, prog="%lab")
 
 
-def run_practice(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_practice(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     module, *args = words
     refuse_during_exam("practice")
     run, _ = load_handler("labkit.practice", f"{module}:run")
     return run(args, _lab_for(notebook, args), surface, prog="%lab")
 
 
-def _lab_for(notebook: Notebook, words: Sequence[str]) -> LabClient:
+def _lab_for(notebook: NotebookKernel, words: Sequence[str]) -> LabClient:
     """Return the lab client, without starting the daemon if only help is requested."""
     if {"-h", "--help"} & set(words):
         from labkit.client import LabClient
@@ -234,7 +236,7 @@ def _lab_for(notebook: Notebook, words: Sequence[str]) -> LabClient:
     return notebook.session.lab()
 
 
-def run_verdict(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_verdict(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.client.seccomp import query_seccomp_verdict
     from labkit.targets.selection import require_lab_engine
 
@@ -248,7 +250,7 @@ def run_verdict(notebook: Notebook, words: list[str], surface: NotebookSurface) 
     return 0
 
 
-def run_jobs(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_jobs(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     jobs = notebook.session.jobs
     if words[:1] == ["stop"] and len(words) <= 2:
         if words[1:] in ([], ["all"]):
@@ -270,7 +272,7 @@ def run_jobs(notebook: Notebook, words: list[str], surface: NotebookSurface) -> 
     return 0
 
 
-def run_open(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_open(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     if words:
         from labkit.notebook.magics.open_port import open_port
 
@@ -286,7 +288,7 @@ def run_open(notebook: Notebook, words: list[str], surface: NotebookSurface) -> 
     return 0
 
 
-def run_logs(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_logs(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.base.paths import LabPaths
     from labkit.commands.lab.logs import last_lines
 
@@ -297,32 +299,32 @@ def run_logs(_notebook: Notebook, words: list[str], surface: NotebookSurface) ->
     return 0
 
 
-def run_route(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_route(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.coursecopy.learner_copy import choose_route
 
     surface.out(choose_route(" ".join(words)))
     return 0
 
 
-def run_trash(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_trash(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.trash import run
 
     return run(words, surface, "%lab trash")
 
 
-def run_source(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_source(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.views.source.command import run
 
     return run(words, surface, "%lab source")
 
 
-def run_tools(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_tools(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.tools import run
 
     return run(words, surface, "%lab tools")
 
 
-def run_doctor(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_doctor(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     if "--course" in words:
         raise InvalidParameter(
             "%lab doctor cannot run lessons in a notebook's kernel",
@@ -348,7 +350,7 @@ def run_doctor(_notebook: Notebook, words: list[str], surface: NotebookSurface) 
     return 0
 
 
-def run_up(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_up(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "up")
     from labkit.base.paths import LabPaths
     from labkit.commands.lab.restart import stop_if_outdated
@@ -360,7 +362,7 @@ def run_up(notebook: Notebook, words: list[str], surface: NotebookSurface) -> in
     return 0
 
 
-def run_down(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_down(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "down")
     from labkit.base.paths import LabPaths
     from labkit.commands.lab.reset import stop_labs
@@ -369,7 +371,7 @@ def run_down(_notebook: Notebook, words: list[str], surface: NotebookSurface) ->
     return 0
 
 
-def run_reset(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_reset(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.base.paths import LabPaths
     from labkit.commands.lab.reset import plan_reset
 
@@ -389,13 +391,15 @@ def run_reset(_notebook: Notebook, words: list[str], surface: NotebookSurface) -
     return 0
 
 
-def run_as_in_terminal(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_as_in_terminal(
+    _notebook: NotebookKernel, words: list[str], surface: NotebookSurface
+) -> int:
     from labkit.commands.lab.daemon import main
 
     return main(words, surface)
 
 
-def run_kube(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_kube(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.kube import run
 
     lab = _lab_for(notebook, words)
@@ -430,12 +434,12 @@ def _frame(url: str) -> None:
         show(url, f"<style>{_DARKENED}</style>{frame}")
 
 
-def run_judge(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_judge(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     judge(notebook, words, surface)
     return 0
 
 
-def begin_chapter(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def begin_chapter(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.tutor.guide import track_progress
 
     code = chapter.enter(notebook, words, surface)
@@ -443,13 +447,13 @@ def begin_chapter(notebook: Notebook, words: list[str], surface: NotebookSurface
     return code
 
 
-def explain_until(notebook: Notebook, _words: list[str], surface: NotebookSurface) -> int:
+def explain_until(notebook: NotebookKernel, _words: list[str], surface: NotebookSurface) -> int:
     """Refuse an `until` without a command. `run_lab` runs a complete one, from its raw text."""
     return run_until(notebook, "", surface)
 
 
 def _run_handler(
-    handler: str, notebook: Notebook, words: list[str], surface: NotebookSurface
+    handler: str, notebook: NotebookKernel, words: list[str], surface: NotebookSurface
 ) -> int:
     run, first_args = load_handler("labkit.notebook.magics", handler)
     return run(notebook, [*first_args, *words], surface)

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
     from labkit.client import Client
 
-__all__ = ["Interrupted", "Notebook", "docker_main"]
+__all__ = ["Interrupted", "NotebookKernel", "docker_main"]
 
 _INTERRUPTED = 130
 _INTERRUPT_NOTICE_DELAY_S = 1.5
@@ -68,7 +68,7 @@ def docker_main(words: list[str] | tuple[str, ...], client: Client, surface: Sur
     return main(list(words), client=client, surface=surface, cwd=Path.cwd())
 
 
-class Notebook:
+class NotebookKernel:
     """The kernel that magics run in: its variables, its stdin, its lab."""
 
     def __init__(self, shell: InteractiveShell, session: KernelSession) -> None:

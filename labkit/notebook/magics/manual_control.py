@@ -6,7 +6,7 @@ import time
 from typing import TYPE_CHECKING
 
 from labkit.client import LabClient
-from labkit.notebook.magics.line import Notebook
+from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.surface import NotebookSurface
 from labkit.practice import manual_control
 from labkit.tutor.guide import guide_of
@@ -50,7 +50,7 @@ class Presence:
         return (guide.lesson.number, guide.state.current_part) if guide else None
 
 
-def control_by_hand(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def control_by_hand(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     """Run a command of manual control."""
     session = notebook.session
     if not {"-h", "--help"}.isdisjoint(words):

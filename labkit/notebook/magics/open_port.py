@@ -27,7 +27,7 @@ from labkit.diagnosis.diagnose import failure_at_port, failure_of
 from labkit.diagnosis.model import BROWSER
 from labkit.notebook.magics.exited import exit_error
 from labkit.notebook.magics.kube_forward import forward_port
-from labkit.notebook.magics.line import Notebook
+from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.surface import show
 from labkit.targets.selection import ClusterTarget, current_namespace, other_cluster
 from labkit.views.common.style import as_code, with_style
@@ -42,7 +42,7 @@ _ALL_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104 - compared, not bound
 _PROBE_TIMEOUT_S = 2.0
 
 
-def open_port(notebook: Notebook, words: list[str]) -> int:
+def open_port(notebook: NotebookKernel, words: list[str]) -> int:
     """Show the URL of `NAME:PORT`. The port may be omitted if the container has only one."""
     name, _, text = words[0].partition(":")
     if "/" in name.lstrip("/") and text:
@@ -113,7 +113,7 @@ def _first_tcp_port(cluster: ClusterTarget, namespace: str, name: str) -> int:
     )
 
 
-def _open_service(notebook: Notebook, service: str) -> int:
+def _open_service(notebook: NotebookKernel, service: str) -> int:
     """Show the URL of the first HTTP port of `[NAMESPACE/]NAME`. Raises CommandError."""
     from labkit.commands.lab.kube import service_urls
 
@@ -226,7 +226,7 @@ def _host_port(container: dict[str, Any], port: int, addresses: tuple[str, ...])
     return None
 
 
-def _forwarded(notebook: Notebook, client: Client, identifier: str, port: int) -> int:
+def _forwarded(notebook: NotebookKernel, client: Client, identifier: str, port: int) -> int:
     if not client.is_local_lab:
         raise CommandError(
             f"port {port} is not published, and this engine is not the lab's",

@@ -9,13 +9,13 @@ from labkit.commands.lab.machine_tools import translate
 from labkit.commands.lab.shell import run_shell
 from labkit.notebook.magics.compose import run_compose
 from labkit.notebook.magics.host import open_shell
-from labkit.notebook.magics.line import Notebook
+from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.surface import NotebookSurface
 
 __all__ = ["run_other_tool"]
 
 
-def run_other_tool(notebook: Notebook, program: str, text: str, *, keep: bool) -> Any:
+def run_other_tool(notebook: NotebookKernel, program: str, text: str, *, keep: bool) -> Any:
     """Run the lab's equivalent of one line of `program`."""
     if program == "docker-compose":
         return run_compose(notebook, text, None, keep=keep)

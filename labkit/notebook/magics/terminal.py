@@ -30,7 +30,7 @@ from labkit.notebook.magics.one_shot import without_tty
 from labkit.views.common.output import NEEDS_TERMINAL, show
 from labkit.views.common.style import with_style
 
-__all__ = ["MIME", "Server", "find_server", "open_terminal", "paste_line"]
+__all__ = ["MIME", "JupyterServer", "find_server", "open_terminal", "paste_line"]
 
 # The MIME type that labextension/modules/terminal.js renders.
 MIME = "application/vnd.labkit.terminal+json"
@@ -46,7 +46,7 @@ _POLL_S = 0.1
 
 
 @dataclass(frozen=True, slots=True)
-class Server:
+class JupyterServer:
     """The Jupyter server that started this kernel: `base` is its path, ending in a slash."""
 
     host: str
@@ -100,7 +100,7 @@ class Server:
         )
 
 
-def find_server() -> Server | None:
+def find_server() -> JupyterServer | None:
     """Return the Jupyter server that started this kernel, read from its runtime file."""
     pid = os.environ.get("JPY_PARENT_PID", "")
     if not pid.isdecimal():
@@ -110,7 +110,7 @@ def find_server() -> Server | None:
     try:
         server_info = json.loads((Path(jupyter_runtime_dir()) / f"jpserver-{pid}.json").read_text())
         host = str(server_info["hostname"])
-        return Server(
+        return JupyterServer(
             "127.0.0.1" if host in ("", "0.0.0.0", "*") else "::1" if host == "::" else host,  # noqa: S104
             int(server_info["port"]),
             str(server_info["base_url"]),
@@ -175,7 +175,7 @@ def open_terminal(
 
 
 def _wait_until_attached(
-    server: Server, session: dict[str, Any], timeout_s: float
+    server: JupyterServer, session: dict[str, Any], timeout_s: float
 ) -> dict[str, Any]:
     """Return the session once it is attached or has ended, or after `timeout_s` seconds."""
     deadline = time.monotonic() + timeout_s
@@ -194,7 +194,7 @@ def _wait_until_attached(
     return session
 
 
-def _wait_until_ended(server: Server, session: dict[str, Any]) -> dict[str, Any]:
+def _wait_until_ended(server: JupyterServer, session: dict[str, Any]) -> dict[str, Any]:
     """Return a one-shot's session once it has ended, or when it seems to wait for input."""
     deadline = time.monotonic() + _ENDED_WITHIN_S
     with contextlib.suppress(OSError):
@@ -212,7 +212,7 @@ def _text(session: dict[str, Any]) -> str:
 
 
 def _create_session(
-    server: Server, words: Sequence[str], keys: bytes, program: str
+    server: JupyterServer, words: Sequence[str], keys: bytes, program: str
 ) -> dict[str, Any]:
     """Create a terminal session on the server. Raises Unavailable with the reason."""
     body = {

@@ -12,7 +12,7 @@ from labkit.commands.lab.shell import run_shell
 from labkit.commands.surface import BufferSurface
 from labkit.notebook.magics.exited import exit_error
 from labkit.notebook.magics.grammar import substitute_text
-from labkit.notebook.magics.line import Notebook, docker_main
+from labkit.notebook.magics.line import NotebookKernel, docker_main
 from labkit.notebook.magics.surface import NotebookSurface
 
 __all__ = ["Poll", "poll_output", "run_command", "run_until"]
@@ -34,7 +34,7 @@ class Poll(NamedTuple):
     output: str
 
 
-def run_until(notebook: Notebook, text: str, surface: NotebookSurface) -> int:
+def run_until(notebook: NotebookKernel, text: str, surface: NotebookSurface) -> int:
     """Rerun COMMAND until PATTERN matches a line of its output, then show that output.
 
     `text` is the line after `until`. With `--count`, exactly N lines must match; for 0 the command
@@ -67,7 +67,11 @@ def run_until(notebook: Notebook, text: str, surface: NotebookSurface) -> int:
 
 
 def poll_output(
-    notebook: Notebook, command: str, pattern: re.Pattern[str], count: int | None, timeout_s: float
+    notebook: NotebookKernel,
+    command: str,
+    pattern: re.Pattern[str],
+    count: int | None,
+    timeout_s: float,
 ) -> Poll:
     """Rerun a shell command until a line of its output matches, or exactly `count` lines do."""
     deadline = time.monotonic() + timeout_s
@@ -87,7 +91,7 @@ def poll_output(
         time.sleep(_POLL_S)
 
 
-def run_command(notebook: Notebook, command: str) -> tuple[int, str]:
+def run_command(notebook: NotebookKernel, command: str) -> tuple[int, str]:
     """Run a shell command line, and return its exit status and its output, errors included."""
     buffer = BufferSurface()
     client = notebook.session.docker()

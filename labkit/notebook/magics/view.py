@@ -19,13 +19,13 @@ from labkit.views.examples import EXAMPLES, example_text, lacks_subject
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
-    from labkit.notebook.magics.line import Notebook
+    from labkit.notebook.magics.line import NotebookKernel
     from labkit.notebook.magics.surface import NotebookSurface
 
 __all__ = ["run_view", "view_arguments"]
 
 
-def view_arguments(notebook: Notebook, words: list[str]) -> tuple[str, LabClient, list[str]]:
+def view_arguments(notebook: NotebookKernel, words: list[str]) -> tuple[str, LabClient, list[str]]:
     """Return a view's name, data source and arguments, and show any note on that choice."""
     if not words or words[0] not in views.VIEWS:
         problem = f"'{words[0]}' is not a view" if words else "%lab view needs a name"
@@ -36,7 +36,7 @@ def view_arguments(notebook: Notebook, words: list[str]) -> tuple[str, LabClient
     return source.name, source.client, source.words
 
 
-def run_view(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_view(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     """Show a view, its help, or the list of views."""
     if not words or {"-h", "--help"} & set(words):
         surface.out(views.view_help(words, "%lab"))
@@ -78,7 +78,7 @@ def _is_exploring() -> bool:
         return False
 
 
-def _offer_example(notebook: Notebook, name: str, reason: str, *, adds_view: bool) -> None:
+def _offer_example(notebook: NotebookKernel, name: str, reason: str, *, adds_view: bool) -> None:
     """Show an example's commands and a button. Without `adds_view`, the view is shown already."""
     commands, display_id = example_text(name, "%lab"), f"labkit-example-{new_id()}"
 
@@ -120,7 +120,7 @@ def _offer_example(notebook: Notebook, name: str, reason: str, *, adds_view: boo
     display(data, raw=True)
 
 
-def _run_lines(notebook: Notebook, lines: tuple[str, ...]) -> bool:
+def _run_lines(notebook: NotebookKernel, lines: tuple[str, ...]) -> bool:
     """Run magics until one fails, and return whether none did."""
     for line in lines:
         notebook.shell.run_line_magic(*line[1:].split(" ", 1))

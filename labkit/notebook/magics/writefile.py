@@ -13,7 +13,7 @@ from labkit.notebook.magics.definitions import MAGICS
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-    from labkit.notebook.magics.line import Notebook
+    from labkit.notebook.magics.line import NotebookKernel
 
 __all__ = ["ipythons_writefile", "run_writefile"]
 
@@ -26,7 +26,7 @@ def ipythons_writefile(shell: InteractiveShell) -> Any:
     return shell.magics_manager.registry["OSMagics"].writefile
 
 
-def run_writefile(notebook: Notebook, line: str, cell: str) -> None:
+def run_writefile(notebook: NotebookKernel, line: str, cell: str) -> None:
     """Write the file, and run what follows `&&`. Raises what IPython's magic raises."""
     from IPython.core.error import UsageError
 

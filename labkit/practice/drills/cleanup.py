@@ -29,7 +29,7 @@ from labkit.client.ownership.engine_objects import (
 )
 from labkit.client.ownership.kube_objects import LAB, lab_cluster, title
 from labkit.client.ownership.lab_objects import Lab, node_engine
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 from labkit.client.trash import notice
 from labkit.client.trash.displaced import trash_files
 from labkit.client.trash.files import FileTrash
@@ -47,9 +47,9 @@ def owner_of(drill: Drill) -> str:
     return f"drill:{drill.values['app']}"
 
 
-def file_entry(owner: str, path: Path, content: bytes) -> Entry:
+def file_entry(owner: str, path: Path, content: bytes) -> OwnershipEntry:
     """Return the record of a file that a drill writes."""
-    return Entry(
+    return OwnershipEntry(
         owner,
         step="",
         kind="file",
@@ -179,7 +179,9 @@ def _is_work_on(app: str, name: str, value: Mapping[str, Any]) -> bool:
     return any(is_named_after(app, text) for text in (name, *used))
 
 
-def _docker_answers(drill: Drill, engine: Engine, node: str, *, with_work: bool) -> Iterator[Entry]:
+def _docker_answers(
+    drill: Drill, engine: Engine, node: str, *, with_work: bool
+) -> Iterator[OwnershipEntry]:
     owner, app = owner_of(drill), drill.values["app"]
     names = _reserved_names(drill) | {entry.name for entry in ownership.entries(owner)}
 
@@ -201,7 +203,7 @@ def _docker_answers(drill: Drill, engine: Engine, node: str, *, with_work: bool)
                 names |= {used["SecretName"] for used in spec.get("Secrets") or ()}
                 names |= {used["ConfigName"] for used in spec.get("Configs") or ()}
             if name == f"{app}-server" and not ownership.entries(owner):  # of an earlier release
-                yield Entry(
+                yield OwnershipEntry(
                     owner,
                     step="",
                     kind="swarm",
@@ -210,7 +212,7 @@ def _docker_answers(drill: Drill, engine: Engine, node: str, *, with_work: bool)
                     name="",
                 )
             is_unlabeled = kind == "volume" and VOLUME_LABEL not in labels_of(value)
-            yield Entry(
+            yield OwnershipEntry(
                 owner,
                 step="",
                 kind=kind,
@@ -223,12 +225,12 @@ def _docker_answers(drill: Drill, engine: Engine, node: str, *, with_work: bool)
         for tag in image.get("RepoTags") or ():
             if tag not in tags and not (with_work and is_named_after(app, tag)):
                 continue
-            yield Entry(
+            yield OwnershipEntry(
                 owner, step="", kind="tag", place=node, id=image["Id"], name=tag, detail=detail
             )
 
 
-def _kube_answers(drill: Drill) -> Iterator[Entry]:
+def _kube_answers(drill: Drill) -> Iterator[OwnershipEntry]:
     cluster, app = lab_cluster(), drill.values["app"]
     if cluster is None:
         return
@@ -241,7 +243,7 @@ def _kube_answers(drill: Drill) -> Iterator[Entry]:
         ):
             if value := cluster.read(path):
                 detail = {"path": path, "with_contents": True}
-                yield Entry(
+                yield OwnershipEntry(
                     owner_of(drill),
                     step="",
                     kind="object",

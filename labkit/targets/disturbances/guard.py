@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 
 from labkit.base.errors import LabkitError
 from labkit.client import LabClient
-from labkit.targets.disturbances.journal import Journal
+from labkit.targets.disturbances.journal import DisturbanceJournal
 from labkit.targets.disturbances.selection import open_workload
 from labkit.targets.views import load_source
 
@@ -21,7 +21,7 @@ __all__ = ["guarded"]
 
 
 @contextmanager
-def guarded(journal: Journal, *arguments: str) -> Iterator[None]:
+def guarded(journal: DisturbanceJournal, *arguments: str) -> Iterator[None]:
     """Run the guard, with the arguments of `_main`, while the block lasts."""
     process = subprocess.Popen(
         [sys.executable, "-P", "-m", __name__, *arguments],

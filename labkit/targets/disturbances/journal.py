@@ -13,10 +13,10 @@ from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 from labkit.base.types import JsonDict
 
-__all__ = ["Journal"]
+__all__ = ["DisturbanceJournal"]
 
 
-class Journal:
+class DisturbanceJournal:
     """The journal of one cluster. Entering it excludes other runs, which would spoil this one."""
 
     def __init__(self, cluster: str) -> None:

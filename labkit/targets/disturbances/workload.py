@@ -12,7 +12,7 @@ from labkit.base.polling import wait_until
 from labkit.base.types import JsonDict
 from labkit.client import Client, LabClient
 from labkit.load.record import Replica
-from labkit.targets.disturbances.journal import Journal
+from labkit.targets.disturbances.journal import DisturbanceJournal
 
 __all__ = ["BLOCKED_S", "RESTORE_S", "NotApplicable", "Plan", "Workload", "field_of", "node_engine"]
 
@@ -52,7 +52,7 @@ class Workload(ABC):
 
     def __init__(self, cluster: str, lab: LabClient | None, sender: str) -> None:
         """`lab` is None for a cluster outside the lab. The requests start on the node `sender`."""
-        self.journal = Journal(cluster)
+        self.journal = DisturbanceJournal(cluster)
         self._lab, self._sender = lab, sender
 
     def plan_crash(self, replicas: Sequence[Replica]) -> Plan:

@@ -14,7 +14,7 @@ import pytest
 import labkit
 from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.client import ownership
-from labkit.client.ownership import Entry, record
+from labkit.client.ownership import OwnershipEntry, record
 from labkit.client.ownership.guard import interrupt_deferred
 
 OWNER = "chapter:07"
@@ -37,8 +37,8 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "home"
 
 
-def container(identifier: str) -> Entry:
-    return Entry(OWNER, "a", "container", "default", identifier, "web")
+def container(identifier: str) -> OwnershipEntry:
+    return OwnershipEntry(OWNER, "a", "container", "default", identifier, "web")
 
 
 def test_two_writers_lose_no_entry() -> None:

@@ -48,18 +48,18 @@ class Work:
         if cell_id != "labkit-panel":
             self.cells[cell_id] = source
         run = {"source": source, "at": time.time(), "deleted": []}
-        record.add(record.Entry(OWNER, step, "run", "", cell_id, "", run))
+        record.add(record.OwnershipEntry(OWNER, step, "run", "", cell_id, "", run))
         if request:
             self._request(step, source, request, target)
         if "--again" in source:
             os.environ[history.RUN_VARIABLE] = f"{OWNER}/{step}"
             note_restart(RESTART)
             del os.environ[history.RUN_VARIABLE]
-        record.add(record.Entry.event(OWNER, step, "effect", {}))
+        record.add(record.OwnershipEntry.event(OWNER, step, "effect", {}))
 
     def _request(self, step, command, request, target):
         detail = {"command": command, "request": request}
-        record.add(record.Entry(OWNER, step, "request", "", "", target, detail))
+        record.add(record.OwnershipEntry(OWNER, step, "request", "", "", target, detail))
 
     def type(self, line, request, target="shop7"):
         def run():

@@ -7,7 +7,7 @@ from dataclasses import asdict
 
 import pytest
 
-from labkit.client.ownership.record import Entry
+from labkit.client.ownership.record import OwnershipEntry
 from labkit.coursefiles.notebook_file import parse_notebook
 from labkit.grading.submissions.given_cells import restore_given_cells
 from labkit.recording.incident_restarts import KIND, Restart
@@ -22,9 +22,9 @@ def ran(number, source, *commands, request="POST /networks", target="front", **e
     run = {"source": source, "at": number, "deleted": []}
     requests = [{"command": command, "request": request} for command in commands]
     return [
-        Entry("", step, "run", "", f"cell-{number}", "n.ipynb", run),
-        *(Entry("", step, "request", "", "", target, request) for request in requests),
-        Entry("", step, "effect", "", "", "", {"names": {"f00": ["front"]}, **effect}),
+        OwnershipEntry("", step, "run", "", f"cell-{number}", "n.ipynb", run),
+        *(OwnershipEntry("", step, "request", "", "", target, request) for request in requests),
+        OwnershipEntry("", step, "effect", "", "", "", {"names": {"f00": ["front"]}, **effect}),
     ]
 
 
@@ -124,7 +124,7 @@ def test_an_answer_that_became_markdown_runs_as_code_and_is_named():
 def test_cells_that_ran_since_the_notebook_was_saved_count_as_its_cells():
     def run(at, cell_id, deleted=(), name="n.ipynb"):
         detail = {"source": f"run at {at}", "at": at, "deleted": deleted}
-        return Entry("", str(at), "run", "", cell_id, name, detail)
+        return OwnershipEntry("", str(at), "run", "", cell_id, name, detail)
 
     history = [run(99, "a"), run(101, "new", deleted=["b"]), run(102, "c", name="other.ipynb")]
     saved = SavedNotebook("n.ipynb", 100, {"a": "saved", "b": "saved"})
@@ -135,8 +135,8 @@ def pause(*requests, **effect):
     """Return the entries of the time between two cells."""
     details = [{"command": "", "request": "POST /networks", **request} for request in requests]
     return [
-        *(Entry("", "", "request", "", "", "front", detail) for detail in details),
-        Entry("", "pause", "effect", "", "", "", {"names": {"f00": ["front"]}, **effect}),
+        *(OwnershipEntry("", "", "request", "", "", "front", detail) for detail in details),
+        OwnershipEntry("", "pause", "effect", "", "", "", {"names": {"f00": ["front"]}, **effect}),
     ]
 
 
@@ -198,6 +198,8 @@ def test_the_removal_of_what_a_button_has_rebuilt_counts(source):
     remove, names = "%docker network rm front", {"gone": ["front"]}
     run, effect = ran(1, source, names=names, created={"gone": "network front"})
     restart = Restart("volumes", "shop7", [], "", {}, run=run.step)
-    events = [Entry.event("", "restart", KIND, asdict(restart))] if "again" in source else []
+    events = (
+        [OwnershipEntry.event("", "restart", KIND, asdict(restart))] if "again" in source else []
+    )
     removal = ran(2, remove, remove, request="DELETE /networks/front", names=names)
     assert unsaved([*pause(names={}), run, *events, effect, *removal], "%docker ps") == [remove]

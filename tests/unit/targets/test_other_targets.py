@@ -145,7 +145,10 @@ def chapter(engine, monkeypatch):
         engine.on("GET", f"/(containers|images)/{name}(:1|:latest)?/json", details)
     kinds = ("container", "volume", "network", "image")
     record.add(
-        *(record.Entry("chapter:07", "", k, "", "ours", "", {"engine": "far"}) for k in kinds)
+        *(
+            record.OwnershipEntry("chapter:07", "", k, "", "ours", "", {"engine": "far"})
+            for k in kinds
+        )
     )
     client = Client.from_environment()
     yield client

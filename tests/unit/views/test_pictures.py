@@ -10,7 +10,7 @@ import pytest
 
 from labkit import views as widgets
 from labkit.base.errors import NotFound
-from labkit.notebook.magics.explain import Recording, timeline_state
+from labkit.notebook.magics.explain import RecordedRequests, timeline_state
 from labkit.views.common.svg import Drawing, fit, text_on
 from labkit.views.lifecycle import picture
 from labkit.views.lifecycle.picture import lifecycle_state
@@ -164,7 +164,7 @@ def test_history_says_how_long_each_state_lasted() -> None:
 def test_the_timeline_drawing_and_text_hold_every_step() -> None:
     from labkit.views.timeline import picture as timeline
 
-    recorded = Recording(timeline={"steps": timeline_steps()})
+    recorded = RecordedRequests(timeline={"steps": timeline_steps()})
     state = timeline.prepare(timeline_state("docker run x", recorded))
     drawn = text_of(timeline.draw(state))
     description = timeline.describe(state)

@@ -194,11 +194,11 @@ class ClusterDns(DnsServer):
             question, wire.NOERROR, records + answers, limit=limit, authoritative=True, extra=extra
         )
 
-    def _follow_cnames(self, name: str) -> tuple[list[wire.Record], str]:
+    def _follow_cnames(self, name: str) -> tuple[list[wire.ResourceRecord], str]:
         """Return the CNAME chain from a name and its final target; both are empty without
         an alias.
         """
-        records: list[wire.Record] = []
+        records: list[wire.ResourceRecord] = []
         target = ""
         while (alias := self._cluster.alias(target or name)) and len(records) < _ALIASES_MAX:
             records.append(wire.name_record(wire.CNAME, alias, _TTL_S, target))
@@ -209,7 +209,7 @@ class ClusterDns(DnsServer):
 
     def _records(
         self, kind: int, targets: Sequence[DnsTarget], owner: str
-    ) -> tuple[list[wire.Record], list[wire.Record]]:
+    ) -> tuple[list[wire.ResourceRecord], list[wire.ResourceRecord]]:
         """Return the answer records and the additional address records."""
         if kind == wire.SRV:
             services = list(

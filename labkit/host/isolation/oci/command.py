@@ -17,7 +17,7 @@ from typing import NoReturn
 
 from labkit.base.errors import InvalidParameter, LabkitError, Unsupported
 from labkit.host.isolation.oci.arguments import ParsedArgs, parse, usage
-from labkit.host.isolation.oci.state import Record, default_root, open_record
+from labkit.host.isolation.oci.state import ContainerRecord, default_root, open_record
 
 __all__ = ["main"]
 
@@ -65,7 +65,7 @@ def _root(args: ParsedArgs) -> str:
     return os.path.abspath(args.get("root") or default_root())
 
 
-def _record(args: ParsedArgs) -> Record:
+def _record(args: ParsedArgs) -> ContainerRecord:
     return open_record(_root(args), args.arguments[0])
 
 
@@ -86,7 +86,7 @@ def _reject_flags(args: ParsedArgs, **flags: str) -> None:
 # Lifecycle -------------------------------------------------------------------------------------
 
 
-def _create(session: _Session) -> tuple[Record, int]:
+def _create(session: _Session) -> tuple[ContainerRecord, int]:
     from labkit.host.isolation.oci import seccomp_cache
     from labkit.host.isolation.oci.lifecycle import CreateOptions, create
 
@@ -158,7 +158,7 @@ def _do_run(session: _Session) -> int:
     return code
 
 
-def _start_or_delete(record: Record) -> None:
+def _start_or_delete(record: ContainerRecord) -> None:
     from labkit.host.isolation.oci.lifecycle import delete, start
 
     try:

@@ -12,7 +12,7 @@ from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.syscalls import pidfd_open
 from labkit.host.isolation.cgroups import Cgroup
 from labkit.host.isolation.oci.cgroups import group_of
-from labkit.host.isolation.oci.state import STOPPED, Record
+from labkit.host.isolation.oci.state import STOPPED, ContainerRecord
 from labkit.host.isolation.oci.statistics import statistics
 
 __all__ = ["follow", "statistics"]
@@ -29,7 +29,7 @@ def _seconds(text: str) -> float:
     return total
 
 
-def follow(record: Record, *, interval: str, once: bool) -> int:
+def follow(record: ContainerRecord, *, interval: str, once: bool) -> int:
     """Print events until the container exits. Raises Conflict if it is not running."""
     import os
 
@@ -55,14 +55,14 @@ def follow(record: Record, *, interval: str, once: bool) -> int:
     return 0
 
 
-def _print_oom_events(record: Record, group: Cgroup, previous_kills: int) -> int:
+def _print_oom_events(record: ContainerRecord, group: Cgroup, previous_kills: int) -> int:
     kills = group.oom_kills()
     for _ in range(kills - previous_kills):
         _print(record, "oom", None)
     return max(kills, previous_kills)
 
 
-def _print(record: Record, kind: str, data: Any) -> None:
+def _print(record: ContainerRecord, kind: str, data: Any) -> None:
     line: dict[str, Any] = {"type": kind, "id": record.name}
     if data is not None:
         line["data"] = data

@@ -12,14 +12,14 @@ from labkit.host.isolation.oci.bundle import process_from
 from labkit.host.isolation.oci.console import Terminal, send_master
 from labkit.host.isolation.oci.exec_process import check_can_exec, launch_inside, read_process
 from labkit.host.isolation.oci.lifecycle import write_pid_file
-from labkit.host.isolation.oci.state import Record
+from labkit.host.isolation.oci.state import ContainerRecord
 
 __all__ = ["execute"]
 
 _SETS = ("bounding", "effective", "permitted", "inheritable", "ambient")
 
 
-def execute(record: Record, words: ParsedArgs, warn: Callable[[str], None]) -> int:
+def execute(record: ContainerRecord, words: ParsedArgs, warn: Callable[[str], None]) -> int:
     """Run a process in the container and return its exit code, or 0 if detached."""
     _reject_unsupported_flags(words)
     check_can_exec(record, ignore_paused=words.has("ignore-paused"))

@@ -13,13 +13,13 @@ from labkit.base.syscalls import pidfd_open, pidfd_send_signal
 from labkit.host.isolation.oci.bundle import process_from
 from labkit.host.isolation.oci.cgroups import group_of
 from labkit.host.isolation.oci.launch import Launch, Launched
-from labkit.host.isolation.oci.state import CREATED, PAUSED, STOPPED, Record
+from labkit.host.isolation.oci.state import CREATED, PAUSED, STOPPED, ContainerRecord
 from labkit.host.isolation.spec import ProcessSpec
 
 __all__ = ["check_can_exec", "launch_inside", "read_process", "run_inside", "wait_for_exit"]
 
 
-def check_can_exec(record: Record, *, ignore_paused: bool = False) -> None:
+def check_can_exec(record: ContainerRecord, *, ignore_paused: bool = False) -> None:
     """Raise Conflict, with runc's message, if the container's state does not allow exec."""
     status = record.status()
     if status == STOPPED:
@@ -29,7 +29,7 @@ def check_can_exec(record: Record, *, ignore_paused: bool = False) -> None:
 
 
 def launch_inside(
-    record: Record,
+    record: ContainerRecord,
     process: ProcessSpec,
     *,
     keep: int = 0,
@@ -50,7 +50,7 @@ def launch_inside(
     ).run()
 
 
-def _exec_directory(record: Record) -> str:
+def _exec_directory(record: ContainerRecord) -> str:
     """Create and return the directory for the step timings of an exec."""
     directory = f"{record.folder}/exec"
     os.makedirs(directory, mode=0o700, exist_ok=True)
@@ -72,7 +72,7 @@ def read_process(path: str) -> Mapping[str, Any]:
 
 
 def run_inside(
-    record: Record, config: Mapping[str, Any], hooks: Sequence[Mapping[str, Any]]
+    record: ContainerRecord, config: Mapping[str, Any], hooks: Sequence[Mapping[str, Any]]
 ) -> None:
     """Run the startContainer hooks inside the container, with only the container's privileges.
 

@@ -17,7 +17,7 @@ from labkit.host.isolation.oci.state import (
     CREATED,
     CREATING,
     STOPPED,
-    Record,
+    ContainerRecord,
     new_record,
     start_time,
 )
@@ -39,7 +39,9 @@ class CreateOptions:
     warn: Callable[[str], None] = lambda _: None
 
 
-def create(root: str, name: str, folder: str, options: CreateOptions) -> tuple[Record, int]:
+def create(
+    root: str, name: str, folder: str, options: CreateOptions
+) -> tuple[ContainerRecord, int]:
     """Create a container whose process waits for `start`.
 
     Returns its record and its terminal's master (-1 if there is none or it was sent to a console
@@ -71,7 +73,9 @@ def create(root: str, name: str, folder: str, options: CreateOptions) -> tuple[R
         raise
 
 
-def _create(record: Record, bundle: Bundle, spec: ContainerSpec, options: CreateOptions) -> int:
+def _create(
+    record: ContainerRecord, bundle: Bundle, spec: ContainerSpec, options: CreateOptions
+) -> int:
     from labkit.host.isolation.oci.cgroups import make_group
     from labkit.host.isolation.oci.idmaps import mapped_mounts
     from labkit.host.isolation.oci.launch import Launch, listen_for_start
@@ -171,7 +175,7 @@ def _has_create_hooks(config: Any) -> bool:
     return any(hooks_of(config, kind) for kind in ("prestart", "createRuntime", "createContainer"))
 
 
-def _hook_runner(record: Record, bundle: Bundle) -> Callable[[int], None]:
+def _hook_runner(record: ContainerRecord, bundle: Bundle) -> Callable[[int], None]:
     """Return the callback that runs the hooks between namespace creation and pivot_root."""
 
     def run(pid: int) -> None:
@@ -227,7 +231,7 @@ def write_pid_file(path: str, pid: int) -> None:
     os.rename(temp_path, path)
 
 
-def _roll_back_create(record: Record, config: Any) -> None:
+def _roll_back_create(record: ContainerRecord, config: Any) -> None:
     """Clean up after a failed `create`; the poststop hooks still run."""
     pid = record.pid
     if pid:
@@ -243,7 +247,7 @@ def _roll_back_create(record: Record, config: Any) -> None:
     record.remove()
 
 
-def start(record: Record) -> None:
+def start(record: ContainerRecord) -> None:
     """Let a created container's process execute its program. Raises Conflict in another state."""
     status = record.status()
     if status == STOPPED:
@@ -272,12 +276,12 @@ def start(record: Record) -> None:
             raise
 
 
-def _kill(record: Record) -> None:
+def _kill(record: ContainerRecord) -> None:
     with contextlib.suppress(LabkitError, OSError):
         signal_process(record, signal.SIGKILL)
 
 
-def signal_process(record: Record, number: int) -> None:
+def signal_process(record: ContainerRecord, number: int) -> None:
     """Send a signal to the container's first process. Raises Conflict when there is none."""
     pid = record.pid
     if not pid:
@@ -299,7 +303,7 @@ def signal_process(record: Record, number: int) -> None:
         os.close(handle)
 
 
-def delete(record: Record, *, force: bool) -> None:
+def delete(record: ContainerRecord, *, force: bool) -> None:
     """Remove a stopped container; with `force` one in any state. Raises Conflict otherwise."""
     from labkit.host.isolation.oci.cgroups import remove_groups
 
@@ -314,13 +318,13 @@ def delete(record: Record, *, force: bool) -> None:
     record.remove()
 
 
-def _wait_for_exit(record: Record) -> None:
+def _wait_for_exit(record: ContainerRecord) -> None:
     """Wait for the killed container process to exit; a zombie counts as exited."""
     if not wait_until(lambda: not record.pid, 10, every_s=0.002):
         raise SystemFailure(f"container {record.name} did not exit after it was killed")
 
 
-def _run_poststop(record: Record) -> None:
+def _run_poststop(record: ContainerRecord) -> None:
     """Run the poststop hooks. A failure only prints a warning, so that the container is still
     removed.
     """

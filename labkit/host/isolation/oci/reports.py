@@ -9,12 +9,12 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter, Unsupported
 from labkit.host.isolation.oci.cgroups import members
-from labkit.host.isolation.oci.state import STOPPED, Record, records
+from labkit.host.isolation.oci.state import STOPPED, ContainerRecord, records
 
 __all__ = ["list_text", "ps_text", "state_text"]
 
 
-def _describe(record: Record) -> dict[str, Any]:
+def _describe(record: ContainerRecord) -> dict[str, Any]:
     status = record.status()
     state = {
         "ociVersion": record.data["ociVersion"],
@@ -42,7 +42,7 @@ def _owner(uid: int) -> str:
         return str(uid)
 
 
-def state_text(record: Record) -> str:
+def state_text(record: ContainerRecord) -> str:
     """Return the state as JSON, with runc's additions to the specification's keys."""
     return json.dumps(_describe(record), indent=2)
 
@@ -79,7 +79,7 @@ def list_text(root: str, form: str, *, quiet: bool) -> str:
     return "\n".join(lines) + "\n"
 
 
-def ps_text(record: Record, form: str, options: Sequence[str]) -> str:
+def ps_text(record: ContainerRecord, form: str, options: Sequence[str]) -> str:
     """Return the container's processes: their PIDs as JSON, or their lines in the output
     of ps(1).
     """

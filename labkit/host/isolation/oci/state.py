@@ -22,7 +22,7 @@ __all__ = [
     "PAUSED",
     "RUNNING",
     "STOPPED",
-    "Record",
+    "ContainerRecord",
     "default_root",
     "open_record",
     "records",
@@ -59,7 +59,7 @@ def _check_name(name: str) -> None:
         raise InvalidParameter(f"invalid container ID format: {name}")
 
 
-class Record:
+class ContainerRecord:
     """The stored state of one container. `data` is the content of state.json."""
 
     def __init__(self, root: str, name: str, data: dict[str, Any]) -> None:
@@ -141,7 +141,7 @@ class Record:
             os.close(handle)
 
 
-def new_record(root: str, name: str, data: dict[str, Any]) -> Record:
+def new_record(root: str, name: str, data: dict[str, Any]) -> ContainerRecord:
     """Create the record of a new container. Raises Conflict if the name is in use."""
     _check_name(name)
     try:
@@ -154,7 +154,7 @@ def new_record(root: str, name: str, data: dict[str, Any]) -> Record:
             f"cannot store state in {root}: {(error.strerror or '').lower()}",
             hint="choose another directory with --root",
         ) from error
-    record = Record(root, name, data)
+    record = ContainerRecord(root, name, data)
     data["maker"] = os.getpid()
     data["created"] = _now()
     record.save()
@@ -166,13 +166,13 @@ def _now() -> str:
     return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(seconds)) + f".{nanoseconds:09d}Z"
 
 
-def open_record(root: str, name: str) -> Record:
+def open_record(root: str, name: str) -> ContainerRecord:
     """Load a container's record by name. Raises NotFound."""
     _check_name(name)
     for _ in range(50):
         try:
             with open(f"{root}/{name}/state.json", "rb") as file:
-                return Record(root, name, json.loads(file.read()))
+                return ContainerRecord(root, name, json.loads(file.read()))
         except FileNotFoundError:
             if not os.path.isdir(f"{root}/{name}"):
                 break
@@ -182,7 +182,7 @@ def open_record(root: str, name: str) -> Record:
     raise NotFound("container does not exist")
 
 
-def records(root: str) -> list[Record]:
+def records(root: str) -> list[ContainerRecord]:
     """Return the records of all containers, sorted by name."""
     loaded = []
     with contextlib.suppress(FileNotFoundError):

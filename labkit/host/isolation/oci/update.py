@@ -11,7 +11,7 @@ from labkit.base.errors import Conflict, InvalidParameter
 from labkit.host.isolation.oci.arguments import ParsedArgs
 from labkit.host.isolation.oci.cgroups import group_of
 from labkit.host.isolation.oci.limits import merge_resources
-from labkit.host.isolation.oci.state import STOPPED, Record
+from labkit.host.isolation.oci.state import STOPPED, ContainerRecord
 
 __all__ = ["update"]
 
@@ -30,7 +30,7 @@ _LISTS = {"cpuset-cpus": ("cpu", "cpus"), "cpuset-mems": ("cpu", "mems")}
 _UNITS = {"k": 1 << 10, "m": 1 << 20, "g": 1 << 30, "t": 1 << 40}
 
 
-def update(record: Record, words: ParsedArgs) -> list[str]:
+def update(record: ContainerRecord, words: ParsedArgs) -> list[str]:
     """Apply the new limits and return a warning for each that this host cannot enforce."""
     if record.status() == STOPPED:
         raise Conflict("container not running")

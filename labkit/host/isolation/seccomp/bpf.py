@@ -19,7 +19,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from labkit.base.errors import InvalidParameter
-from labkit.host.isolation.seccomp.rules import ArgumentTest, Rule, Verdict, syscall_numbers
+from labkit.host.isolation.seccomp.rules import ArgumentTest, Rule, SeccompAction, syscall_numbers
 
 __all__ = ["AUDIT_ARCH", "MAX_INSTRUCTIONS", "action_value", "build_filter"]
 
@@ -63,7 +63,7 @@ class Insn(NamedTuple):
     k: int
 
 
-ConditionalVerdicts = tuple[tuple[tuple[ArgumentTest, ...], Verdict], ...]
+ConditionalVerdicts = tuple[tuple[tuple[ArgumentTest, ...], SeccompAction], ...]
 """Verdicts in order, each with the argument tests that must all hold for it."""
 
 
@@ -71,7 +71,7 @@ class SyscallOutcome(NamedTuple):
     """The outcome of one system call: the first verdict whose tests pass, or else `otherwise`."""
 
     tested: ConditionalVerdicts
-    otherwise: Verdict
+    otherwise: SeccompAction
 
 
 class SyscallRange(NamedTuple):
@@ -82,19 +82,19 @@ class SyscallRange(NamedTuple):
     others: tuple[tuple[int, SyscallOutcome], ...]
 
 
-def action_value(verdict: Verdict) -> int:
+def action_value(verdict: SeccompAction) -> int:
     """Return the SECCOMP_RET_ value that a filter returns for a verdict."""
     return _ACTION_BASE[verdict.action] | (verdict.errno & 0xFFFF)
 
 
-def build_filter(default: Verdict, rules: Sequence[Rule], tables: Sequence[str]) -> bytes:
+def build_filter(default: SeccompAction, rules: Sequence[Rule], tables: Sequence[str]) -> bytes:
     """Build the BPF program for the system call tables `tables`.
 
     A call from any other architecture kills the process. Raises InvalidParameter if the program
     exceeds the kernel's size limit.
     """
     program = _Assembler()
-    entry = program.answer(Verdict("KILL_PROCESS"))
+    entry = program.answer(SeccompAction("KILL_PROCESS"))
     for table in reversed(tables):
         section = _emit_architecture(program, default, rules, table)
         entry = program.test(_JEQ, AUDIT_ARCH[table], section, entry)
@@ -145,7 +145,7 @@ class _Assembler:
             self._emit(_AND, mask)
         return self._emit(_LOAD, offset)
 
-    def answer(self, verdict: Verdict) -> int:
+    def answer(self, verdict: SeccompAction) -> int:
         """Emit an instruction that returns `verdict` from the filter."""
         return self.decide(SyscallOutcome((), verdict))
 
@@ -191,10 +191,10 @@ class _Assembler:
 
 
 def _emit_architecture(
-    program: _Assembler, default: Verdict, rules: Sequence[Rule], table: str
+    program: _Assembler, default: SeccompAction, rules: Sequence[Rule], table: str
 ) -> int:
     numbers = syscall_numbers(table)
-    enosys = Verdict("ERRNO", _ENOSYS)
+    enosys = SeccompAction("ERRNO", _ENOSYS)
     outcomes = [SyscallOutcome((), default)] * (max(numbers.values()) + 1)
     for name, number in numbers.items():
         outcomes[number] = _outcome_of(default, [rule for rule in rules if name in rule.names])
@@ -206,7 +206,7 @@ def _emit_architecture(
     return program.load(_NUMBER_OFFSET, label)
 
 
-def _outcome_of(default: Verdict, rules: Sequence[Rule]) -> SyscallOutcome:
+def _outcome_of(default: SeccompAction, rules: Sequence[Rule]) -> SyscallOutcome:
     """Return the outcome of one call's rules. An unconditional rule takes precedence."""
     for rule in rules:
         if not rule.tests:

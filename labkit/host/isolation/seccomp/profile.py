@@ -26,7 +26,7 @@ from labkit.host.isolation.seccomp.rules import (
     ArgumentTest,
     Condition,
     Rule,
-    Verdict,
+    SeccompAction,
     syscall_numbers,
 )
 
@@ -35,7 +35,7 @@ __all__ = [
     "ArgumentTest",
     "Profile",
     "Rule",
-    "Verdict",
+    "SeccompAction",
     "applicable_rules",
     "compile_profile",
     "load_profile",
@@ -71,7 +71,7 @@ class Profile:
     rules.
     """
 
-    default: Verdict
+    default: SeccompAction
     rules: tuple[Rule, ...]
     tables: tuple[tuple[str, tuple[str, ...]], ...] = ()
 
@@ -136,7 +136,7 @@ def _object_list(data: Mapping[str, Any], key: str) -> list[dict[str, Any]]:
     return value
 
 
-def _parse_verdict(action: object, errno: object) -> Verdict:
+def _parse_verdict(action: object, errno: object) -> SeccompAction:
     if action not in _ACTIONS:
         hint = "actions are " + ", ".join(sorted(_ACTIONS))
         if action == "SCMP_ACT_NOTIFY":
@@ -144,12 +144,12 @@ def _parse_verdict(action: object, errno: object) -> Verdict:
         raise InvalidParameter(f"invalid seccomp action: {action!r}", hint=hint)
     name = str(action).removeprefix("SCMP_ACT_")
     if name not in ("ERRNO", "TRACE"):
-        return Verdict(name)
+        return SeccompAction(name)
     if errno is None:
-        return Verdict(name, _EPERM)
+        return SeccompAction(name, _EPERM)
     if not isinstance(errno, int) or not 0 <= errno <= 0xFFFF:
         raise InvalidParameter(f"invalid seccomp errnoRet: {errno!r}")
-    return Verdict(name, errno)
+    return SeccompAction(name, errno)
 
 
 def _parse_rule(entry: Mapping[str, Any]) -> Rule:
@@ -266,7 +266,7 @@ def verdict(
     *,
     machine: str | None = None,
     kernel: tuple[int, int] | None = None,
-) -> Verdict:
+) -> SeccompAction:
     """Return the profile's verdict for one system call.
 
     A rule without argument tests takes precedence over rules with them; otherwise the first match
@@ -321,7 +321,7 @@ def _compiled(
     return program
 
 
-_SOURCES: dict[bytes, tuple[Verdict, tuple[Rule, ...], tuple[str, ...]]] = {}
+_SOURCES: dict[bytes, tuple[SeccompAction, tuple[Rule, ...], tuple[str, ...]]] = {}
 _SCMP_TABLES = {
     "i386": "SCMP_ARCH_X86",
     **{name: names[0] for name, names in ARCHITECTURES.items()},
@@ -356,7 +356,7 @@ def source_of(program: bytes) -> dict[str, Any]:
     }
 
 
-def _action_fields(key: str, verdict: Verdict) -> dict[str, Any]:
+def _action_fields(key: str, verdict: SeccompAction) -> dict[str, Any]:
     fields: dict[str, Any] = {key: f"SCMP_ACT_{verdict.action}"}
     if verdict.action in ("ERRNO", "TRACE"):
         fields["errnoRet" if key == "action" else "defaultErrnoRet"] = verdict.errno

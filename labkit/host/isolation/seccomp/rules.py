@@ -10,7 +10,7 @@ from importlib import resources
 
 from labkit.base.errors import Unsupported
 
-__all__ = ["UINT64_MAX", "ArgumentTest", "Condition", "Rule", "Verdict", "syscall_numbers"]
+__all__ = ["UINT64_MAX", "ArgumentTest", "Condition", "Rule", "SeccompAction", "syscall_numbers"]
 
 UINT64_MAX = (1 << 64) - 1
 
@@ -47,7 +47,7 @@ class ArgumentTest:
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class SeccompAction:
     """A seccomp action without its SCMP_ACT_ prefix, and the errno for ERRNO and TRACE."""
 
     action: str
@@ -77,7 +77,7 @@ class Rule:
     """
 
     names: tuple[str, ...]
-    verdict: Verdict
+    verdict: SeccompAction
     tests: tuple[ArgumentTest, ...] = ()
     includes: Condition = Condition()
     excludes: Condition = Condition()

@@ -29,7 +29,7 @@ __all__ = [
     "DnsError",
     "DnsMessage",
     "Question",
-    "Record",
+    "ResourceRecord",
     "answer",
     "decode",
     "query",
@@ -75,7 +75,7 @@ class Question:
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class ResourceRecord:
     """A resource record. `text` is its value in presentation format."""
 
     name: str
@@ -94,7 +94,7 @@ class DnsMessage:
     rcode: int
     flags: int
     questions: tuple[tuple[str, int], ...]
-    answers: tuple[Record, ...] = ()
+    answers: tuple[ResourceRecord, ...] = ()
     counts: tuple[int, int, int, int] = field(default=(0, 0, 0, 0))
 
 
@@ -167,31 +167,31 @@ def query(number: int, name: str, kind: int = A) -> bytes:
     )
 
 
-def address_record(address: Address, ttl_s: int = 600, name: str = "") -> Record:
+def address_record(address: Address, ttl_s: int = 600, name: str = "") -> ResourceRecord:
     """Return an A or AAAA record. An empty `name` means the question's name."""
     kind = A if address.version == 4 else AAAA
-    return Record(name, kind, ttl_s, address.packed, str(address))
+    return ResourceRecord(name, kind, ttl_s, address.packed, str(address))
 
 
-def name_record(kind: int, target: str, ttl_s: int = 600, name: str = "") -> Record:
+def name_record(kind: int, target: str, ttl_s: int = 600, name: str = "") -> ResourceRecord:
     """Return a PTR or CNAME record."""
-    return Record(name, kind, ttl_s, _encode_name(target), target)
+    return ResourceRecord(name, kind, ttl_s, _encode_name(target), target)
 
 
-def service_record(target: str, port: int, weight: int, ttl_s: int = 600) -> Record:
+def service_record(target: str, port: int, weight: int, ttl_s: int = 600) -> ResourceRecord:
     """Return an SRV record with priority 0 (RFC 2782)."""
     data = struct.pack("!HHH", 0, weight, port) + _encode_name(target)
-    return Record("", SRV, ttl_s, data, f"0 {weight} {port} {target}")
+    return ResourceRecord("", SRV, ttl_s, data, f"0 {weight} {port} {target}")
 
 
 def answer(
     question: Question,
     rcode: int,
-    records: Sequence[Record] = (),
+    records: Sequence[ResourceRecord] = (),
     *,
     limit: int | None = None,
     authoritative: bool = False,
-    extra: Sequence[Record] = (),
+    extra: Sequence[ResourceRecord] = (),
 ) -> bytes:
     """Encode the response to `question`, truncating it and setting TC if it exceeds `limit` bytes.
 
@@ -220,7 +220,7 @@ def answer(
     return header + bytes(body) + edns
 
 
-def _encode_record(record: Record) -> bytes:
+def _encode_record(record: ResourceRecord) -> bytes:
     # 0xC00C points to the question's name, which most records use.
     name = _encode_name(record.name) if record.name else b"\xc0\x0c"
     head = struct.pack("!HHIH", record.kind, 1, record.ttl_s, len(record.data))
@@ -257,7 +257,7 @@ def decode(data: bytes) -> DnsMessage:
         offset += 10
         if offset + size > len(data):
             raise DnsError("a record ends early")
-        answers.append(Record(name, kind, ttl, data[offset : offset + size],
+        answers.append(ResourceRecord(name, kind, ttl, data[offset : offset + size],
                               _format_rdata(data, kind, offset, size)))  # fmt: skip
         offset += size
     return DnsMessage(

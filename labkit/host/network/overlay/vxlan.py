@@ -38,8 +38,8 @@ from labkit.host.network.netlink.sockets import (
 
 __all__ = [
     "Device",
-    "Entry",
     "Tunnel",
+    "VxlanEntry",
     "device_of",
     "list_devices",
     "read_tunnel",
@@ -60,7 +60,7 @@ Tunnel = Mapping[ipaddress.IPv4Address, ipaddress.IPv4Address]
 """The host of each remote overlay address."""
 
 
-class Entry(NamedTuple):
+class VxlanEntry(NamedTuple):
     """A VXLAN device's neighbour and forwarding entry for one overlay address."""
 
     address: str
@@ -105,7 +105,7 @@ def device_of(network: str) -> str:
     return f"vx-{network[:12]}"
 
 
-def read_tunnel(name: str) -> list[Entry]:
+def read_tunnel(name: str) -> list[VxlanEntry]:
     """Return a VXLAN device's neighbour and FDB entries; empty if the device is missing."""
     index = index_of(name)
     if not index:
@@ -131,7 +131,7 @@ def read_tunnel(name: str) -> list[Entry]:
         if len(attributes.get(_NDA_LLADDR, b"")) == 6
     }
     return sorted(
-        Entry(addresses.get(mac, ""), mac.hex(":"), host)
+        VxlanEntry(addresses.get(mac, ""), mac.hex(":"), host)
         for mac in hosts.keys() | addresses.keys()
         for host in hosts.get(mac, [""])
     )

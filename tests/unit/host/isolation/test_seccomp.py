@@ -14,7 +14,7 @@ from labkit.host.isolation.capabilities import ALL_CAPABILITIES, DEFAULT_CAPABIL
 from labkit.host.isolation.seccomp import profile as seccomp
 from labkit.host.isolation.seccomp.bpf import AUDIT_ARCH, action_value
 from labkit.host.isolation.seccomp.profile import (
-    Verdict,
+    SeccompAction,
     compile_profile,
     load_profile,
     parse_profile,
@@ -22,9 +22,9 @@ from labkit.host.isolation.seccomp.profile import (
 from tests.unit.host.isolation.bpf_machine import run_filter, validate
 
 KERNEL = (6, 1)
-ALLOW = action_value(Verdict("ALLOW"))
-REFUSE = action_value(Verdict("ERRNO", errno.EPERM))
-ABSENT = action_value(Verdict("ERRNO", errno.ENOSYS))
+ALLOW = action_value(SeccompAction("ALLOW"))
+REFUSE = action_value(SeccompAction("ERRNO", errno.EPERM))
+ABSENT = action_value(SeccompAction("ERRNO", errno.ENOSYS))
 
 
 def decide(
@@ -110,7 +110,7 @@ def test_numbers_beyond_the_table_and_x32_calls_look_absent() -> None:
 def test_an_architecture_outside_the_map_is_killed() -> None:
     code = compile_profile(load_profile(None), (), "aarch64", kernel=KERNEL)
     assert code is not None
-    assert run_filter(code, 0x40000028, 0, ()) == action_value(Verdict("KILL_PROCESS"))
+    assert run_filter(code, 0x40000028, 0, ()) == action_value(SeccompAction("KILL_PROCESS"))
 
 
 @pytest.mark.parametrize("machine", ["x86_64", "aarch64"])

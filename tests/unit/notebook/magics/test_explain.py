@@ -10,7 +10,12 @@ import pytest
 from IPython.utils.capture import capture_output
 
 from labkit.base.errors import NotFound
-from labkit.notebook.magics.explain import Recording, RecordingClient, request_name, timeline_state
+from labkit.notebook.magics.explain import (
+    RecordedRequests,
+    RecordingClient,
+    request_name,
+    timeline_state,
+)
 from labkit.notebook.magics.reasons import REASONS, reason
 from labkit.notebook.magics.session import KernelSession
 from tests.unit.notebook.magics.magic_fakes import FakeClient
@@ -68,7 +73,7 @@ def test_the_kernel_steps_are_asked_for_right_after_the_start() -> None:
 def test_waiting_for_a_long_program_does_not_squeeze_its_start() -> None:
     steps = timeline_steps()
     wait = {**steps[0], "by": "client", "name": "wait for the end", "end_ns": 10**12}
-    state = timeline_state("docker run", Recording(calls=[wait], timeline={"steps": steps}))
+    state = timeline_state("docker run", RecordedRequests(calls=[wait], timeline={"steps": steps}))
     assert state["total_us"] < 5000
     assert max(step["start_us"] + step["length_us"] for step in state["steps"]) <= state["total_us"]
     wait_step = next(step for step in state["steps"] if step["name"] == "wait for the end")
@@ -77,7 +82,7 @@ def test_waiting_for_a_long_program_does_not_squeeze_its_start() -> None:
 
 def test_an_exec_is_not_described_as_creating_namespaces() -> None:
     step = {**timeline_steps()[0], "name": "create namespaces", "detail": "none of its own"}
-    state = timeline_state("docker exec", Recording(timeline={"steps": [step]}))
+    state = timeline_state("docker exec", RecordedRequests(timeline={"steps": [step]}))
     assert state["steps"][0]["name"] == "make the process"
     assert state["steps"][0]["why"] == REASONS["make the process"]
 
@@ -168,7 +173,7 @@ def test_steps_by_another_kernels_clock_fall_into_the_request_that_caused_them()
     common = {"detail": "", "error": 0}
     actual_step = {"name": "start", "call": "POST /containers/a/start", "by": "client", **common}
     result = {"name": "mount", "call": "mount()", "by": "shim", **common}
-    recording = Recording(
+    recording = RecordedRequests(
         calls=[{**actual_step, "start_ns": hour, "end_ns": hour + 50_000_000}],
         timeline={"steps": [{**result, "start_ns": 1_000_000, "end_ns": 41_000_000}]},
         behind_ns=(hour - 9_000_000, hour + 3_000_000),

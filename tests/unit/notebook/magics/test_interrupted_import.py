@@ -8,7 +8,7 @@ import time
 import pytest
 
 from labkit.commands.surface import Table
-from labkit.notebook.magics.line import Interrupted, Notebook
+from labkit.notebook.magics.line import Interrupted, NotebookKernel
 from labkit.notebook.magics.results import Rows
 from labkit.notebook.magics.session import KernelSession
 
@@ -28,7 +28,7 @@ def test_an_interrupt_acts_once_the_import_has_finished(tmp_path, monkeypatch):
     previous = signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
         with pytest.raises(Interrupted):
-            Notebook(None, KernelSession()).guard(work, keep=True)
+            NotebookKernel(None, KernelSession()).guard(work, keep=True)
     finally:
         signal.signal(signal.SIGINT, previous)
         sys.modules.pop("interrupted_module", None)

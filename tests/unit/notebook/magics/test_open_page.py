@@ -9,7 +9,7 @@ import pytest
 
 from labkit.base.errors import CommandError
 from labkit.notebook.magics import open_port, terminal
-from labkit.notebook.magics.terminal import Server
+from labkit.notebook.magics.terminal import JupyterServer
 from tests.unit.notebook.magics.magic_fakes import FakeClient
 
 
@@ -78,7 +78,7 @@ def test_a_port_on_the_loopback_of_a_remote_engine_is_refused(opened):
 
 def test_a_missing_alternative_address_is_explained(opened, monkeypatch):
     monkeypatch.setattr(open_port.importlib.util, "find_spec", lambda name: object())
-    server = Server("127.0.0.1", 8888, "/user/ann/", "t", is_public=True)
+    server = JupyterServer("127.0.0.1", 8888, "/user/ann/", "t", is_public=True)
     text, _ = opened("web", server)
     assert text.startswith("/user/ann/proxy/8080/\n")
     assert "could act with your login" in text
@@ -106,5 +106,5 @@ def test_a_service_opens_at_its_node_port_under_a_host_name_of_its_own(monkeypat
 def test_in_the_container_image_the_url_is_that_of_a_relay(opened, monkeypatch, target):
     monkeypatch.setattr(open_port, "relayed_port", {8080: 18003}.get)
     monkeypatch.setattr(open_port, "forward_port", lambda *_: 8080)
-    text, _ = opened(target, Server("127.0.0.1", 8888, "/", "t", is_public=True))
+    text, _ = opened(target, JupyterServer("127.0.0.1", 8888, "/", "t", is_public=True))
     assert text.startswith("http://localhost:18003/\n")
