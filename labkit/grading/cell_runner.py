@@ -15,7 +15,7 @@ from typing import Any, Protocol
 from labkit.grading.replay.progress import report_progress
 from labkit.sandbox.session import CellOutcome, Ending
 
-__all__ = ["CellRunner", "Journal", "session_engine"]
+__all__ = ["CellRunner", "ExecutionJournal", "session_engine"]
 
 
 class _Session(Protocol):
@@ -23,7 +23,7 @@ class _Session(Protocol):
 
 
 @dataclass
-class Journal:
+class ExecutionJournal:
     """A record of a notebook's execution, beyond the outputs stored in the notebook.
 
     `ending` is why the notebook could not continue, `ended_at` the index of that cell.
@@ -46,7 +46,7 @@ class CellRunner:
 
     manager: Any
     session: _Session
-    journal: Journal
+    journal: ExecutionJournal
     cell_s: float | None
     end: float | None
     allow_errors: bool

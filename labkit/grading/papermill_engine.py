@@ -24,13 +24,13 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import LabkitError
-from labkit.grading.cell_runner import CellRunner, Journal, session_engine
+from labkit.grading.cell_runner import CellRunner, ExecutionJournal, session_engine
 from labkit.lesson_labs.labs import SETTING
 from labkit.sandbox.launcher import Zygote
 from labkit.sandbox.session import ShellSession
 from labkit.sandbox.temporary_lab import temporary_lab
 
-__all__ = ["Journal", "LabkitEngine", "register"]
+__all__ = ["ExecutionJournal", "LabkitEngine", "register"]
 
 _DEFAULT_OUTPUT_BYTES = 4 << 20
 _zygote_lock = threading.Lock()
@@ -80,7 +80,7 @@ class LabkitEngine:
         kernel_name: str,
         *,
         session: ShellSession | None = None,
-        journal: Journal | None = None,
+        journal: ExecutionJournal | None = None,
         execution_timeout: float | None = None,
         total_timeout: float | None = None,
         allow_errors: bool = False,
@@ -116,7 +116,7 @@ class LabkitEngine:
                 stack.callback(close)
             end = None if total_timeout is None else time.monotonic() + total_timeout
             run = CellRunner(
-                nb_man, session, journal or Journal(), execution_timeout, end, allow_errors
+                nb_man, session, journal or ExecutionJournal(), execution_timeout, end, allow_errors
             )
             run.output_options = kwargs
             run.run()

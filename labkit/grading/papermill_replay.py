@@ -19,7 +19,7 @@ from papermill.exceptions import PapermillExecutionError
 
 from labkit.base.errors import InvalidParameter
 from labkit.coursefiles.notebook_file import Cell, Notebook, parse_notebook
-from labkit.grading.cell_runner import CellRunner, Journal
+from labkit.grading.cell_runner import CellRunner, ExecutionJournal
 from labkit.grading.exercise_lookup import exercise_folders, find_exercise
 from labkit.grading.replay.receipts import visible_score
 from labkit.grading.replay.session import ReplaySession
@@ -129,13 +129,15 @@ class _KernelRun:
     cell_s: float
     options: Mapping[str, Any]
 
-    def execute(self, session: ReplaySession, notebook: Notebook, seed: int) -> Journal:
+    def execute(self, session: ReplaySession, notebook: Notebook, seed: int) -> ExecutionJournal:
         session.shell.start_kernel()
         self.manager.nb.cells = self._cells(notebook, seed)
         self.manager.notebook_start()
         if self.manager.pbar is not None:
             self.manager.pbar.reset(sum(bool(cell.normal) for cell in notebook.code) + 1)
-        runner = CellRunner(self.manager, session, Journal(), self.cell_s, None, allow_errors=True)
+        runner = CellRunner(
+            self.manager, session, ExecutionJournal(), self.cell_s, None, allow_errors=True
+        )
         runner.output_options = dict(self.options)
         runner.run()
         return runner.journal

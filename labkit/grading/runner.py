@@ -21,7 +21,7 @@ from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.coursefiles.incident_question import incident_names
 from labkit.coursefiles.notebook_file import Attachment, Notebook
 from labkit.coursefiles.seed_cell import DRAWN_SEEDS
-from labkit.grading.cell_runner import Journal, session_engine
+from labkit.grading.cell_runner import ExecutionJournal, session_engine
 from labkit.grading.needs import unmet_needs
 from labkit.grading.replay.added_goals import explains_shortfall, list_added_goals
 from labkit.grading.replay.confirmations import reply_files
@@ -63,7 +63,7 @@ from labkit.grading.reports.result import (
     submission_digest,
 )
 from labkit.grading.reports.result_json import FailedCell, GradedCheck, GradedReport
-from labkit.grading.reports.status import Evidence, Suspicions, decide
+from labkit.grading.reports.status import RunEvidence, Suspicions, decide
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.discovery import Submission
 from labkit.grading.submissions.given_cells import notebook_seed
@@ -118,7 +118,7 @@ class Grader:
     executed: Path | None = None
     products: OutputFiles | None = None
     images: Mapping[str, str] = field(default_factory=dict)
-    execute: Callable[[ReplaySession, Notebook, int], Journal] | None = None
+    execute: Callable[[ReplaySession, Notebook, int], ExecutionJournal] | None = None
     """Another way to send a notebook's cells, and one that sets the seed, to the replay."""
     lock: RunLock = field(default_factory=RunLock)
     intended_failures: dict[Path, set[str]] = field(default_factory=dict)
@@ -416,11 +416,11 @@ class Grader:
         result: Result,
         files: tuple[Attachment, ...] = (),
         receipt: float | None = None,
-    ) -> Evidence:
+    ) -> RunEvidence:
         """Fill in `result` from one run, and return the facts about that run."""
         if self.cancelled():
             raise Cancelled
-        evidence, start = Evidence(), time.monotonic()
+        evidence, start = RunEvidence(), time.monotonic()
         incident_files = variant_files(self.exercise.folder, self.variants)
         files = (*map(portable_file, files), *reply_files(notebook), *incident_files)
         try:
@@ -460,7 +460,7 @@ class Grader:
         self,
         lab: BaseLab,
         notebook: Notebook,
-        evidence: Evidence,
+        evidence: RunEvidence,
         result: Result,
         receipt: float | None,
     ) -> None:
@@ -506,7 +506,12 @@ class Grader:
         result.notes += _redefinitions(notebook)
 
     def _own_failure(
-        self, lab: BaseLab, notebook: Notebook, journal: Journal, result: Result, report: Report
+        self,
+        lab: BaseLab,
+        notebook: Notebook,
+        journal: ExecutionJournal,
+        result: Result,
+        report: Report,
     ) -> str:
         """Return how the lab or the setup may have cost points, or ""."""
         outcomes = {_number(notebook, i): outcome for i, outcome in reversed(journal.outcomes)}
@@ -543,7 +548,7 @@ class Grader:
 
     def _execute(
         self, session: ReplaySession, notebook: Notebook, seed: int, result: Result
-    ) -> Journal:
+    ) -> ExecutionJournal:
         """Run the cells with papermill, in the lab's shell."""
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")
@@ -552,7 +557,7 @@ class Grader:
             from papermill.exceptions import PapermillExecutionError
         # Suppress papermill's warning about a missing parameters cell.
         logging.getLogger("papermill").setLevel(logging.ERROR)
-        journal = Journal()
+        journal = ExecutionJournal()
         target = self.executed / f"{slug(result.student)}.ipynb" if self.executed else None
         if target is not None:
             target = self.products.place(target) if self.products else target
@@ -582,7 +587,7 @@ def _status_reason(result: Result) -> ReviewReason:
     return ReviewReason(ReasonKind.NO_MARK, f"{result.status}: {result.reason}")
 
 
-def _record_cells(journal: Journal, notebook: Notebook, result: Result) -> None:
+def _record_cells(journal: ExecutionJournal, notebook: Notebook, result: Result) -> None:
     """Record the cells that failed, differed from their saved outputs, or printed too much."""
     result.troubles = _failed_cells(journal, notebook)
     # papermill's own cell has the number of the one above it, and comes second.
@@ -663,7 +668,7 @@ def _missing_images(troubles: list[FailedCell]) -> list[str]:
     ]
 
 
-def _failed_cells(journal: Journal, notebook: Notebook) -> list[FailedCell]:
+def _failed_cells(journal: ExecutionJournal, notebook: Notebook) -> list[FailedCell]:
     errors, unrun = [], unrun_sources(notebook)
     if unrun.issuperset(cell.source for cell in notebook.code):  # its outputs were cleared
         unrun = set()

@@ -13,7 +13,7 @@ from enum import StrEnum
 from itertools import pairwise
 from typing import NamedTuple
 
-from labkit.load.record import Change, Loss, Record, Replica, overlaps
+from labkit.load.record import Change, LoadRecord, Loss, Replica, overlaps
 
 __all__ = ["Cause", "Kind", "attribute"]
 
@@ -61,7 +61,9 @@ class Cause(NamedTuple):
     detail: str = ""
 
 
-def attribute(record: Record, losses: Iterable[Loss], victims: Collection[str] = ()) -> list[Cause]:
+def attribute(
+    record: LoadRecord, losses: Iterable[Loss], victims: Collection[str] = ()
+) -> list[Cause]:
     """Return the cause of each loss. `victims` are the replicas that were crashed on purpose."""
     attribution = _Attribution(record, victims)
     return [attribution.cause_of(loss) for loss in losses]
@@ -113,7 +115,7 @@ class _History:
 
 
 class _Attribution:
-    def __init__(self, record: Record, victims: Collection[str]) -> None:
+    def __init__(self, record: LoadRecord, victims: Collection[str]) -> None:
         self._record, self._victims = record, victims
         self._histories = {name: _History(changes) for name, changes in record.histories.items()}
         self._outages = self._find_outages()

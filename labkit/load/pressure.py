@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from labkit.load.record import Record, Replica
+from labkit.load.record import LoadRecord, Replica
 
 __all__ = ["Sample", "add_period", "watch_pressure"]
 
@@ -36,7 +36,7 @@ class Sample(NamedTuple):
     """By the replica's name."""
 
 
-async def watch_pressure(record: Record, throttled_periods: Callable[[Replica], int]) -> None:
+async def watch_pressure(record: LoadRecord, throttled_periods: Callable[[Replica], int]) -> None:
     """Record each second of overload and of throttling, until cancelled."""
 
     def sample() -> Sample:
@@ -52,7 +52,7 @@ async def watch_pressure(record: Record, throttled_periods: Callable[[Replica], 
         before = after
 
 
-def add_period(record: Record, before: Sample, after: Sample) -> None:
+def add_period(record: LoadRecord, before: Sample, after: Sample) -> None:
     """Record what was short between two samples."""
     period, elapsed_s = (before.at, after.at), after.at - before.at
     is_any_throttled = False

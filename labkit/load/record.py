@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
-__all__ = ["Change", "Interval", "Loss", "Record", "Replica", "Stage", "overlaps"]
+__all__ = ["Change", "Interval", "LoadRecord", "Loss", "Replica", "Stage", "overlaps"]
 
 Stage = Literal["connect", "connect-timeout", "interrupted", "timeout", "not-http", "status"]
 """How far a request came: its connection was refused, was never accepted, or broke; or the
@@ -75,7 +75,7 @@ class Change(NamedTuple):
 
 
 @dataclass
-class Record:
+class LoadRecord:
     """Everything from which causes and verdicts are derived."""
 
     is_swarm: bool = False

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from labkit.load.record import Record
+from labkit.load.record import LoadRecord
 
 __all__ = ["Untested", "why_untested"]
 
@@ -25,7 +25,7 @@ def _counted(counts: Mapping[str, int]) -> str:
     return ", ".join(f"{count} × {name}" for name, count in Counter(counts).most_common())
 
 
-def why_untested(statuses: Mapping[str, int], record: Record) -> Untested | None:
+def why_untested(statuses: Mapping[str, int], record: LoadRecord) -> Untested | None:
     """Return what is wrong if requests have ended, and none with a status below 400."""
     if any(int(status) < 400 for status in statuses) or not (statuses or record.losses):
         return None

@@ -20,12 +20,12 @@ from labkit.base.running_kernel import is_user_mode_linux
 from labkit.base.tasks import supervise
 from labkit.base.types import JsonDict
 from labkit.load.pressure import watch_pressure
-from labkit.load.record import Loss, Record, Replica
+from labkit.load.record import LoadRecord, Loss, Replica
 from labkit.load.responses import why_untested
 from labkit.load.sender import BUCKET_S, STALL_S, LateRequests, Target
 from labkit.load.settling import Unsettled, unsettled_replicas
 from labkit.load.subject import LoadSubject, Observation
-from labkit.load.verdict import Disturbance, judge, overall_verdict
+from labkit.load.verdict import LoadDisturbance, judge, overall_verdict
 from labkit.load.wording import explain_losses
 
 __all__ = ["LOADS_MAX", "LabNodes", "Load", "start_load"]
@@ -85,7 +85,7 @@ class Load:
         self._replicas: list[JsonDict] = []
         self._phases: list[JsonDict] = []
         self._problem = ""
-        self._record = Record(is_swarm=not self.name.startswith("deployment/"))
+        self._record = LoadRecord(is_swarm=not self.name.startswith("deployment/"))
         self._sample = Observation()
         self._sampled_at = 0.0
         """When the latest successful poll began."""
@@ -96,7 +96,7 @@ class Load:
         self._expired_at = 0.0
         """When the requests ended because their time was up."""
         self._planned: list[str] = []
-        self._disturbance: Disturbance | None = None
+        self._disturbance: LoadDisturbance | None = None
         self._results: list[JsonDict] = []
         self._causes: list[JsonDict] = []
         self._unsettled = ""
@@ -277,7 +277,9 @@ class Load:
                 self._acted_at = now
             case {"event": "begin", "name": str(name), "action": str(action)}:
                 victim, skipped = str(body.get("victim", "")), bool(body.get("skipped"))
-                self._disturbance = Disturbance(name, action, now, victim=victim, skipped=skipped)
+                self._disturbance = LoadDisturbance(
+                    name, action, now, victim=victim, skipped=skipped
+                )
             case {"event": "end", "problem": str(problem)} if self._disturbance:
                 ended = replace(self._disturbance, ended_at=now, problem=problem)
                 self._disturbance = None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from labkit.load.record import Record
+from labkit.load.record import LoadRecord
 
 __all__ = ["Unsettled", "unsettled_replicas"]
 
@@ -23,7 +23,7 @@ class Unsettled(NamedTuple):
     """How long it can last without any change of a replica, if that is known."""
 
 
-def unsettled_replicas(record: Record, desired: int, phase: str) -> Unsettled | None:
+def unsettled_replicas(record: LoadRecord, desired: int, phase: str) -> Unsettled | None:
     """Return what the orchestrator has yet to do, if anything.
 
     Kubernetes replaces a failed node's Pods only after five minutes. They count as settled once

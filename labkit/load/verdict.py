@@ -7,17 +7,17 @@ from dataclasses import asdict, dataclass
 
 from labkit.base.types import JsonDict
 from labkit.load.causes import Kind
-from labkit.load.record import Record, overlaps
+from labkit.load.record import LoadRecord, overlaps
 from labkit.load.wording import explain_losses
 
-__all__ = ["Disturbance", "judge", "overall_verdict"]
+__all__ = ["LoadDisturbance", "judge", "overall_verdict"]
 
 _BLIND_S = 1.0
 """A stall of this length can hide all the losses of a replica's start or stop."""
 
 
 @dataclass(slots=True)
-class Disturbance:
+class LoadDisturbance:
     """One thing that was done to the workload."""
 
     name: str
@@ -32,7 +32,7 @@ class Disturbance:
     """Why the workload has not recovered, if it has not."""
 
 
-def judge(record: Record, disturbance: Disturbance) -> JsonDict:
+def judge(record: LoadRecord, disturbance: LoadDisturbance) -> JsonDict:
     """Return a disturbance with its losses, their causes and its verdict."""
     start, end = disturbance.started_at, disturbance.ended_at
     # A request that was already in flight belongs to the disturbance that broke it.
@@ -62,7 +62,7 @@ def judge(record: Record, disturbance: Disturbance) -> JsonDict:
     }
 
 
-def _has_missed_a_change(record: Record, start: float, end: float) -> bool:
+def _has_missed_a_change(record: LoadRecord, start: float, end: float) -> bool:
     stalls = [(first, last) for first, last in record.stalls if last - first >= _BLIND_S]
     for history in record.histories.values():
         was_ready = False

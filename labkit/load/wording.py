@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from labkit.base.types import JsonDict
 from labkit.load.causes import Cause, Kind, attribute
-from labkit.load.record import Loss, Record
+from labkit.load.record import LoadRecord, Loss
 
 __all__ = ["UNAVOIDABLE", "WORDINGS", "explain_losses"]
 
@@ -132,7 +132,7 @@ WORDINGS = {
 
 
 def explain_losses(
-    record: Record, losses: Sequence[Loss], victims: Collection[str] = ()
+    record: LoadRecord, losses: Sequence[Loss], victims: Collection[str] = ()
 ) -> list[JsonDict]:
     """Return the `causes` of a result: one entry for each, with the most losses first."""
     groups: dict[Kind, list[tuple[Loss, Cause]]] = {}
@@ -142,7 +142,7 @@ def explain_losses(
     return sorted(entries, key=lambda entry: -entry["failed"])
 
 
-def _entry(record: Record, kind: Kind, group: Sequence[tuple[Loss, Cause]]) -> JsonDict:
+def _entry(record: LoadRecord, kind: Kind, group: Sequence[tuple[Loss, Cause]]) -> JsonDict:
     wording, noun = WORDINGS[kind], record.noun
     names = sorted({cause.replica for _, cause in group} - {""})
     who = f"{noun} {names[0]}" if len(names) == 1 else f"{len(names)} {noun}s"

@@ -14,7 +14,7 @@ from labkit.judging.report import Report
 from labkit.sandbox.interface import SandboxState
 from labkit.sandbox.session import Ending
 
-__all__ = ["NEVER_ZERO", "Evidence", "Status", "Suspicions", "decide"]
+__all__ = ["NEVER_ZERO", "RunEvidence", "Status", "Suspicions", "decide"]
 
 Status = Literal[
     "ok",
@@ -81,7 +81,7 @@ def _is_private_path(path: str, folders: list[str], cwd: str) -> bool:
 
 
 @dataclass
-class Evidence:
+class RunEvidence:
     """The facts about one grading run from which its status is derived."""
 
     report: Report | None = None
@@ -104,7 +104,7 @@ class Evidence:
     """True if the machine was so busy that another run may end differently."""
 
 
-def decide(evidence: Evidence, limits: Limits) -> tuple[Status, str]:
+def decide(evidence: RunEvidence, limits: Limits) -> tuple[Status, str]:
     """Return a submission's status and the reason for it."""
     report = evidence.report
     if evidence.suspicions.forbidden:
@@ -137,7 +137,7 @@ def decide(evidence: Evidence, limits: Limits) -> tuple[Status, str]:
     return "partial", "some checks do not hold"
 
 
-def _limits_struck(evidence: Evidence, limits: Limits) -> str:
+def _limits_struck(evidence: RunEvidence, limits: Limits) -> str:
     state = evidence.state
     if state.get("pids", 0):
         return f"the notebook tried to run more than {limits.pids} processes at once"

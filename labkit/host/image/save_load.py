@@ -29,7 +29,7 @@ from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.store.index import LayerBlob
 from labkit.host.image.store.ingest import ingest_file
 from labkit.host.image.tar.decompress import open_decompressed
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.reader import TarReader
 from labkit.host.image.tar.writer import TarWriter
 
@@ -67,8 +67,8 @@ def save(store: ImageStore, names: Sequence[str], write: Callable[[bytes], objec
     with ExitStack() as stack:
         stack.enter_context(store.lease(*images))
         docker, index, blobs = _plan(store, list(images.values()), pinned)
-        writer.add(Entry("blobs", "dir", 0o755))
-        writer.add(Entry("blobs/sha256", "dir", 0o755))
+        writer.add(TarEntry("blobs", "dir", 0o755))
+        writer.add(TarEntry("blobs/sha256", "dir", 0o755))
         for digest in sorted(blobs):
             _add_blob(store, writer, digest, blobs[digest])
         _add_json(writer, "index.json", index)
@@ -136,12 +136,12 @@ def _blob_name(digest: str) -> str:
 
 def _add_json(writer: TarWriter, name: str, value: Any) -> None:
     data = canonical_json(value)
-    writer.add(Entry(name, size=len(data)), [(0, data)])
+    writer.add(TarEntry(name, size=len(data)), [(0, data)])
 
 
 def _add_blob(store: ImageStore, writer: TarWriter, digest: str, data: bytes) -> None:
     if data:
-        writer.add(Entry(_blob_name(digest), size=len(data)), [(0, data)])
+        writer.add(TarEntry(_blob_name(digest), size=len(data)), [(0, data)])
         return
     with open(store.blobs.path(digest), "rb") as file:
         size = os.fstat(file.fileno()).st_size
@@ -152,7 +152,7 @@ def _add_blob(store: ImageStore, writer: TarWriter, digest: str, data: bytes) ->
                 yield position, chunk
                 position += len(chunk)
 
-        writer.add(Entry(_blob_name(digest), size=size), chunks())
+        writer.add(TarEntry(_blob_name(digest), size=size), chunks())
 
 
 # -- load ----------------------------------------------------------------------------------

@@ -11,7 +11,7 @@ import pytest
 from labkit.gradebook.pages.html_report import render
 from labkit.gradebook.tables import GRADES_COLUMNS, Gradebook
 from labkit.grading.reports.result import Result, ResultStore, slug
-from labkit.grading.reports.status import Evidence, Suspicions, decide
+from labkit.grading.reports.status import RunEvidence, Suspicions, decide
 from labkit.grading.reports.student_view import student_view
 from labkit.judging.exercise import Limits
 
@@ -146,6 +146,6 @@ def test_paths_of_other_submissions_are_judged_forbidden(
 
 
 def test_a_broken_lab_is_never_charged_to_the_student() -> None:
-    assert decide(Evidence(problem="no zygote"), Limits())[0] == "not-gradable-here"
-    assert decide(Evidence(state={"daemon": 1}), Limits())[0] == "not-gradable-here"
-    assert decide(Evidence(report=None), Limits())[0] == "not-gradable-here"
+    assert decide(RunEvidence(problem="no zygote"), Limits())[0] == "not-gradable-here"
+    assert decide(RunEvidence(state={"daemon": 1}), Limits())[0] == "not-gradable-here"
+    assert decide(RunEvidence(report=None), Limits())[0] == "not-gradable-here"

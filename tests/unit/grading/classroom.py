@@ -6,7 +6,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 from labkit.cli import main
-from labkit.grading.reports.status import Evidence, decide
+from labkit.grading.reports.status import RunEvidence, decide
 from labkit.grading.runner import Cancelled, Grader
 from labkit.judging.report import run_all
 from labkit.judging.state.world import World
@@ -24,7 +24,7 @@ class InProcessGrader(Grader):
         pass
 
     def _run(self, notebook, result, _files=(), _receipt=None):
-        answers, seed, evidence = {}, self.seed_for(notebook), Evidence()
+        answers, seed, evidence = {}, self.seed_for(notebook), RunEvidence()
         self.factory.runs.append(result.student)
         try:
             for cell in notebook.code:

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import nbformat.v4 as v4
 import pytest
 
-from labkit.grading.papermill_engine import Journal, LabkitEngine
+from labkit.grading.papermill_engine import ExecutionJournal, LabkitEngine
 from labkit.sandbox.session import CellOutcome
 
 PRINTED = [
@@ -27,7 +27,7 @@ OUTCOMES = {
 
 def execute(*sources, tags=(), **options):
     """Run cells, of which the first has `tags`. Return their papermill metadata and the journal."""
-    limits, journal = options.pop("limits", []), Journal()
+    limits, journal = options.pop("limits", []), ExecutionJournal()
 
     def run(source, limit):
         limits.append(limit)

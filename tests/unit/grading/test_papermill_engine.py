@@ -17,7 +17,7 @@ with warnings.catch_warnings():
     import papermill
     from papermill.exceptions import PapermillExecutionError
 
-from labkit.grading.papermill_engine import Journal, register
+from labkit.grading.papermill_engine import ExecutionJournal, register
 
 
 def notebook(path: Path, *sources: str, **metadata: Any) -> str:
@@ -107,7 +107,7 @@ def test_an_error_stops_the_notebook_and_is_saved(tmp_path: Path) -> None:
 
 
 def test_a_cell_that_takes_too_long_is_stopped(tmp_path: Path) -> None:
-    journal = Journal()
+    journal = ExecutionJournal()
     with pytest.raises(PapermillExecutionError, match=r"longer than 0\.5 s"):
         run(tmp_path, "while True: pass", execution_timeout=0.5, journal=journal)
     assert journal.ending == "timeout"

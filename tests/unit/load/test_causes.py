@@ -7,9 +7,9 @@ import pytest
 from labkit.diagnosis.load_results import as_shown, load_notes
 from labkit.load.causes import Kind, attribute
 from labkit.load.pressure import Sample, add_period
-from labkit.load.record import Loss, Record, Replica
+from labkit.load.record import LoadRecord, Loss, Replica
 from labkit.load.settling import unsettled_replicas
-from labkit.load.verdict import Disturbance, judge, overall_verdict
+from labkit.load.verdict import LoadDisturbance, judge, overall_verdict
 from labkit.load.wording import WORDINGS, explain_losses
 
 A = Replica("a", "node-1", "10.0.0.1", "v1", is_ready=True, grace_s=30)
@@ -28,7 +28,7 @@ def down(replica, **fields):
 
 
 def record_of(samples, answers=None):
-    record = Record(answers={A.address: [1], B.address: [1], **(answers or {})})
+    record = LoadRecord(answers={A.address: [1], B.address: [1], **(answers or {})})
     for at, replicas in samples.items():
         record.add_sample(at, replicas)
     return record
@@ -155,7 +155,7 @@ def test_a_replica_at_its_cpu_limit_is_the_cause_on_any_machine(overloads):
     [(10, 150, True, False), (10, 0, True, True), (1, 150, False, True)],
 )
 def test_a_replicas_own_throttling_is_no_overload(periods, idle_ticks, is_throttled, is_overloaded):
-    record, calm = Record(), {"cpu": 0, "memory": 0, "io": 0}
+    record, calm = LoadRecord(), {"cpu": 0, "memory": 0, "io": 0}
     after = Sample(1, calm | {"cpu": 0.9}, idle_ticks, 200, {"a": periods})
     add_period(record, Sample(0, calm, 0, 0, {"a": 0}), after)
     assert (bool(record.throttled), bool(record.overloads)) == (is_throttled, is_overloaded)
@@ -208,7 +208,7 @@ def test_each_orchestrator_gets_its_own_words():
 def test_the_verdict_on_a_crash(losses, stalls, problem, verdict):
     record = record_of({1: [A, B], 10: [CRASHED, B]})
     record.losses, record.stalls = losses, stalls
-    disturbance = Disturbance("crash", "", 9, 20, "a", problem=problem)
+    disturbance = LoadDisturbance("crash", "", 9, 20, "a", problem=problem)
     assert judge(record, disturbance)["verdict"] == verdict
 
 

@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from labkit.load.record import Record
+from labkit.load.record import LoadRecord
 from labkit.load.responses import why_untested
 from labkit.load.run import Load
 from labkit.load.sender import Bucket, Target, count
@@ -80,7 +80,7 @@ def test_a_complete_response_is_an_answer_in_any_framing(answer):
 )
 def test_a_run_without_any_success_has_tested_nothing(answers, reason, may_be_starting):
     buckets = [served(answer) for answer in answers]
-    record = Record(losses=[loss for bucket in buckets for loss in bucket.losses])
+    record = LoadRecord(losses=[loss for bucket in buckets for loss in bucket.losses])
     untested = why_untested(sum((bucket.statuses for bucket in buckets), Counter()), record)
     assert (untested and untested.may_be_starting) == may_be_starting
     assert reason is None or reason in untested.reason

@@ -30,7 +30,7 @@ from labkit.host.image.confined_fs import open_directory, open_in_root, resolve_
 from labkit.host.image.layers.diff import TreeArchiver
 from labkit.host.image.layers.walk import walk
 from labkit.host.image.tar.decompress import decompressor
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.reader import ByteSource
 from labkit.host.image.tar.writer import TarWriter
 
@@ -268,7 +268,7 @@ class _IdMappingWriter(TarWriter):
         super().__init__(write)
         self._ids = ids
 
-    def add(self, entry: Entry, content: Iterable[tuple[int, bytes]] = ()) -> None:
+    def add(self, entry: TarEntry, content: Iterable[tuple[int, bytes]] = ()) -> None:
         uid, gid = self._ids.inside(entry.uid, entry.gid)
         super().add(replace(entry, uid=uid, gid=gid), content)
 

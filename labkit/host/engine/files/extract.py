@@ -17,7 +17,7 @@ from functools import partial
 
 from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.host.image.confined_fs import open_directory, open_in_root, proc_path, remove_tree
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.reader import ByteSource, TarReader
 
 __all__ = ["ExtractOptions", "unpack"]
@@ -42,7 +42,7 @@ class ExtractOptions:
     outside: Callable[[int, int], tuple[int, int]] | None = None
     """The mapping from IDs in the container's user namespace to host IDs, if there is one."""
 
-    def owner_of(self, entry: Entry) -> tuple[int, int]:
+    def owner_of(self, entry: TarEntry) -> tuple[int, int]:
         """Return the host UID and GID that should own a member."""
         ids = self.owner or (entry.uid, entry.gid)
         return ids if self.outside is None else self.outside(*ids)
@@ -77,7 +77,7 @@ def unpack(where: ExtractOptions, source: ByteSource) -> None:
                 os.close(directory_fd)
 
 
-def _write_error(entry: Entry, error: OSError) -> SystemFailure | InvalidParameter:
+def _write_error(entry: TarEntry, error: OSError) -> SystemFailure | InvalidParameter:
     reason = f"cannot write {entry.name}: {error.strerror}"
     if error.errno in (errno.ENOSPC, errno.EDQUOT):
         return SystemFailure(reason, hint="free some space, for example with docker system prune")
@@ -133,7 +133,7 @@ def _make_directories(options: ExtractOptions, components: list[str]) -> None:
 
 
 def _extract_member(
-    options: ExtractOptions, path: str, entry: Entry, content: Iterable[tuple[int, bytes]]
+    options: ExtractOptions, path: str, entry: TarEntry, content: Iterable[tuple[int, bytes]]
 ) -> None:
     if not path:
         if entry.kind == "dir":
@@ -166,7 +166,7 @@ def _extract_member(
 
 
 def _remove_existing(
-    options: ExtractOptions, path: str, parent: int, name: str, entry: Entry
+    options: ExtractOptions, path: str, parent: int, name: str, entry: TarEntry
 ) -> bool:
     """Remove the file that a member replaces. Return True if an existing directory is kept."""
     try:
@@ -192,7 +192,7 @@ def _remove_existing(
     return False
 
 
-def _is_same_file(options: ExtractOptions, existing: os.stat_result, entry: Entry) -> bool:
+def _is_same_file(options: ExtractOptions, existing: os.stat_result, entry: TarEntry) -> bool:
     target = _member_path(options, entry.link)
     with contextlib.suppress(OSError), _open_parent(options, target) as directory_fd:
         other = os.stat(target.rpartition("/")[2], dir_fd=directory_fd, follow_symlinks=False)
@@ -203,7 +203,7 @@ def _is_same_file(options: ExtractOptions, existing: os.stat_result, entry: Entr
 def _extract_file(
     parent: int,
     name: str,
-    entry: Entry,
+    entry: TarEntry,
     content: Iterable[tuple[int, bytes]],
     options: ExtractOptions,
 ) -> None:
@@ -229,7 +229,7 @@ def _extract_file(
         os.close(descriptor)
 
 
-def _extract_hard_link(options: ExtractOptions, parent: int, name: str, entry: Entry) -> None:
+def _extract_hard_link(options: ExtractOptions, parent: int, name: str, entry: TarEntry) -> None:
     target = _member_path(options, entry.link)
     # If the name exists, it is already a link to the same file.
     with _open_parent(options, target) as directory_fd, contextlib.suppress(FileExistsError):
@@ -242,7 +242,7 @@ def _extract_hard_link(options: ExtractOptions, parent: int, name: str, entry: E
         )
 
 
-def _extract_node(parent: int, name: str, entry: Entry, options: ExtractOptions) -> None:
+def _extract_node(parent: int, name: str, entry: TarEntry, options: ExtractOptions) -> None:
     device = os.makedev(entry.major, entry.minor)
     try:
         os.mknod(name, _NODES[entry.kind] | 0o600, device, dir_fd=parent)
@@ -253,7 +253,7 @@ def _extract_node(parent: int, name: str, entry: Entry, options: ExtractOptions)
     _set_name_metadata(parent, name, entry, options)
 
 
-def _set_metadata(descriptor: int, entry: Entry, options: ExtractOptions) -> None:
+def _set_metadata(descriptor: int, entry: TarEntry, options: ExtractOptions) -> None:
     _ignore_unsupported(lambda: os.fchown(descriptor, *options.owner_of(entry)))
     # Set the mode after the owner, because chown clears the setuid bits.
     os.fchmod(descriptor, entry.mode & 0o7777)
@@ -262,7 +262,7 @@ def _set_metadata(descriptor: int, entry: Entry, options: ExtractOptions) -> Non
             _ignore_unsupported(partial(os.setxattr, descriptor, key, value))
 
 
-def _set_name_metadata(parent: int, name: str, entry: Entry, options: ExtractOptions) -> None:
+def _set_name_metadata(parent: int, name: str, entry: TarEntry, options: ExtractOptions) -> None:
     ids = options.owner_of(entry)
     _ignore_unsupported(lambda: os.chown(name, *ids, dir_fd=parent, follow_symlinks=False))
     if entry.kind != "symlink":

@@ -26,7 +26,7 @@ from labkit.host.image.builder.source_trees import (
     open_archive_tree,
     resolve,
 )
-from labkit.host.image.tar.entry import WHITEOUT_PREFIX, Entry
+from labkit.host.image.tar.entry import WHITEOUT_PREFIX, TarEntry
 from labkit.host.image.tar.writer import TarWriter
 
 __all__ = ["CopyOptions", "LayerPlan", "fingerprint"]
@@ -105,7 +105,7 @@ def _fingerprint(
 
 @dataclass(slots=True)
 class _Member:
-    entry: Entry
+    entry: TarEntry
     tree: SourceTree | None = None
     node: TreeNode | None = None
     file: object = None
@@ -145,7 +145,7 @@ class LayerPlan:
             return member.entry.link if member.entry.kind == "symlink" else None
         return self.base.link_text(path)
 
-    def _existing(self, path: str) -> Entry | None:
+    def _existing(self, path: str) -> TarEntry | None:
         member = self._members.get(path)
         if member is not None:
             return member.entry
@@ -176,13 +176,13 @@ class LayerPlan:
             entry = (
                 node.entry
                 if node is not None
-                else Entry(ancestor, "dir", mode, uid, gid, mtime_ns=self.now_ns)
+                else TarEntry(ancestor, "dir", mode, uid, gid, mtime_ns=self.now_ns)
             )
             self._members[ancestor] = _Member(replace(entry, name=ancestor))
         return real
 
     def _put(
-        self, path: str, entry: Entry, tree: SourceTree, node: TreeNode, file: object = None
+        self, path: str, entry: TarEntry, tree: SourceTree, node: TreeNode, file: object = None
     ) -> None:
         parent, _, name = path.rpartition("/")
         if name.startswith(WHITEOUT_PREFIX):
@@ -261,7 +261,7 @@ class LayerPlan:
             self._members[real] = _Member(replace(self._apply_options(child, options), name=real))
             self._copy_below(tree, child, real, options, root)
 
-    def _apply_options(self, node: TreeNode, options: CopyOptions) -> Entry:
+    def _apply_options(self, node: TreeNode, options: CopyOptions) -> TarEntry:
         entry = node.entry
         if entry.kind == "link":  # copying one hard link yields a regular file
             entry = replace(entry, kind="file", link="")

@@ -39,7 +39,7 @@ from labkit.host.image.builder.source_trees import (
 from labkit.host.image.confined_fs import discard_tree
 from labkit.host.image.store.index import LayerBlob
 from labkit.host.image.store.ingest import ingest_tar
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 
 if TYPE_CHECKING:
     from labkit.host.image.builder.stage_state import StageState
@@ -252,7 +252,7 @@ def _heredoc_source(
     tree = SpooledTree(build.work.scratch)
     opened.append(tree)
     data = text.encode()
-    entry = Entry(heredoc.name, mode=0o644, size=len(data), mtime_ns=build.work.time_ns())
+    entry = TarEntry(heredoc.name, mode=0o644, size=len(data), mtime_ns=build.work.time_ns())
     return CopySource(
         tree, tree.add(heredoc.name, entry, [(0, data)]), heredoc.name, is_local=False
     )
@@ -283,7 +283,7 @@ def _download(
     tree = SpooledTree(Path(temp_dir))
     opened.append(tree)
     size = fetched.path.stat().st_size
-    entry = Entry(name, mode=0o600, size=size, mtime_ns=fetched.modified_ns)
+    entry = TarEntry(name, mode=0o600, size=size, mtime_ns=fetched.modified_ns)
     with open(fetched.path, "rb") as file:
         node = tree.add(name, entry, _read_chunks(file))
     fetched.path.unlink()

@@ -14,7 +14,7 @@ from labkit.host.image.builder.ports import BuildMount
 from labkit.host.image.builder.source_trees import SourceTree, TreeNode, UnionTree, resolve
 from labkit.host.image.confined_fs import discard_tree, open_directory, open_in_root
 from labkit.host.image.layers.apply import LayerApplier
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.isolation.spec import RootSpec
 
 __all__ = ["copy_bind_source", "discard", "mount_points_removed", "secret_file"]
@@ -41,7 +41,7 @@ def copy_bind_source(tree: SourceTree, mount: RunMount, folder: Path, *, where: 
     return target
 
 
-def _named(entry: Entry, name: str) -> Entry:
+def _named(entry: TarEntry, name: str) -> TarEntry:
     from dataclasses import replace
 
     return replace(entry, name=name, kind="file" if entry.kind == "link" else entry.kind)

@@ -13,7 +13,7 @@ from labkit.dockerapi.git_context import checkout, is_git_url
 from labkit.host.image.builder.ports import Fetcher
 from labkit.host.image.builder.source_trees import SpooledTree, tree_from_directory
 from labkit.host.image.confined_fs import discard_tree
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 
 __all__ = ["remote_tree"]
 
@@ -43,7 +43,7 @@ def remote_tree(remote: str, fetch: Fetcher, scratch: Path) -> SpooledTree:
         if len(text) > _MAX_DOCKERFILE:
             raise InvalidParameter(f"{remote} is neither an archive nor a Dockerfile")
         tree = SpooledTree(scratch)
-        tree.add("Dockerfile", Entry("Dockerfile", size=len(text)), [(0, text)])
+        tree.add("Dockerfile", TarEntry("Dockerfile", size=len(text)), [(0, text)])
         return tree
     finally:
         discard_tree(download_dir)

@@ -34,7 +34,7 @@ from labkit.host.image.layers.diff import diff_trees, write_upper
 from labkit.host.image.model import Image
 from labkit.host.image.store.index import LayerBlob
 from labkit.host.image.store.ingest import ingest_tar
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.writer import TarWriter
 
 if TYPE_CHECKING:
@@ -52,7 +52,7 @@ class _ClampedWriter(TarWriter):
         super().__init__(write)
         self._clamp_ns = clamp_ns
 
-    def add(self, entry: Entry, content: Iterable[tuple[int, bytes]] = ()) -> None:
+    def add(self, entry: TarEntry, content: Iterable[tuple[int, bytes]] = ()) -> None:
         if self._clamp_ns is not None and entry.mtime_ns > self._clamp_ns:
             entry = replace(entry, mtime_ns=self._clamp_ns)
         super().add(entry, content)

@@ -21,7 +21,7 @@ from labkit.host.image.confined_fs import open_directory
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.image.layers.walk import entry_of, read_file, walk
 from labkit.host.image.tar.decompress import open_decompressed
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.reader import ByteSource, TarReader
 
 __all__ = [
@@ -46,7 +46,7 @@ class TreeNode:
     """One entry of a tree. `entry.name` is its path from the root, without outer slashes."""
 
     path: str
-    entry: Entry
+    entry: TarEntry
     offset: int = 0
     digest: str = ""
     found: UnionEntry | None = None
@@ -113,7 +113,7 @@ class SpooledTree:
     def __init__(self, folder: Path) -> None:
         self._spool_file = tempfile.TemporaryFile(dir=folder, buffering=0)  # noqa: SIM115 - closed by close
         self._end = 0
-        self._nodes: dict[str, TreeNode] = {"": TreeNode("", Entry("", "dir", 0o755))}
+        self._nodes: dict[str, TreeNode] = {"": TreeNode("", TarEntry("", "dir", 0o755))}
         self._children: dict[str, set[str]] = {}
         self.ignore_rules = IgnoreRules("")
 
@@ -133,7 +133,7 @@ class SpooledTree:
             raise
         return tree
 
-    def _add_tar_entry(self, entry: Entry, content: Iterable[tuple[int, bytes]]) -> None:
+    def _add_tar_entry(self, entry: TarEntry, content: Iterable[tuple[int, bytes]]) -> None:
         parts = [part for part in entry.name.split("/") if part not in ("", ".")]
         if ".." in parts:
             raise InvalidParameter(f"cannot read the archive: {entry.name!r} leads out of it")
@@ -142,7 +142,9 @@ class SpooledTree:
         elif entry.kind == "dir":
             self._nodes[""].entry = replace(entry, name="")
 
-    def add(self, path: str, entry: Entry, content: Iterable[tuple[int, bytes]] = ()) -> TreeNode:
+    def add(
+        self, path: str, entry: TarEntry, content: Iterable[tuple[int, bytes]] = ()
+    ) -> TreeNode:
         """Add an entry, creating its parents and replacing any entry at that path."""
         node = TreeNode(path, replace(entry, name=path), self._end)
         if entry.kind == "file":
@@ -153,7 +155,7 @@ class SpooledTree:
         parent, _, name = path.rpartition("/")
         parent_node = self._nodes.get(parent)
         if parent_node is None or not parent_node.is_dir:
-            self.add(parent, Entry(parent, "dir", 0o755))
+            self.add(parent, TarEntry(parent, "dir", 0o755))
         self._children.setdefault(parent, set()).add(name)
         self._nodes[path] = node
         return node
@@ -275,7 +277,7 @@ class UnionTree:
     def _node(self, path: str, union_entry: UnionEntry) -> TreeNode | None:
         if not union_entry.name:
             status = union_entry.stat
-            entry: Entry | None = Entry(
+            entry: TarEntry | None = TarEntry(
                 "", "dir", status.st_mode & 0o7777, status.st_uid, status.st_gid
             )
         else:

@@ -23,7 +23,7 @@ from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.host.image.confined_fs import open_directory, open_in_root, remove_tree
 from labkit.host.image.layers.metadata import ApplyResult, MetadataWriter, clear_xattrs
 from labkit.host.image.layers.whiteouts import is_whiteout, make_whiteout, set_opaque
-from labkit.host.image.tar.entry import OPAQUE_MARK, WHITEOUT_PREFIX, Entry, clean_name
+from labkit.host.image.tar.entry import OPAQUE_MARK, WHITEOUT_PREFIX, TarEntry, clean_name
 from labkit.host.image.tar.reader import TarReader
 
 __all__ = ["ApplyResult", "LayerApplier"]
@@ -63,7 +63,7 @@ class LayerApplier:
             self.add(entry, reader.content())
         return self.finish()
 
-    def add(self, entry: Entry, content: Iterable[tuple[int, bytes]] = ()) -> None:
+    def add(self, entry: TarEntry, content: Iterable[tuple[int, bytes]] = ()) -> None:
         """Apply one entry."""
         parts = clean_name(entry.name)
         self.result.entries += 1
@@ -187,14 +187,14 @@ class LayerApplier:
 
     # -- members ---------------------------------------------------------------------------
 
-    def _apply_root(self, entry: Entry) -> None:
+    def _apply_root(self, entry: TarEntry) -> None:
         if entry.kind != "dir":
             raise InvalidParameter(f"cannot apply the layer: its root is a {entry.kind}")
         self._metadata.apply_to_fd(self._root, entry, "")
         self._dir_mtimes.append(([], entry.mtime_ns))
 
     def _apply_entry(
-        self, parts: list[str], entry: Entry, content: Iterable[tuple[int, bytes]]
+        self, parts: list[str], entry: TarEntry, content: Iterable[tuple[int, bytes]]
     ) -> None:
         parent = self._parent_fd(parts[:-1])
         name = parts[-1]
@@ -247,7 +247,14 @@ class LayerApplier:
             path = path.rpartition("/")[0]
 
     def _apply_directory(
-        self, parent: int, name: str, parts: list[str], entry: Entry, *, exists: bool, opaque: bool
+        self,
+        parent: int,
+        name: str,
+        parts: list[str],
+        entry: TarEntry,
+        *,
+        exists: bool,
+        opaque: bool,
     ) -> None:
         if not exists:
             os.mkdir(name, 0o700, dir_fd=parent)
@@ -268,7 +275,7 @@ class LayerApplier:
             return -1
 
     def _write_file(
-        self, fd: int, path: str, entry: Entry, content: Iterable[tuple[int, bytes]]
+        self, fd: int, path: str, entry: TarEntry, content: Iterable[tuple[int, bytes]]
     ) -> None:
         """Write a new file's content and metadata, and close it."""
         try:
@@ -289,13 +296,13 @@ class LayerApplier:
         finally:
             os.close(fd)
 
-    def _link_source(self, entry: Entry) -> tuple[int, str, str]:
+    def _link_source(self, entry: TarEntry) -> tuple[int, str, str]:
         target = clean_name(entry.link)
         if not target:
             raise InvalidParameter(f"cannot apply the layer: {entry.name!r} links to the root")
         return self._parent_fd(target[:-1], create=False), target[-1], "/".join(target)
 
-    def _same_file(self, parent: int, name: str, entry: Entry) -> bool:
+    def _same_file(self, parent: int, name: str, entry: TarEntry) -> bool:
         """Return whether a hard link already exists; an archive may list the same link twice."""
         try:
             source, source_name, _ = self._link_source(entry)
@@ -305,7 +312,7 @@ class LayerApplier:
             return False
         return (source_stat.st_dev, source_stat.st_ino) == (link_stat.st_dev, link_stat.st_ino)
 
-    def _hard_link(self, parent: int, name: str, entry: Entry) -> None:
+    def _hard_link(self, parent: int, name: str, entry: TarEntry) -> None:
         try:
             source, source_name, path = self._link_source(entry)
             os.link(source_name, name, src_dir_fd=source, dst_dir_fd=parent, follow_symlinks=False)
@@ -317,7 +324,7 @@ class LayerApplier:
         if path in self.result.refused:
             self.result.refused["/".join(clean_name(entry.name))] = self.result.refused[path]
 
-    def _make_node(self, parent: int, name: str, path: str, entry: Entry) -> None:
+    def _make_node(self, parent: int, name: str, path: str, entry: TarEntry) -> None:
         kinds = {"fifo": stat.S_IFIFO, "char": stat.S_IFCHR, "block": stat.S_IFBLK}
         device = os.makedev(entry.major, entry.minor)
         if entry.kind == "char" and device == 0:

@@ -14,7 +14,7 @@ from itertools import zip_longest
 from labkit.host.image.confined_fs import open_in_root
 from labkit.host.image.layers.walk import entry_of, read_file, read_layer_xattrs, walk
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout
-from labkit.host.image.tar.entry import OPAQUE_MARK, WHITEOUT_PREFIX, Entry
+from labkit.host.image.tar.entry import OPAQUE_MARK, WHITEOUT_PREFIX, TarEntry
 from labkit.host.image.tar.writer import TarWriter
 
 __all__ = ["TreeArchiver", "diff_trees", "write_tree", "write_upper"]
@@ -48,11 +48,11 @@ class TreeArchiver:
         parent, _, name = path.rpartition("/")
         whiteout = WHITEOUT_PREFIX + name
         self._writer.add(
-            Entry(f"{parent}/{whiteout}" if parent else whiteout, mode=0, mtime_ns=mtime_ns)
+            TarEntry(f"{parent}/{whiteout}" if parent else whiteout, mode=0, mtime_ns=mtime_ns)
         )
 
     def opaque(self, path: str) -> None:
-        self._writer.add(Entry(f"{path}/{OPAQUE_MARK}" if path else OPAQUE_MARK, mode=0))
+        self._writer.add(TarEntry(f"{path}/{OPAQUE_MARK}" if path else OPAQUE_MARK, mode=0))
 
 
 def write_tree(root_fd: int, writer: TarWriter) -> None:

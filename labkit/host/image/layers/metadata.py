@@ -10,7 +10,7 @@ from typing import Any
 
 from labkit.host.image.confined_fs import proc_path
 from labkit.host.image.layers.walk import is_layer_xattr
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 
 __all__ = ["ApplyResult", "MetadataWriter", "clear_xattrs"]
 
@@ -43,7 +43,7 @@ class MetadataWriter:
     def record_refused(self, path: str, **what: Any) -> None:
         self._result.refused.setdefault(path, {}).update(what)
 
-    def apply_to_fd(self, fd: int, entry: Entry, path: str) -> None:
+    def apply_to_fd(self, fd: int, entry: TarEntry, path: str) -> None:
         # chown first: it drops the set-user-id bits and file capabilities.
         try:
             os.chown(fd, entry.uid, entry.gid)
@@ -53,7 +53,7 @@ class MetadataWriter:
         for key, value in entry.xattrs.items():
             self._set_xattr(fd, key, value, path)
 
-    def apply_to_name(self, parent: int, name: str, path: str, entry: Entry) -> None:
+    def apply_to_name(self, parent: int, name: str, path: str, entry: TarEntry) -> None:
         try:
             os.chown(name, entry.uid, entry.gid, dir_fd=parent, follow_symlinks=False)
         except OSError as error:
@@ -66,7 +66,7 @@ class MetadataWriter:
         times = (entry.mtime_ns, entry.mtime_ns)
         os.utime(name, ns=times, dir_fd=parent, follow_symlinks=False)
 
-    def _handle_chown_error(self, error: OSError, path: str, entry: Entry) -> None:
+    def _handle_chown_error(self, error: OSError, path: str, entry: TarEntry) -> None:
         # EINVAL: the ID is not mapped in this user namespace (chown(2)).
         if self.require_ids or error.errno not in (errno.EPERM, errno.EINVAL):
             raise error

@@ -23,7 +23,7 @@ from labkit.host.image.confined_fs import open_in_root, proc_path
 from labkit.host.image.layers.apply import LayerApplier
 from labkit.host.image.layers.walk import TreeEntry, entry_of, read_file
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout, make_whiteout, set_opaque
-from labkit.host.image.tar.entry import Entry, clean_name
+from labkit.host.image.tar.entry import TarEntry, clean_name
 
 __all__ = ["Owners", "receive_tree", "send_tree"]
 
@@ -122,7 +122,7 @@ def receive_tree(source: IO[bytes], root_fd: int) -> None:
             os.setxattr(fd, _DEFAULT_ACL, default_acl)
 
 
-def _add(applier: LayerApplier, entry: Entry, source: IO[bytes]) -> None:
+def _add(applier: LayerApplier, entry: TarEntry, source: IO[bytes]) -> None:
     try:
         applier.add(entry, _read_chunks(source) if entry.kind == "file" else ())
     except LabkitError as error:
@@ -137,7 +137,7 @@ def _add(applier: LayerApplier, entry: Entry, source: IO[bytes]) -> None:
         ) from error
 
 
-def _read_entries(source: IO[bytes]) -> Iterator[tuple[str, Entry, bytes]]:
+def _read_entries(source: IO[bytes]) -> Iterator[tuple[str, TarEntry, bytes]]:
     """Yield each entry's overlay marker, its metadata and its default ACL."""
     while (line := source.readline(_BYTES_MAX)) != _END:
         if not line.endswith(b"\n") and len(line) < _BYTES_MAX:
@@ -146,7 +146,7 @@ def _read_entries(source: IO[bytes]) -> Iterator[tuple[str, Entry, bytes]]:
             marker, fields = json.loads(line)
             xattrs = {key: bytes.fromhex(value) for key, value in fields["xattrs"].items()}
             default_acl = xattrs.pop(_DEFAULT_ACL, b"")
-            entry = Entry(**{**fields, "xattrs": xattrs})
+            entry = TarEntry(**{**fields, "xattrs": xattrs})
         except (ValueError, TypeError, KeyError, AttributeError):
             raise InvalidParameter(
                 f"invalid file description in the stream: {line[:80]!r}"

@@ -11,7 +11,7 @@ from labkit.base.file_owners import can_set_owners
 from labkit.host.image.confined_fs import open_directory, open_in_root
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout
 from labkit.host.image.tar.decompress import decompressor
-from labkit.host.image.tar.entry import OPAQUE_MARK, WHITEOUT_PREFIX, Entry, clean_name
+from labkit.host.image.tar.entry import OPAQUE_MARK, WHITEOUT_PREFIX, TarEntry, clean_name
 from labkit.host.image.tar.reader import TarReader
 
 __all__ = ["damaged_files"]
@@ -78,7 +78,7 @@ def _is_deleted(root: int, directory: str, marker: str) -> bool:
 
 
 def _is_intact(
-    root: int, path: str, entry: Entry, content: Iterable[tuple[int, bytes]], *, has_owners: bool
+    root: int, path: str, entry: TarEntry, content: Iterable[tuple[int, bytes]], *, has_owners: bool
 ) -> bool:
     if entry.kind in ("char", "block", "fifo"):
         return True

@@ -9,7 +9,7 @@ import stat
 from collections.abc import Callable, Collection, Iterator
 
 from labkit.host.image.confined_fs import open_directory, proc_path
-from labkit.host.image.tar.entry import Entry, Kind
+from labkit.host.image.tar.entry import Kind, TarEntry
 
 __all__ = ["TreeEntry", "entry_of", "is_layer_xattr", "read_file", "read_layer_xattrs", "walk"]
 
@@ -110,12 +110,12 @@ def read_layer_xattrs(dir_fd: int, name: str) -> dict[str, bytes]:
     return xattrs
 
 
-def entry_of(path: str, found: os.stat_result, dir_fd: int, name: str) -> Entry | None:
+def entry_of(path: str, found: os.stat_result, dir_fd: int, name: str) -> TarEntry | None:
     """Return the tar entry for a file, or None for a socket, which tar cannot store."""
     kind = _KINDS.get(stat.S_IFMT(found.st_mode))
     if kind is None:
         return None
-    entry = Entry(
+    entry = TarEntry(
         name=path,
         kind=kind,
         mode=stat.S_IMODE(found.st_mode),

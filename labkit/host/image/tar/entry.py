@@ -10,7 +10,7 @@ from typing import Literal
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["OPAQUE_MARK", "WHITEOUT_PREFIX", "Entry", "Kind", "clean_name"]
+__all__ = ["OPAQUE_MARK", "WHITEOUT_PREFIX", "Kind", "TarEntry", "clean_name"]
 
 
 Kind = Literal["file", "dir", "symlink", "link", "char", "block", "fifo"]
@@ -22,7 +22,7 @@ OPAQUE_MARK = ".wh..wh..opq"
 
 
 @dataclass(slots=True)
-class Entry:
+class TarEntry:
     """A file, directory, link or device node. Names are relative to the root, without `./`.
 
     Bytes that are not UTF-8 are kept as surrogate escapes. `link` is the target of a symbolic link

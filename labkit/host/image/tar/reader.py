@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final, Protocol
 
-from labkit.host.image.tar.entry import Entry, Kind
+from labkit.host.image.tar.entry import Kind, TarEntry
 from labkit.host.image.tar.fields import (
     checked_size,
     corrupt_archive_error,
@@ -71,7 +71,7 @@ class TarReader:
         self._count = 0
         self._total = 0
 
-    def __iter__(self) -> Iterator[Entry]:
+    def __iter__(self) -> Iterator[TarEntry]:
         while True:
             entry = self._next()
             if entry is None:
@@ -92,7 +92,7 @@ class TarReader:
 
     # -- one member ------------------------------------------------------------------------
 
-    def _next(self) -> Entry | None:
+    def _next(self) -> TarEntry | None:
         self._skip()
         pax: dict[str, bytes] = {}
         long_name: str | None = None
@@ -124,7 +124,7 @@ class TarReader:
         pax: dict[str, bytes],
         long_name: str | None,
         long_link: str | None,
-    ) -> Entry:
+    ) -> TarEntry:
         kind = _KINDS.get(flag)
         if kind is None:
             raise corrupt_archive_error(f"unknown kind of member {flag!r}")
@@ -133,7 +133,7 @@ class TarReader:
         if header[257:263] == b"ustar\0" and header[345:346] != b"\0":
             name = f"{text_field(header[345:500])}/{name}"
         name = long_name if long_name is not None else name
-        entry = Entry(
+        entry = TarEntry(
             name=name,
             kind=kind,
             mode=number_field(header[100:108], "a mode") & 0o7777,
@@ -161,7 +161,7 @@ class TarReader:
         self._check(entry)
         return entry
 
-    def _apply_pax(self, entry: Entry, pax: Mapping[str, bytes]) -> bool:
+    def _apply_pax(self, entry: TarEntry, pax: Mapping[str, bytes]) -> bool:
         """Override the header's fields with pax records; return whether the file is sparse."""
         xattrs: dict[str, bytes] = {}
         sparse = False
@@ -186,7 +186,7 @@ class TarReader:
         entry.xattrs = xattrs
         return sparse
 
-    def _check(self, entry: Entry) -> None:
+    def _check(self, entry: TarEntry) -> None:
         self._count += 1
         if self._count > self._limits.entries:
             raise corrupt_archive_error(f"more than {self._limits.entries} members")
@@ -216,7 +216,7 @@ class TarReader:
 
     # -- sparse files ----------------------------------------------------------------------
 
-    def _old_gnu_sparse(self, header: bytes, entry: Entry) -> None:
+    def _old_gnu_sparse(self, header: bytes, entry: TarEntry) -> None:
         extents: list[tuple[int, int]] = []
         # GNU's old header has four entries of 24 bytes (offset, length); each further block has 21.
         table, is_extended = header[386:482], header[482]
@@ -239,7 +239,7 @@ class TarReader:
             table, is_extended = block[:504], block[504]
         self._set_extents(entry, extents, real_size)
 
-    def _pax_sparse(self, pax: Mapping[str, bytes], entry: Entry) -> None:
+    def _pax_sparse(self, pax: Mapping[str, bytes], entry: TarEntry) -> None:
         def text(key: str) -> str:
             return pax.get(f"GNU.sparse.{key}", b"").decode("ascii", "replace")
 
@@ -279,7 +279,7 @@ class TarReader:
             for line in lines[1:expected_lines]
         ]
 
-    def _set_extents(self, entry: Entry, extents: list[tuple[int, int]], real_size: int) -> None:
+    def _set_extents(self, entry: TarEntry, extents: list[tuple[int, int]], real_size: int) -> None:
         position = total = 0
         for offset, length in extents:
             if offset < position or length < 0 or offset + length > real_size:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.reader import BLOCK
 
 __all__ = ["TarWriter", "header_bytes"]
@@ -54,7 +54,9 @@ def _pax_record(key: str, value: bytes) -> bytes:
     return str(length).encode() + body
 
 
-def _block(name: bytes, prefix: bytes, flag: bytes, entry: Entry, link: bytes, size: int) -> bytes:
+def _block(
+    name: bytes, prefix: bytes, flag: bytes, entry: TarEntry, link: bytes, size: int
+) -> bytes:
     def number(value: int, width: int) -> bytes:
         return _octal(value if _fits(value, width) else 0, width)
 
@@ -83,7 +85,7 @@ def _block(name: bytes, prefix: bytes, flag: bytes, entry: Entry, link: bytes, s
     return block[:148] + b"%06o\0 " % sum(block) + block[156:]
 
 
-def header_bytes(entry: Entry) -> bytes:
+def header_bytes(entry: TarEntry) -> bytes:
     """Return the header blocks of one entry."""
     name = entry.name.encode("utf-8", "surrogateescape")
     if entry.kind == "dir" and not name.endswith(b"/"):
@@ -112,7 +114,12 @@ def header_bytes(entry: Entry) -> bytes:
         return block
     body = b"".join(_pax_record(key, records[key]) for key in sorted(records))
     extended = _block(
-        b"PaxHeaders.0/" + name.rstrip(b"/")[-80:], b"", b"x", Entry("", mode=0o644), b"", len(body)
+        b"PaxHeaders.0/" + name.rstrip(b"/")[-80:],
+        b"",
+        b"x",
+        TarEntry("", mode=0o644),
+        b"",
+        len(body),
     )
     return extended + body + bytes(-len(body) % BLOCK) + block
 
@@ -129,7 +136,7 @@ class TarWriter:
     def __init__(self, write: Callable[[bytes], object]) -> None:
         self._write = write
 
-    def add(self, entry: Entry, content: Iterable[tuple[int, bytes]] = ()) -> None:
+    def add(self, entry: TarEntry, content: Iterable[tuple[int, bytes]] = ()) -> None:
         """Write one entry. `content` yields (offset, bytes) in order; holes become zeros."""
         self._write(header_bytes(entry))
         if entry.kind != "file":

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import IO
 
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.writer import TarWriter
 
 __all__ = ["RootBuilder"]
@@ -17,7 +17,7 @@ __all__ = ["RootBuilder"]
 
 @dataclass(slots=True)
 class _Member:
-    entry: Entry
+    entry: TarEntry
     source: str | bytes = b""
     """The file's content, or its path on the host."""
 
@@ -46,7 +46,7 @@ class RootBuilder:
 
     def folder(self, path: str, mode: int = 0o755, *, uid: int = 0, gid: int = 0) -> None:
         path = self._prepare_path(path)
-        self._members[path] = _Member(Entry(path, "dir", mode, uid, gid))
+        self._members[path] = _Member(TarEntry(path, "dir", mode, uid, gid))
 
     def text(self, path: str, content: str, mode: int = 0o644, *, gid: int = 0) -> None:
         """Add a file with the given text."""
@@ -55,7 +55,7 @@ class RootBuilder:
     def data(self, path: str, data: bytes, mode: int = 0o644, *, gid: int = 0) -> None:
         """Add a file with the given bytes."""
         path = self._prepare_path(path)
-        self._members[path] = _Member(Entry(path, "file", mode, gid=gid, size=len(data)), data)
+        self._members[path] = _Member(TarEntry(path, "file", mode, gid=gid, size=len(data)), data)
 
     def copy(
         self,
@@ -76,20 +76,20 @@ class RootBuilder:
         self.newest_ns = max(self.newest_ns, found.st_mtime_ns)
         bits = found.st_mode & 0o7777 if mode is None else mode
         self._members[path] = _Member(
-            Entry(path, "file", bits, gid=gid, size=found.st_size, xattrs=xattrs or {}),
+            TarEntry(path, "file", bits, gid=gid, size=found.st_size, xattrs=xattrs or {}),
             str(source),
         )
 
     def symlink(self, path: str, target: str) -> None:
         path = self._prepare_path(path)
-        self._members.setdefault(path, _Member(Entry(path, "symlink", 0o777, link=target)))
+        self._members.setdefault(path, _Member(TarEntry(path, "symlink", 0o777, link=target)))
         self._resolved_directories.clear()
 
     def hard_link(self, path: str, target: str) -> None:
         """Add a hard link to the member `target`."""
         path = self._prepare_path(path)
         self._members.setdefault(
-            path, _Member(Entry(path, "link", 0o755, link=self._resolve(target)))
+            path, _Member(TarEntry(path, "link", 0o755, link=self._resolve(target)))
         )
 
     def _prepare_path(self, path: str) -> str:

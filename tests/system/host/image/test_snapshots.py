@@ -219,17 +219,17 @@ def test_whiteouts_in_an_archive_hide_files_of_lower_layers(
 ) -> None:
     import io
 
-    from labkit.host.image.tar.entry import Entry
+    from labkit.host.image.tar.entry import TarEntry
 
     buffer = io.BytesIO()
     writer = TarWriter(buffer.write)
-    writer.add(Entry("etc", "dir", 0o755))
-    writer.add(Entry("etc/.wh.passwd"))
-    writer.add(Entry("home", "dir", 0o755))
-    writer.add(Entry("home/.wh..wh..opq"))
-    writer.add(Entry("home/new"))
-    writer.add(Entry(".wh.tmp"))
-    writer.add(Entry("tmp", "dir", 0o755))
+    writer.add(TarEntry("etc", "dir", 0o755))
+    writer.add(TarEntry("etc/.wh.passwd"))
+    writer.add(TarEntry("home", "dir", 0o755))
+    writer.add(TarEntry("home/.wh..wh..opq"))
+    writer.add(TarEntry("home/new"))
+    writer.add(TarEntry(".wh.tmp"))
+    writer.add(TarEntry("tmp", "dir", 0o755))
     writer.close()
     row = store.layers.unpack(io.BytesIO(buffer.getvalue()), None)
     layer = store.layers.path(row.diff_id)
@@ -253,7 +253,7 @@ sys.path.insert(0, sys.argv[2])
 from tests.unit.host.image.trees import members
 from labkit.host.offline.catalog import Catalog
 from labkit.host.image.store.commit import add_layer
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.store.ingest import ingest
 from labkit.base.image_reference import parse
 from labkit.host.image.store.snapshots import Snapshotter
@@ -263,8 +263,8 @@ store = ImageStore(Path(sys.argv[1]))
 catalog = Catalog()
 base = store.get(catalog.build(catalog.resolve(parse("busybox")), store).image_id)
 layer = ingest(store, io.BytesIO(members(
-    Entry("etc/.wh.passwd"), Entry("home", "dir", 0o755), (Entry("home/new"), b"n"),
-    Entry("var", "dir", 0o755), Entry("var/.wh..wh..opq"),
+    TarEntry("etc/.wh.passwd"), TarEntry("home", "dir", 0o755), (TarEntry("home/new"), b"n"),
+    TarEntry("var", "dir", 0o755), TarEntry("var/.wh..wh..opq"),
 )))
 image = store.get(add_layer(store, base, layer, defaults={}))
 shots = Snapshotter(store, overlay=False)

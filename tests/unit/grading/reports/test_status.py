@@ -2,7 +2,7 @@
 
 import pytest
 
-from labkit.grading.reports.status import Evidence, Suspicions, decide
+from labkit.grading.reports.status import RunEvidence, Suspicions, decide
 from labkit.judging.checks import Check, CheckResult
 from labkit.judging.exercise import Limits
 from labkit.judging.report import Report
@@ -36,7 +36,7 @@ def report(state):
     ],
 )
 def test_the_status_names_what_ended_a_run(state, facts, status, reason):
-    decision = decide(Evidence(report(state), **facts), LIMITS)
+    decision = decide(RunEvidence(report(state), **facts), LIMITS)
     assert decision[0] == status
     assert reason in decision[1]
 

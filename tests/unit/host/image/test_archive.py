@@ -23,13 +23,15 @@ from labkit.host.image.save_load import load, save
 from labkit.host.image.store.commit import commit, export, import_image
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.store.snapshots import Snapshotter
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.offline.catalog import Catalog
 from tests.unit.host.image.fake_registry import digest_of
 from tests.unit.host.image.trees import members
 
 MakeImage = Callable[..., str]
-BASE = members((Entry("base"), b"base"), Entry("dir", "dir", 0o755), (Entry("dir/old"), b"o"))
+BASE = members(
+    (TarEntry("base"), b"base"), TarEntry("dir", "dir", 0o755), (TarEntry("dir/old"), b"o")
+)
 ID = "d" * 64
 
 
@@ -126,11 +128,11 @@ def test_an_archive_of_an_old_client_is_read(store: ImageStore) -> None:
         [{"Config": "c.json", "RepoTags": ["old:1"], "Layers": ["bbbb/layer.tar"]}]
     ).encode()
     data = members(
-        Entry("aaaa", "dir", 0o755),
-        (Entry("aaaa/layer.tar"), BASE),
-        Entry("bbbb/layer.tar", "symlink", link="../aaaa/layer.tar"),
-        (Entry("c.json"), config),
-        (Entry("manifest.json"), manifest),
+        TarEntry("aaaa", "dir", 0o755),
+        (TarEntry("aaaa/layer.tar"), BASE),
+        TarEntry("bbbb/layer.tar", "symlink", link="../aaaa/layer.tar"),
+        (TarEntry("c.json"), config),
+        (TarEntry("manifest.json"), manifest),
     )
     assert loaded(store, data) == ["Loaded image: old:1\n"]
     assert store.get("old:1").id == digest_of(config)
@@ -155,7 +157,7 @@ def test_an_archive_of_an_old_client_is_read(store: ImageStore) -> None:
     ],
 )
 def test_an_invalid_image_archive_is_refused(store: ImageStore, files: dict[str, bytes]) -> None:
-    data = members(*((Entry(name), content) for name, content in files.items()))
+    data = members(*((TarEntry(name), content) for name, content in files.items()))
     with pytest.raises(InvalidParameter):
         loaded(store, data)
     assert store.images() == []

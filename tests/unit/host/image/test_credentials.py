@@ -12,7 +12,7 @@ from labkit.base.image_reference import parse
 from labkit.dockerapi.git_context import checkout
 from labkit.host.image.registry.client import RegistryClient
 from labkit.host.image.registry.options import RegistryOptions
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from tests.unit.host.image.fake_registry import FakeRegistry, serve
 from tests.unit.host.image.trees import members
 
@@ -51,7 +51,7 @@ async def test_no_credentials_go_to_another_host_that_a_registry_names(stranger,
     stranger.status = status
     fake = FakeRegistry(auth=auth)
     server = await serve(fake)
-    fake.put_image("1", members((Entry("f"), b"1")))
+    fake.put_image("1", members((TarEntry("f"), b"1")))
     name = parse(f"127.0.0.1:{server.port}/me/app:1")
     async with RegistryClient(name, LOGIN) as client:
         await client.manifest("1")  # now it is logged in

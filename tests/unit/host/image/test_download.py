@@ -19,13 +19,13 @@ from labkit.host.image.registry.endpoints import endpoints, is_insecure
 from labkit.host.image.registry.login import check_login, options_from_auth
 from labkit.host.image.registry.options import RegistryOptions
 from labkit.host.image.store.image_store import ImageStore
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.offline.pull import PullOptions, pull
 from tests.unit.host.image.fake_registry import INDEX, FakeRegistry, digest_of, serve
 from tests.unit.host.image.trees import members
 
-ONE = members((Entry("one"), b"1" * 100))
-TWO = members((Entry("two"), random.Random(7).randbytes(3 << 20)))
+ONE = members((TarEntry("one"), b"1" * 100))
+TWO = members((TarEntry("two"), random.Random(7).randbytes(3 << 20)))
 QUICK = RegistryOptions(pause_seconds=0.0, insecure=(), mirrors=())
 
 
@@ -121,12 +121,12 @@ async def test_a_download_survives_many_interruptions_while_it_makes_progress(
     store: ImageStore, registry: tuple[FakeRegistry, str]
 ) -> None:
     fake, host = registry
-    layer = members((Entry("big"), random.Random(7).randbytes(9 << 20)))
+    layer = members((TarEntry("big"), random.Random(7).randbytes(9 << 20)))
     fake.put_image("1", layer)
     fake.break_always_after = 1_000_000
     await lines_of(store, f"{host}/app:1", RegistryOptions(attempts=3, pause_seconds=0.0))
     assert len([line for line in fake.asked if "bytes=" in line]) >= 9
-    fake.put_image("2", members((Entry("other"), random.Random(8).randbytes(9 << 20))))
+    fake.put_image("2", members((TarEntry("other"), random.Random(8).randbytes(9 << 20))))
     fake.break_always_after = 1000
     with pytest.raises(Unavailable, match=r"was interrupted|ended after"):
         await lines_of(store, f"{host}/app:2", RegistryOptions(attempts=3, pause_seconds=0.0))
@@ -274,7 +274,7 @@ async def test_layers_in_zstd_and_uncompressed_are_read(
     fake, host = registry
     packers: list[Callable[[bytes], bytes]] = [zstandard.ZstdCompressor().compress, bytes]
     for number, pack in enumerate(packers):
-        fake.put_image(str(number), members((Entry(f"f{number}"), b"x" * 9)), pack=pack)
+        fake.put_image(str(number), members((TarEntry(f"f{number}"), b"x" * 9)), pack=pack)
         await lines_of(store, f"{host}/app:{number}")
         assert store.get(f"{host}/app:{number}").size == 9
 

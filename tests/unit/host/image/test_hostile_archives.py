@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.reader import TarLimits, TarReader
 from tests.unit.host.image.trees import apply, header_bytes, members
 
@@ -33,12 +33,12 @@ def test_a_member_name_with_path_traversal_is_refused(
     tmp_path: Path, outside: Path, name: str
 ) -> None:
     with pytest.raises(InvalidParameter, match="leads out of it"):
-        apply(members((Entry(name), b"x")), tmp_path / "root")
+        apply(members((TarEntry(name), b"x")), tmp_path / "root")
     assert untouched(outside)
 
 
 def test_an_absolute_name_counts_from_the_layers_root(tmp_path: Path, outside: Path) -> None:
-    apply(members((Entry(f"{outside}/new"), b"x")), tmp_path / "root")
+    apply(members((TarEntry(f"{outside}/new"), b"x")), tmp_path / "root")
     assert (tmp_path / "root" / str(outside).lstrip("/") / "new").read_text() == "x"
     assert untouched(outside)
 
@@ -48,7 +48,9 @@ def test_a_file_written_through_a_link_stays_inside(
     tmp_path: Path, outside: Path, target: str
 ) -> None:
     layer = members(
-        Entry("out", "symlink", link=target), (Entry("out/outside/x"), b"1"), (Entry("out/x"), b"1")
+        TarEntry("out", "symlink", link=target),
+        (TarEntry("out/outside/x"), b"1"),
+        (TarEntry("out/x"), b"1"),
     )
     with contextlib.suppress(InvalidParameter):
         apply(layer, tmp_path / "root")
@@ -60,9 +62,9 @@ def test_a_link_to_an_absolute_path_is_followed_inside_the_root(
     tmp_path: Path, outside: Path
 ) -> None:
     layer = members(
-        Entry(str(outside).lstrip("/"), "dir", 0o755),
-        Entry("out", "symlink", link=str(outside)),
-        (Entry("out/secret"), b"theirs"),
+        TarEntry(str(outside).lstrip("/"), "dir", 0o755),
+        TarEntry("out", "symlink", link=str(outside)),
+        (TarEntry("out/secret"), b"theirs"),
     )
     apply(layer, tmp_path / "root")
     assert untouched(outside)
@@ -73,7 +75,8 @@ def test_a_file_that_replaces_a_link_does_not_write_to_its_target(
     tmp_path: Path, outside: Path
 ) -> None:
     layer = members(
-        Entry("f", "symlink", link=str(outside / "secret")), (Entry("f", mode=0o777), b"theirs")
+        TarEntry("f", "symlink", link=str(outside / "secret")),
+        (TarEntry("f", mode=0o777), b"theirs"),
     )
     apply(layer, tmp_path / "root")
     assert untouched(outside)
@@ -87,13 +90,13 @@ def test_a_hard_link_does_not_reach_a_file_outside(
     tmp_path: Path, outside: Path, target: str
 ) -> None:
     with pytest.raises(InvalidParameter):
-        apply(members(Entry("f", "link", link=target)), tmp_path / "root")
+        apply(members(TarEntry("f", "link", link=target)), tmp_path / "root")
     assert (outside / "secret").stat().st_nlink == 1
 
 
 def test_a_hard_link_through_a_symbolic_link_stays_inside(tmp_path: Path, outside: Path) -> None:
     layer = members(
-        Entry("out", "symlink", link=str(outside)), Entry("f", "link", link="out/secret")
+        TarEntry("out", "symlink", link=str(outside)), TarEntry("f", "link", link="out/secret")
     )
     with pytest.raises(InvalidParameter, match="which is not in the layer"):
         apply(layer, tmp_path / "root")
@@ -102,9 +105,9 @@ def test_a_hard_link_through_a_symbolic_link_stays_inside(tmp_path: Path, outsid
 
 def test_a_hard_link_to_a_symbolic_link_does_not_follow_it(tmp_path: Path, outside: Path) -> None:
     layer = members(
-        Entry("s", "symlink", link=str(outside / "secret")),
-        Entry("h", "link", link="s"),
-        (Entry("h", mode=0o777), b"theirs"),
+        TarEntry("s", "symlink", link=str(outside / "secret")),
+        TarEntry("h", "link", link="s"),
+        (TarEntry("h", mode=0o777), b"theirs"),
     )
     apply(layer, tmp_path / "root")
     assert untouched(outside)
@@ -114,7 +117,9 @@ def test_a_directory_replaced_by_a_symlink_does_not_set_the_targets_mtime(
     tmp_path: Path, outside: Path
 ) -> None:
     before = outside.stat().st_mtime_ns
-    layer = members(Entry("d", "dir", 0o777, mtime_ns=1), Entry("d", "symlink", link=str(outside)))
+    layer = members(
+        TarEntry("d", "dir", 0o777, mtime_ns=1), TarEntry("d", "symlink", link=str(outside))
+    )
     apply(layer, tmp_path / "root")
     assert outside.stat().st_mtime_ns == before
 
@@ -122,12 +127,12 @@ def test_a_directory_replaced_by_a_symlink_does_not_set_the_targets_mtime(
 @pytest.mark.parametrize("name", [".wh...", ".wh..", ".wh."])
 def test_a_whiteout_of_a_dot_name_is_refused(tmp_path: Path, outside: Path, name: str) -> None:
     with pytest.raises(InvalidParameter):
-        apply(members(Entry(f"d/{name}")), tmp_path / "root", "overlay")
+        apply(members(TarEntry(f"d/{name}")), tmp_path / "root", "overlay")
     assert untouched(outside)
 
 
 def test_a_whiteout_through_a_symlink_stays_inside(tmp_path: Path, outside: Path) -> None:
-    layer = members(Entry("out", "symlink", link=str(outside)), Entry("out/.wh.secret"))
+    layer = members(TarEntry("out", "symlink", link=str(outside)), TarEntry("out/.wh.secret"))
     apply(layer, tmp_path / "root")
     assert untouched(outside)
 
@@ -135,24 +140,27 @@ def test_a_whiteout_through_a_symlink_stays_inside(tmp_path: Path, outside: Path
 def test_an_opaque_mark_through_a_link_clears_nothing_outside(
     tmp_path: Path, outside: Path
 ) -> None:
-    layer = members(Entry("out", "symlink", link=str(outside)), Entry("out/.wh..wh..opq"))
+    layer = members(TarEntry("out", "symlink", link=str(outside)), TarEntry("out/.wh..wh..opq"))
     apply(layer, tmp_path / "root")
     assert untouched(outside)
 
 
 def test_the_root_itself_cannot_become_a_link(tmp_path: Path) -> None:
     with pytest.raises(InvalidParameter, match="its root is a symlink"):
-        apply(members(Entry("./", "symlink", link="/")), tmp_path / "root")
+        apply(members(TarEntry("./", "symlink", link="/")), tmp_path / "root")
 
 
 def test_a_raw_overlay_whiteout_device_is_refused(tmp_path: Path) -> None:
     with pytest.raises(InvalidParameter, match="device 0:0"):
-        apply(members(Entry("f", "char")), tmp_path / "root")
+        apply(members(TarEntry("f", "char")), tmp_path / "root")
 
 
 def test_the_last_of_duplicate_members_wins(tmp_path: Path) -> None:
     layer = members(
-        (Entry("f"), b"1"), Entry("f", "dir", 0o755), (Entry("f/g"), b"2"), (Entry("f"), b"3")
+        (TarEntry("f"), b"1"),
+        TarEntry("f", "dir", 0o755),
+        (TarEntry("f/g"), b"2"),
+        (TarEntry("f"), b"3"),
     )
     apply(layer, tmp_path / "root")
     assert (tmp_path / "root/f").read_text() == "3"
@@ -160,27 +168,27 @@ def test_the_last_of_duplicate_members_wins(tmp_path: Path) -> None:
 
 def test_a_name_is_not_a_folder_and_a_file_at_once(tmp_path: Path) -> None:
     with pytest.raises(InvalidParameter, match="Not a directory"):
-        apply(members((Entry("f"), b"1"), (Entry("f/g"), b"2")), tmp_path / "root")
+        apply(members((TarEntry("f"), b"1"), (TarEntry("f/g"), b"2")), tmp_path / "root")
 
 
 def test_a_link_that_points_at_itself_is_an_error_not_a_loop(tmp_path: Path) -> None:
-    layer = members(Entry("l", "symlink", link="l"), (Entry("l/x"), b""))
+    layer = members(TarEntry("l", "symlink", link="l"), (TarEntry("l/x"), b""))
     with pytest.raises(InvalidParameter, match="symbolic links"):
         apply(layer, tmp_path / "root")
 
 
 def test_very_deep_and_very_long_names_are_refused_or_made(tmp_path: Path) -> None:
-    apply(members((Entry("d/" * 400 + "f"), b"x")), tmp_path / "root")
+    apply(members((TarEntry("d/" * 400 + "f"), b"x")), tmp_path / "root")
     with pytest.raises(InvalidParameter, match="longer than 4095"):
-        apply(members((Entry("dd/" * 2000 + "f"), b"x")), tmp_path / "root")
+        apply(members((TarEntry("dd/" * 2000 + "f"), b"x")), tmp_path / "root")
     with pytest.raises(InvalidParameter, match="a name of 300 characters"):
-        apply(members((Entry("n" * 300), b"x")), tmp_path / "root")
+        apply(members((TarEntry("n" * 300), b"x")), tmp_path / "root")
 
 
 def _header(**changes: bytes) -> bytes:
     """A sound header with some fields overwritten and the checksum made right again."""
     offsets = {"mode": 100, "uid": 108, "size": 124, "mtime": 136, "flag": 156, "magic": 257}
-    block = bytearray(header_bytes(Entry("f")))
+    block = bytearray(header_bytes(TarEntry("f")))
     for field, value in changes.items():
         block[offsets[field] : offsets[field] + len(value)] = value
     block[148:156] = b" " * 8
@@ -188,7 +196,7 @@ def _header(**changes: bytes) -> bytes:
     return bytes(block)
 
 
-def read_all(data: bytes, limits: TarLimits | None = None) -> list[Entry]:
+def read_all(data: bytes, limits: TarLimits | None = None) -> list[TarEntry]:
     return list(TarReader(io.BytesIO(data), limits))
 
 
@@ -222,7 +230,7 @@ def test_an_invalid_tar_header_is_refused(data: bytes, sentence: str) -> None:
 
 def test_an_archive_may_end_with_its_last_files_last_byte() -> None:
     """As Docker's client ends a context whose Dockerfile came from standard input."""
-    complete = members((Entry("a"), b"first"), (Entry("b"), b"last"))
+    complete = members((TarEntry("a"), b"first"), (TarEntry("b"), b"last"))
     end = complete.rindex(b"last") + 4
     for cut in (end, end + 100):
         assert [entry.name for entry in read_all(complete[:cut])] == ["a", "b"]
@@ -231,10 +239,10 @@ def test_an_archive_may_end_with_its_last_files_last_byte() -> None:
 
 
 def test_an_archive_beyond_the_member_or_size_limit_is_refused() -> None:
-    many = b"".join(header_bytes(Entry(f"f{number}")) for number in range(20))
+    many = b"".join(header_bytes(TarEntry(f"f{number}")) for number in range(20))
     with pytest.raises(InvalidParameter, match="more than 10 members"):
         read_all(many + bytes(1024), TarLimits(entries=10))
-    big = members((Entry("f"), b"x" * 5000))
+    big = members((TarEntry("f"), b"x" * 5000))
     with pytest.raises(InvalidParameter, match="more than 1000 bytes"):
         read_all(big, TarLimits(content_bytes=1000))
 
@@ -259,6 +267,6 @@ def test_an_inconsistent_sparse_map_is_refused() -> None:
 
 
 def test_an_attribute_whose_name_holds_a_nul_is_refused(tmp_path: Path) -> None:
-    layer = members((Entry("f", xattrs={"user.a\0b": b"1"}), b""))
+    layer = members((TarEntry("f", xattrs={"user.a\0b": b"1"}), b""))
     with pytest.raises(InvalidParameter, match="an attribute's name contains a NUL byte"):
         apply(layer, tmp_path / "root")

@@ -19,19 +19,19 @@ from labkit.host.image.layers.whiteouts import make_whiteout, set_opaque
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.store.layer_views import LayerViews
 from labkit.host.image.store.snapshots import Snapshotter
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from tests.unit.host.image.conftest import MakeImage
 from tests.unit.host.image.trees import members, opened
 
 ID = "c" * 64
 
 
-def file(name: str, data: bytes) -> tuple[Entry, bytes]:
-    return Entry(name=name, kind="file", mode=0o644), data
+def file(name: str, data: bytes) -> tuple[TarEntry, bytes]:
+    return TarEntry(name=name, kind="file", mode=0o644), data
 
 
-def folder(name: str) -> Entry:
-    return Entry(name=name, kind="dir", mode=0o755)
+def folder(name: str) -> TarEntry:
+    return TarEntry(name=name, kind="dir", mode=0o755)
 
 
 BASE = members(folder("etc"), file("etc/motd", b"hello"), file("key", b"x" * 1000))

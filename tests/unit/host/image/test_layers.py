@@ -19,7 +19,7 @@ from labkit.host.image.layers.diff import diff_trees, write_tree, write_upper
 from labkit.host.image.layers.union import UnionView
 from labkit.host.image.layers.walk import read_layer_xattrs
 from labkit.host.image.tar.decompress import decompressor
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.reader import TarReader
 from tests.unit.host.image.random_trees import examples, trees
 from tests.unit.host.image.trees import Tree, apply, archive, describe, make, members, opened
@@ -145,9 +145,9 @@ def test_reading_arbitrary_bytes_raises_only_invalid_parameter(data: bytes) -> N
 def test_a_damaged_archive_harms_nothing(data: st.DataObject) -> None:
     sound = bytearray(
         members(
-            Entry("d", "dir", 0o755),
-            (Entry("d/f", mtime_ns=5, xattrs={"user.x": b"1"}), b"content"),
-            Entry("n" * 150, "symlink", link="l" * 150),
+            TarEntry("d", "dir", 0o755),
+            (TarEntry("d/f", mtime_ns=5, xattrs={"user.x": b"1"}), b"content"),
+            TarEntry("n" * 150, "symlink", link="l" * 150),
         )
     )
     for _ in range(data.draw(st.integers(1, 6))):
@@ -161,7 +161,7 @@ def test_a_damaged_archive_harms_nothing(data: st.DataObject) -> None:
 
 
 def test_times_are_kept_to_the_nanosecond(tmp_path: Path) -> None:
-    apply(members((Entry("f", mtime_ns=1_234_567_890_987_654_321), b"x")), tmp_path / "r")
+    apply(members((TarEntry("f", mtime_ns=1_234_567_890_987_654_321), b"x")), tmp_path / "r")
     assert (tmp_path / "r/f").stat().st_mtime_ns == 1_234_567_890_987_654_321
 
 
@@ -196,7 +196,7 @@ def test_holes_stay_holes_and_read_as_zeros(tmp_path: Path) -> None:
 
 
 def test_xattrs_are_applied_except_those_of_overlayfs(tmp_path: Path) -> None:
-    entry = Entry("f", xattrs={"user.kept": b"yes", "user.overlay.opaque": b"y"})
+    entry = TarEntry("f", xattrs={"user.kept": b"yes", "user.overlay.opaque": b"y"})
     apply(members((entry, b"")), tmp_path / "r")
     assert os.listxattr(tmp_path / "r/f") == ["user.kept"]
 
@@ -204,7 +204,7 @@ def test_xattrs_are_applied_except_those_of_overlayfs(tmp_path: Path) -> None:
 def test_a_size_beyond_the_octal_field_uses_a_pax_header() -> None:
     from labkit.host.image.tar.writer import header_bytes
 
-    header = header_bytes(Entry("f", size=9 << 30))
+    header = header_bytes(TarEntry("f", size=9 << 30))
     info = tarfile.TarFile(fileobj=io.BytesIO(header + bytes(1024)), mode="r").next()
     assert info is not None
     assert info.size == 9 << 30
@@ -215,10 +215,10 @@ def test_a_whiteout_does_not_delete_files_of_its_own_layer(tmp_path: Path, delet
     root = tmp_path / "r"
     make(root, {"d": ("dir", 0o755), "d/old": ("file", b"1", 0o644)})
     layer = members(
-        Entry("d", "dir", 0o755),
-        (Entry("d/new"), b"2"),
-        Entry("d/.wh..wh..opq"),
-        Entry("d/.wh.new"),
+        TarEntry("d", "dir", 0o755),
+        (TarEntry("d/new"), b"2"),
+        TarEntry("d/.wh..wh..opq"),
+        TarEntry("d/.wh.new"),
     )
     apply(layer, root)
     assert sorted(os.listdir(root / "d")) == ["new"]

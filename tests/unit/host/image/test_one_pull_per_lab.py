@@ -15,7 +15,7 @@ from labkit.host.image.registry import availability, endpoints
 from labkit.host.image.registry.errors import Blocked, RateLimited
 from labkit.host.image.save_load import load, save
 from labkit.host.image.store.image_store import ImageStore
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.offline.pull import pull
 from labkit.host.offline.volume_writers import record_writer
 from tests.unit.host.image.fake_registry import INDEX, MANIFEST, FakeRegistry, serve
@@ -31,7 +31,7 @@ class Hub(FakeRegistry):
 
     def publish(self, content):
         self.manifest = self.put_image(
-            "one", members((Entry("f"), content)), architecture=architecture()
+            "one", members((TarEntry("f"), content)), architecture=architecture()
         )
         platform = {"os": "linux", "architecture": architecture()}
         entries = [{"mediaType": MANIFEST, "digest": self.manifest, "platform": platform}]

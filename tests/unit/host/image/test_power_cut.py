@@ -13,10 +13,10 @@ from labkit.base.polling import wait_until
 from labkit.host.image.store import layer_store
 from labkit.host.image.store.commit import import_image
 from labkit.host.image.store.image_store import ImageStore
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from tests.unit.host.image.trees import members
 
-LAYER = members((Entry("bin/app"), b"whole"), Entry("link", "symlink", link="bin/app"))
+LAYER = members((TarEntry("bin/app"), b"whole"), TarEntry("link", "symlink", link="bin/app"))
 DAMAGE = {
     "empty": lambda layer: (layer / "bin/app").write_bytes(b""),
     "zeros": lambda layer: (layer / "bin/app").write_bytes(bytes(5)),
@@ -49,7 +49,10 @@ def test_verify_compares_the_unpacked_files(store, damage):
 
 def test_an_intact_layer_stays_in_place_for_running_containers(store):
     replacing = members(
-        (Entry("a/b"), b"gone"), (Entry("a"), b"1"), (Entry("c"), b"old"), (Entry("c"), b"new")
+        (TarEntry("a/b"), b"gone"),
+        (TarEntry("a"), b"1"),
+        (TarEntry("c"), b"old"),
+        (TarEntry("c"), b"new"),
     )
     add_image(store, replacing)
     assert store.repair_layers(store.get("app").diff_ids) == []

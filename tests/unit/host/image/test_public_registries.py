@@ -14,7 +14,7 @@ from labkit.base.errors import Forbidden, LabkitError
 from labkit.host.image.registry import availability, endpoints
 from labkit.host.image.registry.options import RegistryOptions
 from labkit.host.image.registry.push import push
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.offline.pull import PullOptions, pull
 from tests.unit.host.image.fake_registry import FakeRegistry, serve
 from tests.unit.host.image.trees import members
@@ -65,7 +65,7 @@ class Hub(FakeRegistry):
 @pytest_asyncio.fixture
 async def hub(monkeypatch):
     registry = Hub(auth="bearer")
-    registry.put_image("latest", members((Entry("f"), b"1")))
+    registry.put_image("latest", members((TarEntry("f"), b"1")))
     server = await serve(registry)
     monkeypatch.setattr(endpoints, "_HUB", f"http://127.0.0.1:{server.port}")
     monkeypatch.setattr(availability, "has_route", lambda: True)

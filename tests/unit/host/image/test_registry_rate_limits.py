@@ -15,7 +15,7 @@ from labkit.host.image.builder.cache_mounts import CacheMounts
 from labkit.host.image.registry.client import RegistryClient
 from labkit.host.image.registry.options import RegistryOptions
 from labkit.host.image.registry.responses import retry_delay
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.offline.pull import PullOptions, pull
 from tests.unit.host.image.fake_registry import CONFIG, MANIFEST, FakeRegistry, serve
 from tests.unit.host.image.trees import members
@@ -54,13 +54,13 @@ async def fetched(store, name):
 
 @pytest.mark.parametrize("after", ["", "0"])
 async def test_a_rate_limited_pull_is_retried(store, busy, after):
-    busy.put_image("1", members((Entry("f"), b"1")))
+    busy.put_image("1", members((TarEntry("f"), b"1")))
     busy.refusals, busy.after = 2, after
     assert "Downloaded newer image" in (await fetched(store, f"{busy.name}:1"))[-1]
 
 
 async def test_an_hourly_rate_limit_is_reported_at_once(store, busy):
-    busy.put_image("1", members((Entry("f"), b"1")))
+    busy.put_image("1", members((TarEntry("f"), b"1")))
     busy.refusals, busy.after = 1, "21600"
     with pytest.raises(Unavailable, match="toomanyrequests"):
         await fetched(store, f"{busy.name}:1")
@@ -76,7 +76,7 @@ def test_retry_after_is_read_as_seconds_or_a_date():
 
 async def test_the_scope_that_a_registry_names_is_asked_for(busy):
     """A registry behind another name calls its repositories otherwise."""
-    busy.put_image("1", members((Entry("f"), b"1")))
+    busy.put_image("1", members((TarEntry("f"), b"1")))
     busy.auth = "bearer"
     scopes = []
     token = busy._token

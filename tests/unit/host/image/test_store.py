@@ -14,12 +14,12 @@ import pytest
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, SystemFailure
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.store.snapshots import Snapshotter
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from tests.unit.host.image.trees import members
 
 MakeImage = Callable[..., str]
-BASE = members((Entry("base"), b"base"))
-TOP = members((Entry("top"), b"top!"))
+BASE = members((TarEntry("base"), b"base"))
+TOP = members((TarEntry("top"), b"top!"))
 C1, C2 = "1" * 64, "2" * 64
 
 

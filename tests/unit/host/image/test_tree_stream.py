@@ -13,7 +13,7 @@ from labkit.host.image.confined_fs import open_directory
 from labkit.host.image.layers.tree_stream import receive_tree, send_tree
 from labkit.host.image.layers.walk import entry_of, walk
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout, make_whiteout, set_opaque
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 
 ME = {"uid": os.getuid(), "gid": os.getgid()}
 
@@ -48,7 +48,7 @@ def reports_holes(empty_file):
 
 
 def member(name, **fields):
-    return json.dumps(["", asdict(Entry(name, **{**ME, **fields}))]).encode() + b"\n"
+    return json.dumps(["", asdict(TarEntry(name, **{**ME, **fields}))]).encode() + b"\n"
 
 
 def test_a_streamed_tree_keeps_contents_metadata_links_and_holes(opened):

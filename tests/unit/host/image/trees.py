@@ -12,7 +12,7 @@ from typing import Any, Literal
 
 from labkit.host.image.confined_fs import open_directory
 from labkit.host.image.layers.apply import ApplyResult, LayerApplier
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.reader import TarReader
 from labkit.host.image.tar.writer import TarWriter, header_bytes
 
@@ -113,7 +113,7 @@ def archive(produce: Callable[[TarWriter], None]) -> bytes:
     return buffer.getvalue()
 
 
-def members(*entries: Entry | tuple[Entry, bytes]) -> bytes:
+def members(*entries: TarEntry | tuple[TarEntry, bytes]) -> bytes:
     """An archive of the given members, sizes filled in from their content."""
     buffer = io.BytesIO()
     writer = TarWriter(buffer.write)

@@ -21,7 +21,7 @@ from labkit.base.errors import InvalidParameter, NotFound, SystemFailure
 from labkit.base.image_reference import parse
 from labkit.host.image.store.commit import import_image
 from labkit.host.image.store.image_store import ImageStore
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry
 from labkit.host.offline.package_index.bundle import (
     NAME,
     export_package_cache,
@@ -290,11 +290,11 @@ def test_a_hostile_bundle_can_add_only_regular_package_files(
     tmp_path: Path, store: ImageStore
 ) -> None:
     hostile = members(
-        (Entry("sets/redis.json"), b"{}"),
-        (Entry("trees/bash_5/usr/bin/bash"), b"evil"),
-        Entry("pypi/toy", "symlink", link="/etc"),
-        Entry("pypi/box/link.whl", "symlink", link="/etc/shadow"),
-        (Entry("pypi/good/good.whl"), b"a wheel"),
+        (TarEntry("sets/redis.json"), b"{}"),
+        (TarEntry("trees/bash_5/usr/bin/bash"), b"evil"),
+        TarEntry("pypi/toy", "symlink", link="/etc"),
+        TarEntry("pypi/box/link.whl", "symlink", link="/etc/shadow"),
+        (TarEntry("pypi/good/good.whl"), b"a wheel"),
     )
     import_image(store, io.BytesIO(hostile), reference=parse(NAME))
     assert import_package_cache(store, tmp_path / "there") == 1
