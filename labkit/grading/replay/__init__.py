@@ -18,6 +18,7 @@ The difficulty is that a program runs cells differently from a person. Take this
   and the best of those reports is the mark.
 
 `grading.runner.Grader` puts these together, for the student's Hand in and for `labkit grade` alike.
+`labkit.exercise` describes what the student sees of it.
 
 A replay can still earn less than the student saw, in a saved `%check` or in the receipt that Hand
 in wrote. Then:
