@@ -1,4 +1,4 @@
-"""The card that gives every verdict: the result, the error, one hint, and then the evidence."""
+"""The card that displays a verdict: the result, any error, one hint, and then the evidence."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ _CSS = CARDS_CSS + read_css(Path(__file__).with_suffix(".css"))
 
 
 @dataclass(frozen=True)
-class Row:
+class RequirementRow:
     """A requirement with its evidence: what was expected and observed, and the commands' log."""
 
     title: str
@@ -128,33 +128,33 @@ class Card:
 
     outcome: Outcome
     result: str
-    rows: Sequence[Row] = ()
+    rows: Sequence[RequirementRow] = ()
     hint: str = ""
     """The hint that fits, if it is not that of the first unmet requirement."""
     remarks: Sequence[Remark] = ()
     is_score: bool = False
     """Whether the result is a score, which scripts expect at the start of the text."""
     output: str = ""
-    """What the judged cell has shown. If it is long, it makes room for the card."""
+    """The judged cell's output. If it is long, it is shortened so that the card is in view."""
     has_failed: bool = False
     """Whether a command of that cell has failed."""
     conclusions: Sequence[Remark] = ()
     """What follows from the rows, such as a debrief. The course panel keeps it in sight."""
-    other_levels: Sequence[Row] = ()
+    other_levels: Sequence[RequirementRow] = ()
     """The rows of an exercise's levels that the result is not about."""
     folds_rows: bool = True
     """Whether the rows without a problem are folded away below those with one."""
 
     @property
     def _error(self) -> str:
-        """The message that the learner would otherwise have to search for."""
+        """The error message to show at the top, so that the learner need not search for it."""
         if self.has_failed and len(self.output.splitlines()) > _LONG_OUTPUT_LINES:
             return error_excerpt(self.output)
         problems = _problems(self.rows)
         return problems[0].error if problems else ""
 
-    def _hint_and_rows(self) -> tuple[str, list[Row]]:
-        """Move the first unmet requirement's hint to the top. Its others wait for their turn."""
+    def _hint_and_rows(self) -> tuple[str, list[RequirementRow]]:
+        """Return the one hint to show at the top, and the rows without the first unmet one's."""
         rows = list(self.rows)
         for index, row in enumerate(rows):
             if row.outcome == "unmet":
@@ -221,16 +221,16 @@ class Card:
         return self.html
 
 
-def _problems(rows: Sequence[Row]) -> list[Row]:
+def _problems(rows: Sequence[RequirementRow]) -> list[RequirementRow]:
     return [row for outcome in ("unmet", "not judged") for row in rows if row.outcome == outcome]
 
 
-def rows_html(rows: Sequence[Row], shown_error: str = "", *, folds: bool = True) -> str:
+def rows_html(rows: Sequence[RequirementRow], shown_error: str = "", *, folds: bool = True) -> str:
     """Return requirements as a list, in which only the first problem's evidence is open."""
     problems = _problems(rows)
     others = [row for row in rows if row not in problems]
 
-    def as_list(items: Sequence[Row]) -> str:
+    def as_list(items: Sequence[RequirementRow]) -> str:
         body = "".join(
             row.html(is_open=row in problems[:1], shown_error=shown_error) for row in items
         )

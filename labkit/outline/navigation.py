@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 from labkit.coursefiles.course_config import PROJECT, Course, Route
 from labkit.coursefiles.markup import is_on_route, source_of
-from labkit.outline.index import Chapter, chapters_of, exercise_title, lesson_of
+from labkit.outline.index import ChapterInfo, chapters_of, exercise_title, lesson_of
 from labkit.outline.lesson import Lesson, Part, Step
 from labkit.outline.project import MilestoneStep, milestone_steps
 
@@ -98,7 +98,7 @@ class Navigation:
 
     @property
     def _way_on(self) -> Route | None:
-        """The route that follows a selection of parts: the first one of whole chapters."""
+        """The route to suggest after a workshop-like one: the first route of whole chapters."""
         whole = [route for route in self.course.routes.values() if not route.is_excerpt]
         return whole[0] if self.route.is_excerpt and whole else None
 
@@ -114,7 +114,10 @@ class Navigation:
         return tuple(p for p in lesson.parts if p.number in listed) or lesson.required_parts
 
     def has_signpost(self, lesson: Lesson, part: Part) -> bool:
-        """Return whether a cell at the end of a part leads on, because the route leaves there."""
+        """Return whether the route leaves the chapter's order after this part.
+
+        A *signpost* then follows the part: a generated cell that links to the route's next part.
+        """
         if part == lesson.parts[-1] and not self.route.is_excerpt:  # the chapter's ending leads on
             return False
         taken = [other.number for other in self.required_parts(lesson)]
@@ -155,8 +158,8 @@ class Navigation:
         cells.insert(position, _text_cell("labkit-next", lines))
         return {**document, "cells": cells}
 
-    def _add_signposts(self, chapter: Chapter, cells: list[Any]) -> None:
-        """Lead past the skipped parts. They stay, because they may hold the learner's work."""
+    def _add_signposts(self, chapter: ChapterInfo, cells: list[Any]) -> None:
+        """Insert the signposts. Skipped parts stay, because they may hold the learner's work."""
         lesson = lesson_of(chapter)
         taken = self.required_parts(lesson)
         for part, following in zip_longest(lesson.parts, lesson.parts[1:]):
@@ -189,7 +192,7 @@ class Navigation:
             return f"{text} Its objectives also cover the other parts."
         return f"{text} Go straight to {part_link(taken[0])}."
 
-    def exercises_after(self, chapter: Chapter) -> list[Path]:
+    def exercises_after(self, chapter: ChapterInfo) -> list[Path]:
         """Return the exercises that follow a chapter.
 
         That is its own, and after a section's last chapter also those that belong to no chapter.
@@ -203,7 +206,7 @@ class Navigation:
                 exercises.append(exercise)
         return exercises
 
-    def next_steps(self, chapter: Chapter) -> list[str]:
+    def next_steps(self, chapter: ChapterInfo) -> list[str]:
         """Return the items of a Markdown list of what follows a chapter."""
         lines = []
         for exercise in self.exercises_after(chapter) if self.route.has_exercises else ():
@@ -220,7 +223,10 @@ class Navigation:
         return [*lines, *(f"- **{title}:** {step}" for title, step in steps.items())]
 
     def _continuation(self, route: Route, number: str) -> str:
-        """Return the sentence that leads on. A chapter off the route leads back to it."""
+        """Return the sentence that links to what follows a chapter.
+
+        After a chapter that is not on the route, that is the next one that is.
+        """
         order = route.chapters if number in route.chapters else tuple(self.chapters)
         for later in order[order.index(number) + 1 :]:
             if later in route.chapters and later in self.chapters:

@@ -1,7 +1,8 @@
-"""The commands of a lesson's terminals, in its store and in its history.
+"""Writing a lesson's typed commands to its store and its history, and reading them back.
 
-The history (`labkit.client.ownership.history`) is not encrypted. So it has only a command's place
-among the cells, its status and the stamps of the files that it wrote. The store has the rest.
+The history (`exercise_history`) is not encrypted. So it has only a command's position among the
+cells, its exit status and the stamps of the files that it wrote. The store (`store`) has the rest,
+under the same ID.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from labkit.recording.store import Fact, Store
 from labkit.recording.typed_command import TypedCommand, read_commands
 
 
-def stored_commands(entries: Sequence[record.Entry]) -> dict[str, TypedCommand]:
+def stored_commands(entries: Sequence[record.OwnershipEntry]) -> dict[str, TypedCommand]:
     """Return each command of a history by ID. One whose record cannot be read has an omission."""
     starts = [entry for entry in entries if entry.kind == "command"]
     if not starts:
@@ -51,7 +52,7 @@ def stored_commands(entries: Sequence[record.Entry]) -> dict[str, TypedCommand]:
     return commands
 
 
-def effective_commands(entries: Sequence[record.Entry]) -> list[TypedCommand]:
+def effective_commands(entries: Sequence[record.OwnershipEntry]) -> list[TypedCommand]:
     """Return a history's commands, without those that failed before they had any effect."""
     may_have_acted = set()
     for entry in entries:
@@ -80,9 +81,11 @@ def record_typed(
     is_installed: bool,
     objects: Collection[Item] | None = (),
 ) -> int:
-    """Run a command, and record it for the lesson whose files are in `root`.
+    """Call `run`, record it as the command `line`, and return its exit status.
 
-    `objects` are those of the lab, or None in a chapter, whose commands are never replayed.
+    `owner` names the lesson's history, and `root` is its directory. `is_installed` marks a client
+    other than labkit's, whose API requests cannot be recorded. `objects` are those in the lab. They
+    are None in a chapter, which is never replayed, so no files or variables are stored.
     """
     store, command_id = Store.of_lesson(owner), os.urandom(8).hex()
     try:
@@ -93,7 +96,7 @@ def record_typed(
         start = store.add("command", id=command_id, line=shlex.join(line.argv), **fields)
         pasted = describe_pasted(" ".join(line.argv), objects or ())
         detail = {"at": start["at"], "is_installed": is_installed, "pasted": pasted}
-        entry = record.Entry.event(owner, command_id, "command", detail)
+        entry = record.OwnershipEntry.event(owner, command_id, "command", detail)
         record.add(entry._replace(name=line.program))
     except (OSError, SystemFailure) as error:  # the command may be the one that frees the disk
         _warn(error)
@@ -105,7 +108,7 @@ def record_typed(
                 created, written = _results(start, line, root, fields["status"])
                 end = store.add(kind, id=command_id, created=created, **fields)
                 detail = {"at": end["at"], "status": end["status"], "stamps": written}
-                record.add(record.Entry.event(owner, command_id, "end", detail))
+                record.add(record.OwnershipEntry.event(owner, command_id, "end", detail))
             else:
                 store.add(kind, id=command_id, **fields)
         except (OSError, SystemFailure) as error:
@@ -123,7 +126,10 @@ def _warn(error: Exception) -> None:
 
 
 def _surroundings(line: CommandLine, root: Path, objects: Collection[Item], store: Store) -> Fact:
-    """Return what a command is about to see, and store the contents of its files."""
+    """Return the streams, variables and files that a command starts with, as fields of a fact.
+
+    The contents of the files are added to the store.
+    """
     stdin, stdout = stream(0, root), stream(1, root)
     named = {name: os.path.relpath(name, root) for name in line.paths() if name != "/dev/stdin"}
     reads = list(named.values())
@@ -167,7 +173,7 @@ def _results(
     outputs = list(created)
     if start["stdout"].startswith(("file:", "append:")):
         outputs.append(start["stdout"].partition(":")[2])
-    # What changes during any other command was saved in an editor.
+    # Only these commands write files. A change during any other one came from an editor.
     if line.verb.endswith(("exec", "run", "cp", "save", "export")) and status != INTERRUPTED:
         outputs += [*start["named"].values(), *start["mounts"]]
     before = {name: stamp for name, (stamp, *_) in start["files"].items()}

@@ -24,14 +24,14 @@ from labkit.coursefiles.markup import without_marks
 from labkit.judging.card import Card, Remark
 from labkit.outline.lesson import BLANK, Lesson, Step, Wait, without_task_label
 from labkit.tutor.banner import notice, show
-from labkit.tutor.cell_identity import Cell, CellMatcher
+from labkit.tutor.cell_identity import CellMatcher, ChapterCell
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.chapter_state import ChapterState, describe_failure
 from labkit.tutor.checker import Checker
 from labkit.tutor.docked_view import DockedView
 from labkit.tutor.edited_files import answer_from_file
 from labkit.tutor.gaps import judge_gap
-from labkit.tutor.journal import Journal, journal_path
+from labkit.tutor.journal import ChapterJournal, journal_path
 from labkit.tutor.needs import missing_need
 from labkit.tutor.part_change import enter_part, prepare_part
 from labkit.tutor.persistent_state import PersistentState
@@ -83,7 +83,11 @@ class _WaitInterrupted(KeyboardInterrupt):
 
 
 class Guide(Stage):
-    """The tracker of one kernel's progress through one chapter."""
+    """The pipeline stage that follows one kernel through one chapter.
+
+    `tells` is true in a learner's copy, where the guide judges answers and reveals explanations. It
+    is false in the original chapter, which already contains both.
+    """
 
     slot = Slot.CHAPTER
 
@@ -232,7 +236,7 @@ class Guide(Stage):
             return False
         return self.lesson.steps[self.cells.position].read_outcome is not None
 
-    def _prepare(self, run: StepRun, cell: Cell) -> None:
+    def _prepare(self, run: StepRun, cell: ChapterCell) -> None:
         step = cell.step
         if self.state.is_persistent:
             self.entry.enter(self.state.owner)
@@ -264,6 +268,8 @@ class Guide(Stage):
             if card := self._holding_card(run, step):
                 run.instead, run.is_held = lambda: show(card, {"labkit": {"held": True}}), True
                 return
+            for card in self.verdicts.detours.take_premise_errors(step):
+                show(card, {"labkit": {"premise_error": card.text}})  # for `course check --run`
             run.is_repeat = step.id in self.state.journal.done
             self.verdicts.detours.note_run(step)
             self.verdicts.evidence.pop(step.id, None)
@@ -280,7 +286,10 @@ class Guide(Stage):
             run.recording = run.exit_stack.enter_context(record(self.shell, advice=advice))
 
     def _holding_card(self, run: StepRun, step: Step) -> Card | None:
-        """Return the card that stops a step that the lab is not ready for, but not twice."""
+        """Return the card to show in place of a step that the lab is not ready for, or None.
+
+        If the learner runs the cell again and would get the same card, the cell runs.
+        """
         held, self._held = self._held, None
         is_guided = self.tells and self.state.is_persistent and has_frontend()
         is_learners_own = step.gap is None and step.is_changed(without_marks(run.source))
@@ -299,7 +308,11 @@ class Guide(Stage):
                 self._wait(step, wait)
 
     def _wait(self, step: Step, wait: Wait) -> None:
-        """Run a wait. One that may never end, as after a wrong answer, is short and not fatal."""
+        """Run one of a step's waits. Raises WaitTimeoutError.
+
+        After a wrong answer, or if the step runs despite a warning, the awaited state may never
+        come. The wait is then short, and the cell goes on when it runs out.
+        """
         unsolved, run = self.verdicts.unsolved_above(step), self.verdicts.run
         follows_wrong_answer = unsolved is not None and unsolved.id in self.state.journal.attempted
         if not (follows_wrong_answer or (run is not None and run.is_doubtful)):
@@ -363,7 +376,7 @@ class Guide(Stage):
         if self.tells and any(step.is_task(source) for step in self.lesson.steps):
             show(notice("This cell is your own. Run `%check` to have its result judged."))
 
-    def _skip(self, cell: Cell, need: str) -> None:
+    def _skip(self, cell: ChapterCell, need: str) -> None:
         if cell.role == "step":
             self.state.advance(cell.step)
         if cell.role != "outcome":
@@ -440,9 +453,9 @@ def guide_of(shell: InteractiveShell) -> Guide | None:
 
 
 def read_along(shell: InteractiveShell, number: str) -> None:
-    """Let `%hint` follow a chapter that another kernel runs. This guide sees no cells."""
+    """Let `%hint` work in a spare kernel, from the journal of the kernel that runs the chapter."""
     guide = guide_of(shell) or Guide(shell, load_lesson(number), tells=True)
-    guide.state.journal = Journal.read(journal_path(guide.state.owner)) or Journal()
+    guide.state.journal = ChapterJournal.read(journal_path(guide.state.owner)) or ChapterJournal()
     setattr(shell, _ATTRIBUTE, guide)
 
 

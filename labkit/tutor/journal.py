@@ -16,7 +16,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 from labkit.outline.lesson import Lesson, Step
 
-__all__ = ["Journal", "is_between_parts", "journal_path"]
+__all__ = ["ChapterJournal", "is_between_parts", "journal_path"]
 
 
 def journal_path(owner: str, paths: LabPaths | None = None) -> Path:
@@ -25,7 +25,7 @@ def journal_path(owner: str, paths: LabPaths | None = None) -> Path:
 
 
 @dataclass
-class Journal:
+class ChapterJournal:
     """The position in a chapter, and what a new kernel needs to continue. Steps are named by ID."""
 
     part: int = 0
@@ -34,8 +34,11 @@ class Journal:
     is_inherited: bool = False
     """Whether an earlier release began the chapter, and no step has run since the upgrade."""
     attempted: set[str] = field(default_factory=set)
+    """The steps that have run, successfully or not."""
     done: set[str] = field(default_factory=set)
+    """The steps that have succeeded."""
     wrong: set[str] = field(default_factory=set)
+    """The gaps whose last answer was refused."""
     last_step: str = ""
     last_gap: str = ""
     answers: dict[str, str] = field(default_factory=dict)
@@ -54,20 +57,20 @@ class Journal:
     """The containers that were stopped because an earlier part needed their port, by ID."""
 
     experiments: list[dict[str, Any]] = field(default_factory=list)
-    """The `Effect` of each action in a view that no step asked for, until it is undone."""
+    """The view actions that no step asked for and that are not undone, each as an `Effect`."""
     passed_over: set[str] = field(default_factory=set)
-    """The steps that the learner has gone past without running them, although they were told."""
+    """The skipped steps that the learner was warned about, and has chosen to go on without."""
     outdated: set[str] = field(default_factory=set)
     """The steps whose result may be gone: they failed, or a cell above them has run again."""
     repeated: str = ""
     """The last step that changes the lab and was run a second time."""
     prepared: set[str] = field(default_factory=set)
-    """The gaps in `done` that labkit has filled with the chapter's answer, to get past them."""
+    """The gaps in `done` that labkit has filled with the model answer, to reach a later step."""
     can_stop: bool = False
     """`is_between_parts` at the last save, for `lesson_labs/labs.py`, which knows no chapters."""
 
     @classmethod
-    def read(cls, path: Path) -> Journal | None:
+    def read(cls, path: Path) -> ChapterJournal | None:
         """Return a stored journal, or None if it is missing or damaged."""
         try:
             stored = json.loads(path.read_bytes())
@@ -123,7 +126,8 @@ class Journal:
     def current_gap(self, lesson: Lesson, *, prefers_task: bool = False) -> Step | None:
         """Return the gap or task that the learner is working on.
 
-        That is the one tried last, until it is solved and they have reached or approach another.
+        That is the one tried last, while it is unsolved. Once it is solved, it stays current until
+        another open gap is the next step, or the learner has run a further cell.
         """
         tried = next((step for step in lesson.steps if step.id == self.last_gap), None)
         if tried and tried.id not in self.done:
@@ -140,7 +144,7 @@ class Journal:
         return next(iter(tasks + gaps if prefers_task else gaps + tasks), tried)
 
 
-def is_between_parts(lesson: Lesson, journal: Journal) -> bool:
+def is_between_parts(lesson: Lesson, journal: ChapterJournal) -> bool:
     """Return whether the current part is untouched or finished.
 
     Within a part, the kernel and the lab hold what no journal can restore, such as a container

@@ -1,4 +1,8 @@
-"""Causes of a failure that lie outside the learner's answer, and their remedies."""
+"""Causes of a failure that lie outside the learner's answer, and their remedies.
+
+For example, a correct `docker run -p 8080:80` fails if another program holds port 8080. The learner
+is then told so, and the attempt does not count as a mistake.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +15,7 @@ from labkit.base.paths import LabPaths
 from labkit.client.lesson_labs import spare_ports
 from labkit.outline.lesson import Lesson, Step
 from labkit.tutor.attempt import Attempt
-from labkit.tutor.journal import Journal
+from labkit.tutor.journal import ChapterJournal
 from labkit.tutor.shared_ports import creating_step, port_holder
 
 # Package managers run inside a build, so their messages are the only record of these failures.
@@ -38,13 +42,13 @@ class Obstacle(NamedTuple):
 
     reason: str
     remedy: str = ""
-    """Without one, the card offers the way back to the step."""
+    """Without a remedy, the card has the button that leads back to the step (`way_back`)."""
     is_certain: bool = True
     """Whether it explains the failure. Otherwise the answer may be wrong too."""
 
 
 def find_obstacle(
-    world: Attempt, lesson: Lesson, step: Step, journal: Journal, evidence: str
+    world: Attempt, lesson: Lesson, step: Step, journal: ChapterJournal, evidence: str
 ) -> Obstacle | None:
     """Return what has kept a step from working, given the text of its failure."""
     try:
@@ -60,7 +64,7 @@ def find_obstacle(
 
 
 def _missing_image(
-    world: Attempt, lesson: Lesson, journal: Journal, evidence: str
+    world: Attempt, lesson: Lesson, journal: ChapterJournal, evidence: str
 ) -> Obstacle | None:
     failed = journal.attempted - journal.done
     has_setup_failed = any(step.id in failed and not step.gap for step in lesson.steps)
@@ -91,7 +95,8 @@ def missing_package(lesson: Lesson, evidence: str) -> Obstacle | None:
 
 def _taken_port(world: Attempt, lesson: Lesson, step: Step, evidence: str) -> Obstacle | None:
     match = _TAKEN_PORT.search(evidence)
-    # A lesson's container starts on a spare port then, and the cell's request goes astray.
+    # If another program holds a lesson's port, the container gets a spare one without an error. The
+    # cell's request then reaches the other program.
     ports = [str(world.variables.get(name)) for name in re.findall(r"\{(\w+)\}", step.source)]
     foreign = [port for port in spare_ports() if str(port) in ports]
     if match and match[2]:
@@ -113,7 +118,7 @@ def _taken_port(world: Attempt, lesson: Lesson, step: Step, evidence: str) -> Ob
     )
 
 
-def _later_part(step: Step, journal: Journal) -> Obstacle | None:
+def _later_part(step: Step, journal: ChapterJournal) -> Obstacle | None:
     if step.part >= journal.part:
         return None
     return Obstacle(

@@ -250,7 +250,7 @@ def main() -> None:
     parser.add_argument("--containers", type=int, default=50)
     parser.add_argument("--no-dockerd", action="store_true")
     options = parser.parse_args()
-    expected = options.only.split(",")
+    selected = options.only.split(",")
     folder = Path(tempfile.mkdtemp(prefix="lkb"))
     try:
         with contextlib.ExitStack() as stack:
@@ -262,22 +262,22 @@ def main() -> None:
             else:
                 path = stack.enter_context(dockerd(folder)).path
                 contestants.append(Contestant("dockerd", path, _process_of(path)))
-            if "memory" in expected:
+            if "memory" in selected:
                 bench_memory(contestants[0], 100)
-            if "run" in expected:
+            if "run" in selected:
                 bench_run(contestants, options.rounds)
-            if "exec" in expected:
+            if "exec" in selected:
                 bench_exec(contestants, 3 * options.rounds)
                 bench_many_asked(contestants, options.rounds)
-            if "many" in expected or "stats" in expected:
+            if "many" in selected or "stats" in selected:
                 started = bench_many(contestants, options.containers)
-                if "stats" in expected:
+                if "stats" in selected:
                     bench_stats(contestants, 3)
                     bench_samples(contestants, started)
                 bench_remove(contestants, started)
-            if "logs" in expected:
+            if "logs" in selected:
                 bench_logs(contestants)
-            if "ps" in expected:
+            if "ps" in selected:
                 bench_ps(contestants[0], 500)
     finally:
         with contextlib.suppress(http.client.HTTPException):

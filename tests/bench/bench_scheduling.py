@@ -48,18 +48,18 @@ def main() -> None:
     parser.add_argument("--nodes", type=int, default=1000)
     parser.add_argument("--services", type=int, default=30)
     parser.add_argument("--replicas", type=int, default=1000)
-    expected = parser.parse_args()
+    options = parser.parse_args()
     world = World()
     world.put("clusters/c", Cluster("c", {}))
-    for number in range(expected.nodes):
+    for number in range(options.nodes):
         name = f"n{number:04}"
         room = {"Resources": {"NanoCPUs": 8 * 10**9, "MemoryBytes": 2**35}}
         world.put(f"nodes/{name}", Node(name, {"Role": "worker"}, room, "ready"))
-    for number in range(expected.services):
+    for number in range(options.services):
         spec = {
             "Name": f"s{number}",
             "TaskTemplate": {"ContainerSpec": {"Image": "busybox"}},
-            "Mode": {"Replicated": {"Replicas": expected.replicas}},
+            "Mode": {"Replicated": {"Replicas": options.replicas}},
         }
         world.put(f"services/s{number}", Service(f"s{number}", spec))
     begin = time.process_time()

@@ -212,12 +212,12 @@ def main() -> None:
     if sys.argv[1:2] == [IN_NAMESPACE]:
         print(asyncio.run(etcd_writes(int(sys.argv[2]))))
         return
-    expected = sys.argv[1:] or ["writes", "memory"]
-    if "writes" in expected:
+    selected = sys.argv[1:] or ["writes", "memory"]
+    if "writes" in selected:
         writes()
-    if "memory" in expected:
+    if "memory" in selected:
         asyncio.run(memory())
-    if "profile" in expected:
+    if "profile" in selected:
         profile()
 
 

@@ -248,8 +248,8 @@ def mutated(data: bytes, others: list[bytes], rng: random.Random) -> bytes:
                 start = rng.randrange(len(other) + 1)
                 parent[at : at + size] = other[start : start + size]
             case 4:
-                args = (b"../", b"\0", b"7777777", b"-1", b"\xff" * 8, b"$", b"<<A", b"/", b'"')
-                parent[at : at + 1] = rng.choice(args)
+                tokens = (b"../", b"\0", b"7777777", b"-1", b"\xff" * 8, b"$", b"<<A", b"/", b'"')
+                parent[at : at + 1] = rng.choice(tokens)
             case _:
                 parent[at:at] = parent[at : at + size]
     return bytes(parent[: 1 << 16])

@@ -51,8 +51,8 @@ def test_nothing_on_the_page_gives_an_answer_away(chapter):
     )
     assert BLANK in text
     for step in LESSON.steps:
-        args = first_words(step.explanation)
-        assert not args or args not in text
+        opening = first_words(step.explanation)
+        assert not opening or opening not in text
         assert f"Result: {step.expected}" not in text
 
 

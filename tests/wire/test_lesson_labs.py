@@ -28,7 +28,7 @@ from labkit.commands.lab.lab_list import format_still_running, list_labs
 from labkit.commands.lab.reset import reset_labs
 from labkit.coursecopy.launcher import start_lab
 from labkit.lesson_labs.labs import all_labs, lab_of
-from labkit.tutor.journal import Journal, journal_path
+from labkit.tutor.journal import ChapterJournal, journal_path
 
 from .conftest import need_docker
 from .pod_kit import need_kernel
@@ -164,8 +164,8 @@ def test_without_room_a_polled_lab_stops_but_no_busy_or_open_one_and_no_drill(ow
 def test_a_finished_chapter_stops_when_the_learner_goes_on_and_resumes_with_them(own):
     unfinished, finished = enter(own, 1), enter(own, 2)
     run(finished.paths, "docker run -d --init --name web busybox sleep 1d")
-    Journal(can_stop=False).write(journal_path(unfinished.owner, unfinished.paths))
-    Journal(can_stop=True).write(journal_path(finished.owner, finished.paths))
+    ChapterJournal(can_stop=False).write(journal_path(unfinished.owner, unfinished.paths))
+    ChapterJournal(can_stop=True).write(journal_path(finished.owner, finished.paths))
     use(lab_of("practice", own.home.parent))  # a drill beside a lesson leaves that lesson open
     time.sleep(4)
     assert is_daemon_running(finished.paths)

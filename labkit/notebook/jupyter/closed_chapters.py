@@ -18,7 +18,7 @@ from labkit.client.lab_selection import OWN
 from labkit.coursefiles.course_directory import course_of, is_course
 from labkit.notebook.jupyter.workloads import find_lab
 from labkit.outline.index import chapters, lesson_of
-from labkit.tutor.journal import Journal, is_between_parts, journal_path
+from labkit.tutor.journal import ChapterJournal, is_between_parts, journal_path
 
 GRACE_S = 10
 """The time in which a tab that was closed by mistake comes back with its live views."""
@@ -35,7 +35,7 @@ def can_resume(folder: Path, notebook: Path) -> bool:
                 return True
             if lab == OWN:  # only a lesson's own lab keeps a journal
                 return False
-            journal = Journal.read(journal_path(f"chapter:{chapter.number}", paths))
+            journal = ChapterJournal.read(journal_path(f"chapter:{chapter.number}", paths))
             return journal is None or is_between_parts(lesson_of(chapter), journal)
     return False
 

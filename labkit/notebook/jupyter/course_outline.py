@@ -19,7 +19,7 @@ from labkit.outline.index import exercise_title, lesson_of
 from labkit.outline.navigation import LAST_PAGE, Navigation
 from labkit.outline.project import milestone_steps
 from labkit.practice.drills.current import drill_notebooks, stored_lab
-from labkit.progress.review import DRILL_KEY, Card, cards, topic_results
+from labkit.progress.review import DRILL_KEY, ReviewCard, cards, topic_results
 from labkit.progress.store import (
     TOPICS,
     chosen_route,
@@ -215,7 +215,7 @@ def _practice(course: Course) -> JsonDict:
     }
 
 
-def _count_drills(due: list[Card]) -> int:
+def _count_drills(due: list[ReviewCard]) -> int:
     names = [card.key.removeprefix(DRILL_KEY) for card in due if card.key.startswith(DRILL_KEY)]
     if not names:
         return 0

@@ -65,8 +65,8 @@ def test_marks_equal_a_local_runs_although_a_worker_dies(
     exercise: Path, tmp_path: Path, start: Start
 ) -> None:
     for number in range(16):
-        args = f"import time; time.sleep(1); record('words', {['cat', 'dog'][: number % 3]})"
-        hand_in(tmp_path / "in", f"s{number}", json.dumps(tiny.notebook(tiny.SUM, args)).encode())
+        source = f"import time; time.sleep(1); record('words', {['cat', 'dog'][: number % 3]})"
+        hand_in(tmp_path / "in", f"s{number}", json.dumps(tiny.notebook(tiny.SUM, source)).encode())
     hand_in(tmp_path / "in", "spy", tiny.as_bytes(tiny.RIGHT, "open('/etc/shadow')"))
     info = tmp_path / "scheduler.json"
     arguments = [*LOOPBACK, "--scheduler-file", info]

@@ -59,8 +59,8 @@ def test_validation_shows_the_failing_cell_of_a_planted_solution(
     exercise: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (exercise / "planted").mkdir()
-    for name, args in (("half", "record('words', ['cat'])"), ("broken", "print('trace'); 1 / 0")):
-        document = json.dumps(tiny.notebook(tiny.SUM, args))
+    for name, source in (("half", "record('words', ['cat'])"), ("broken", "print('trace'); 1 / 0")):
+        document = json.dumps(tiny.notebook(tiny.SUM, source))
         (exercise / "planted" / f"{name}.ipynb").write_text(document)
     (exercise / "planted" / "points.toml").write_text("half = 4\nbroken = 5\n")
     assert main(["exercise", "validate", str(exercise)]) == 1

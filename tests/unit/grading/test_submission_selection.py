@@ -155,12 +155,12 @@ def test_an_ambiguous_submission_is_graded_and_flagged(tmp_path: Path, exercise:
     submissions = find_submissions(tmp_path, exercise)
     assert all(item.notebook is not None for item in submissions)
     reasons = [item.doubts[0] for item in submissions]
-    for reason, args in zip(
+    for reason, expected_text in zip(
         reasons,
         ("none of its cells", "cannot be read", "not the solution's", "is newer"),
         strict=True,
     ):
-        assert args in reason
+        assert expected_text in reason
 
 
 def test_a_perfect_notebook_beats_newer_files_that_only_resemble_the_exercise(
