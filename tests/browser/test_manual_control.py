@@ -60,7 +60,7 @@ def test_the_learner_makes_each_move_in_the_view(browser):
         learner.run("What replaces the Pod")
         learner.page.get_by_role("radio", name="nothing").check()
         choose(learner.view, learner.thing("Running"), "Delete")
-        learner.expect("wants 3, counts 2", "Somebody has to count")
+        learner.expect("wants 3, counts 2", "is the controller's work")
         learner.act("Create a Pod")
         learner.expect("drag a Pod to one", "an object without containers")
         learner.act("Create a Pod")
