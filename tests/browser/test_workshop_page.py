@@ -3,7 +3,12 @@
 import pytest
 
 from labkit.coursefiles.answers_directory import answers_of_copy
-from labkit.progress.store import complete_step, store_judged_choice, store_prediction
+from labkit.progress.store import (
+    complete_step,
+    record_visit,
+    store_judged_choice,
+    store_prediction,
+)
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.questions import question_of
 from tests.browser.audit import audit
@@ -30,10 +35,10 @@ def workshop():
         yield lab
 
 
-def finish_earlier_parts(lab):
+def finish_parts(lab, by_chapter):
     """Record the progress of a learner who always chooses the first answer."""
     with answers_of_copy(lab.folder):
-        for number, parts in EARLIER_PARTS.items():
+        for number, parts in by_chapter.items():
             lesson = load_lesson(number)
             for step in (step for step in lesson.steps if step.part in parts):
                 complete_step(lesson, step)
@@ -75,7 +80,7 @@ def test_a_part_opens_with_its_heading_and_a_views_step_is_folded(browser, works
 
 def test_the_end_has_the_learners_results_and_one_way_on(browser, workshop, monkeypatch):
     monkeypatch.setenv("LABKIT_HOME", str(workshop.home))
-    finish_earlier_parts(workshop)
+    finish_parts(workshop, EARLIER_PARTS)
     path, lesson = "notebooks/16-deployments.ipynb", load_lesson("16")
     with Learner(browser, workshop, path) as learner:
         learner.wait_for_notebook(path)
@@ -100,3 +105,14 @@ def test_the_end_has_the_learners_results_and_one_way_on(browser, workshop, monk
         learner.picture("workshop-way-on")
         learner.page.get_by_role("link", name="Continue with the route").click()
         learner.wait_for_notebook("notebooks/02-running-containers.ipynb")
+
+
+def test_after_the_workshop_the_panel_offers_only_the_way_on(browser, workshop, monkeypatch):
+    monkeypatch.setenv("LABKIT_HOME", str(workshop.home))
+    finish_parts(workshop, EARLIER_PARTS | {"16": (1,)})
+    with answers_of_copy(workshop.folder):
+        record_visit("notebooks/16-deployments.ipynb", load_lesson("16").parts[0].id)
+    with Learner(browser, workshop) as learner:
+        learner.button("Choose what comes next").wait_for()
+        learner.picture("workshop-another-day")
+        assert learner.panel.get_by_role("button", name="Continue").count() == 0

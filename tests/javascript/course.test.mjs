@@ -7,6 +7,7 @@ import {
   isAvailable,
   isFinished,
   isPracticeOfUse,
+  lessonToContinue,
   markOf,
   sectionsOnRoute,
   titleWithin,
@@ -78,6 +79,19 @@ test("Continue skips the playground and removed lessons, also after a reload", a
   course.outline.places = { [EXERCISE]: "a", [CHAPTER]: "b", "playground.ipynb": "c", "removed.ipynb": "d" };
   await course.reload();
   assert.equal(course.lastVisited.path, CHAPTER);
+});
+
+test("at the end of the workshop, only a part that was left open can be continued", () => {
+  const continues = (further, ends_with_choice = true) => {
+    const lastVisited = { parts: [{ is_done: true, progress: 1 }, further] };
+    return Boolean(
+      lessonToContinue({ outline: { ends_with_choice }, lastVisited, chapters: [lastVisited], milestones: [] }),
+    );
+  };
+  assert.equal(continues({ is_skipped: true, progress: 0 }), false);
+  assert.equal(continues({ is_skipped: true, progress: 0.5 }), true);
+  assert.equal(continues({ is_next: true, progress: 0 }), true);
+  assert.equal(continues({ is_skipped: true, progress: 0 }, false), true);
 });
 
 test("each kind of lesson has its buttons", () => {

@@ -61,6 +61,15 @@ export function isFinished(lesson, { has_instructor }) {
   return Boolean(handin || (!has_instructor && check && check.score >= check.max));
 }
 
+// Returns the lesson to go back to. At the end of a route there is none, unless the learner has begun a further part.
+/** @param {Course} course */
+export function lessonToContinue({ outline, lastVisited, chapters, milestones }) {
+  const steps = [...milestones, ...chapters.flatMap(({ parts }) => parts)];
+  const isAtEnd = outline.ends_with_choice && !steps.some((step) => step.is_next);
+  const isLeftOpen = lastVisited?.parts?.some((part) => part.progress > 0 && !part.is_done);
+  return isAtEnd && lastVisited && isFinished(lastVisited, outline) && !isLeftOpen ? undefined : lastVisited;
+}
+
 // Drills, the review and the project repeat what was learned, so they can wait until something has been.
 /** @param {Course} course */
 export function isPracticeOfUse({ outline, chapters, lesson }) {
@@ -241,7 +250,10 @@ export class PanelView {
       // An instructor's course may only be waiting for its next week.
       const { pages, has_instructor, ends_with_choice } = this.course.outline;
       if (ends_with_choice)
-        return button("lkp-button.lkp-lead", "Choose what comes next", this.act("open", { path: "start.md" }));
+        return this.#leadButton("Choose what comes next", "", {
+          click: this.act("open", { path: "start.md" }),
+          "data-key": "choose",
+        });
       const page = !has_instructor && pages.find(({ path }) => path === LAST_PAGE);
       return page && button("lkp-button.lkp-lead", `${verb}: ${page.title}`, this.act("open", page));
     }
@@ -250,7 +262,8 @@ export class PanelView {
   }
 
   #welcome() {
-    const { outline, lastVisited, chapters } = this.course;
+    const { outline, chapters } = this.course;
+    const lastVisited = lessonToContinue(this.course);
     const hasBegun = chapters.some(({ parts }) => parts.some((part) => part.progress || part.is_done));
     const lead = lastVisited ? this.#lead("Continue", lastVisited) : this.#upcoming(hasBegun ? "Continue" : "Start");
     // After a change of the route, the next part can be elsewhere although the last chapter is half done.
