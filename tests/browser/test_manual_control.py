@@ -63,6 +63,8 @@ def test_the_learner_makes_each_move_in_the_view(browser):
         learner.expect("wants 3, counts 2", "is the controller's work")
         learner.act("Create a Pod")
         learner.expect("drag a Pod to one", "an object without containers")
+        wide = learner.page.locator(".lk-scroll", has_text="NOMINATED").first
+        assert "inset" in wide.evaluate("node => getComputedStyle(node).boxShadow")
         learner.act("Create a Pod")
         learner.expect("A Pending Pod counts too")
         learner.view.locator(".lka-movable").click()
