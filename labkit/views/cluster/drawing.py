@@ -87,6 +87,14 @@ def _note(pieces: list[Piece], text: str, y: float) -> float:
     return y + _SERVICE_H
 
 
+def _row_box(drawing: Shapes, x: float, y: float, width: float, height: float) -> None:
+    """Give a row without a border its extent, so that the outline of a change clears its text."""
+    drawing.raw(
+        f'<rect class="lk-row" x="{x:g}" y="{y:g}" width="{width:g}" height="{height:g}" '
+        'fill="none"/>'
+    )
+
+
 def _nodes(
     pieces: list[Piece],
     moment: Moment,
@@ -149,6 +157,7 @@ def _progress(service: Row, tasks: list[Row]) -> str:
 
 def _service(service: Row, tasks: list[Row], stripe: str, width: int) -> Shapes:
     drawing, share = Shapes(), width / WIDTH
+    _row_box(drawing, -2, 5, width - 2 * _PAD + 4, 16)
     drawing.rect(0, 6, 5, 14, fill=stripe, radius=2)
     drawing.text(13, 18, fit(service["name"], (258 * share - 13) / _BOLD, 13), size=13, classes="b")
     drawing.text(266 * share, 18, fit(service["image"], 170 * share, 12), size=12, classes="s")
@@ -290,8 +299,9 @@ def _origin(task: Row, rows: Rows) -> str:
 
 
 def _task(task: Row, rows: Rows, stripe: str, card_w: float) -> Shapes:
-    drawing = Shapes()
-    drawing.rect(8, 2, 4, _task_height(task, card_w) - 4, fill=stripe, radius=2)
+    drawing, height = Shapes(), _task_height(task, card_w) - 4
+    _row_box(drawing, 6, 2, card_w - 11, height)
+    drawing.rect(8, 2, 4, height, fill=stripe, radius=2)
     _mark(drawing, task["state"], 23, 10.5)
     name = fit_name(task_name(task, rows), card_w - 50, 12.5)
     drawing.text(34, 15, name, size=12.5, classes="b" if task["state"] != "running" else "")
