@@ -9,7 +9,7 @@ const KEEP_MS = 30_000;
 const joined = (lines) => [lines ?? ""].flat().join("");
 export const plainText = (output) => joined(output.text ?? output.data?.["text/plain"]);
 
-export function withoutMarkdown(markdown) {
+function withoutMarkdown(markdown) {
   return markdown.replace(/\[([^\]]*)\]\([^)]*\)/g, "$1").replace(/^[>#\- ]+|[*`]/gm, "");
 }
 
