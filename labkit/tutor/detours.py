@@ -262,7 +262,8 @@ class Detours:
                 deeds.append(Remark(f"You ran {repeated[0].title} again."))
             else:
                 unfinished = f"A cell above did not finish: {outdated[0].title}."
-                deeds.append(Remark(unfinished, cell=outdated[0].id))
+                # Every link has the same label, so a second one would look like a repetition.
+                deeds.append(Remark(unfinished, cell="" if skipped else outdated[0].id))
         return deeds
 
     def button(self, step: Step) -> Remark:

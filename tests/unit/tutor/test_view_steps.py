@@ -156,6 +156,15 @@ def test_only_a_skipped_cell_that_changes_the_lab_is_pointed_out_and_only_once()
     assert chapter.detours.repair(TASK) is Repair.START_AGAIN
 
 
+def test_a_card_has_one_link_if_a_cell_has_failed_and_another_was_skipped():
+    chapter = Chapter(replace(CREATE, id="failed"), CREATE, CRASH)
+    chapter.detours.note_run(replace(CREATE, id="failed"))
+    chapter.journal.attempted.add("failed")
+    card = chapter.detours.blocking(CRASH)
+    assert "did not finish" in card.text
+    assert [remark.cell for remark in card.remarks if remark.cell] == ["create"]
+
+
 def test_an_unsolved_task_does_not_hold_back_the_cells_that_tidy_up():
     assert Chapter(TASK, CREATE).card(CREATE) == ""
 
