@@ -71,7 +71,8 @@ OFF = "The ReplicaSet controller and the scheduler are off. Their work is now yo
 _DAY = (1, None, 2, None, 0)
 """The events of `churn`: a number of replicas relative to the original, or None to delete a Pod."""
 _CHECK_S = 0.2
-_CATCH_UP_S = 2.0
+_CATCH_UP_S = 30.0
+"""The second day begins after this even if Pods cannot become ready, as when no node is left."""
 _PATIENCE_S = 300.0
 
 
@@ -134,7 +135,8 @@ def churn(call: Call) -> None:
         try:
             _busy_day(call, api, key, original)
             if _wait_for_switch(api, _PATIENCE_S, was_manual=True):
-                time.sleep(_CATCH_UP_S)  # time to create the Pods that are still missing
+                # The controllers must not be scored on what the learner has left undone.
+                wait_until(lambda: _has_caught_up(call, api, key), _CATCH_UP_S, every_s=_CHECK_S)
                 _busy_day(call, api, key, original)
         finally:
             moves.scale(replica_set, original)
@@ -160,6 +162,14 @@ def _busy_day(call: Call, api: KubeApi, key: str, original: int) -> None:
     past = call.client.json("GET", "/v1/kube/past", query={"key": key})
     for day in days_of(list(moments(past)), time.time())[-1:]:
         call.surface.out(f"{day.result()}\n")
+
+
+def _has_caught_up(call: Call, api: KubeApi, key: str) -> bool:
+    """Return whether the controller reports exactly the desired Pods, all ready."""
+    replica_set = _moves(call, api).replica_set(key).value
+    status, desired = replica_set.get("status", {}), replica_set["spec"]["replicas"]
+    is_current = status.get("observedGeneration") == replica_set["metadata"]["generation"]
+    return bool(is_current and status["replicas"] == status.get("readyReplicas", 0) == desired)
 
 
 def _wait_for_switch(api: KubeApi, seconds: float, *, was_manual: bool) -> bool:
