@@ -50,6 +50,7 @@ minutes = 30
 images = {images}
 # Add "packages" to let builds install anything from this machine's pip, npm and apt sources.
 needs = ["user-ids"]
+files = ["project"]
 editable = ["project"]
 files_only = true
 

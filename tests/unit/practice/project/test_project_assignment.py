@@ -28,6 +28,10 @@ def exercise(tmp_path: Path) -> Exercise:
     return Exercise.load(tmp_path / "rollout")
 
 
+def test_the_settings_list_the_given_files_as_a_course_requires(exercise: Exercise) -> None:
+    assert exercise.listed_files == ("project",)
+
+
 def test_only_the_project_is_taken_from_a_submission(exercise: Exercise, tmp_path: Path) -> None:
     release = release_exercise(exercise, tmp_path / "release")
     for student in ("ada", "bob"):
