@@ -66,7 +66,6 @@ class LayerApplier:
     def add(self, entry: Entry, content: Iterable[tuple[int, bytes]] = ()) -> None:
         """Apply one entry."""
         parts = clean_name(entry.name)
-        self.result.entries += 1
         # Only here, between entries: while one is applied, its parent's descriptor must stay open.
         if len(self._parents) >= _CACHED_PARENTS:
             self._close_parents()
@@ -151,32 +150,39 @@ class LayerApplier:
             if self._overlay:
                 set_opaque(parent)
             else:
-                self._clear_directory(parent, parts[:-1])
+                self._remove_lower_entries(parts[:-1], os.listdir(parent))
             return
         if name.startswith(WHITEOUT_PREFIX * 2):
             return  # bookkeeping of aufs, which Docker skips as well
         target = name.removeprefix(WHITEOUT_PREFIX)
         if target in ("", ".", ".."):
             raise InvalidParameter(f"cannot apply the layer: a deletion of {target!r}")
-        target_parts = [*parts[:-1], target]
-        if "/".join(target_parts) in self._seen:
+        if "/".join([*parts[:-1], target]) not in self._seen:
+            self._remove(parent, target)
             if self._overlay:
-                with contextlib.suppress(NotADirectoryError), _directory(parent, target) as fd:
-                    set_opaque(fd)
-            return
-        self._remove(parent, target)
-        if self._overlay:
-            make_whiteout(parent, target)
+                make_whiteout(parent, target)
+        elif self._overlay:
+            with contextlib.suppress(NotADirectoryError), _directory(parent, target) as fd:
+                set_opaque(fd)
+        else:
+            self._remove_lower_entries(parts[:-1], [target])
 
-    def _clear_directory(self, fd: int, parts: list[str]) -> None:
-        for name in os.listdir(fd):
-            if "/".join([*parts, name]) not in self._seen:
-                self._remove(fd, name)
+    def _remove_lower_entries(self, directory: list[str], names: list[str]) -> None:
+        """Remove `names` from a directory, except what this layer has written, at any depth."""
+        pending = [(directory, name) for name in names]
+        while pending:
+            directory, name = pending.pop()
+            parent, parts = self._parent_fd(directory), [*directory, name]
+            if "/".join(parts) in self._seen:
+                with contextlib.suppress(NotADirectoryError), _directory(parent, name) as fd:
+                    pending += [(parts, child) for child in os.listdir(fd)]
+            else:
+                remove_tree(name, dir_fd=parent)
+            self._close_parents_except(parent)
 
     def _remove(self, parent: int, name: str) -> None:
         remove_tree(name, dir_fd=parent)
-        if self._parents:
-            self._close_parents_except(parent)
+        self._close_parents_except(parent)
 
     def _close_parents_except(self, keep: int) -> None:
         """Close all cached descriptors but `keep`; their directories may be removed or moved."""

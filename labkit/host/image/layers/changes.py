@@ -1,8 +1,8 @@
 """A container's file system changes for `docker diff`: 0 C(hanged), 1 A(dded), 2 D(eleted).
 
-The rules are those of Docker's overlay2 driver. A directory that was only copied up is listed only
-if an entry was added to it or removed from it; editing a file in place lists only the file. Paths
-are sorted component by component.
+As in Docker, a path's letter says how it differs from the image, whatever happened in between, and
+paths are sorted component by component. A directory that was only copied up is listed if an entry
+was added to it or removed from it. Docker also lists every other ancestor of a change.
 """
 
 from __future__ import annotations
@@ -60,7 +60,6 @@ class _Changes:
 def _is_same_directory(left: os.stat_result, right: os.stat_result) -> bool:
     return (
         stat.S_ISDIR(left.st_mode)
-        and stat.S_ISDIR(right.st_mode)
         and left.st_mtime_ns == right.st_mtime_ns
         and (left.st_mode, left.st_uid, left.st_gid) == (right.st_mode, right.st_uid, right.st_gid)
     )
@@ -71,16 +70,13 @@ def overlay_changes(lower: UnionView, upper_fd: int) -> list[Change]:
     changes = _Changes()
     # The lower layers' entry for each ancestor of the current path.
     lower_ancestors: list[UnionEntry | None] = [lower.root]
+    # Opaque directories and those below them: the lower entries are gone there, without whiteouts.
+    recreated: set[str] = set()
     for path, status, dir_fd, name in walk(upper_fd):
         del lower_ancestors[path.count("/") + 1 :]
         lower_parent = lower_ancestors[-1]
-        lower_entry = (
-            lower.child(lower_parent, name)
-            if lower_parent is not None and lower_parent.is_dir
-            else None
-        )
-        if stat.S_ISDIR(status.st_mode):
-            lower_ancestors.append(lower_entry)
+        lower_entry = lower.child(lower_parent, name) if lower_parent else None
+        lower_ancestors.append(lower_entry)
         if is_whiteout(status, dir_fd, name):
             # A whiteout for a file that existed only in the upper layer deletes nothing.
             if lower_entry is not None:
@@ -91,23 +87,13 @@ def overlay_changes(lower: UnionView, upper_fd: int) -> list[Change]:
             continue
         if not _is_same_directory(status, lower_entry.stat):
             changes.add(path, CHANGED)
-        if stat.S_ISDIR(status.st_mode) and is_opaque(dir_fd, name):
-            lower_ancestors[-1] = None
-            _add_opaque_deletions(
-                changes, lower, lower_entry, path, set(os.listdir(f"/proc/self/fd/{dir_fd}/{name}"))
-            )
+        parent = path.rpartition("/")[0]
+        if stat.S_ISDIR(status.st_mode) and (parent in recreated or is_opaque(dir_fd, name)):
+            recreated.add(path)
+            present = os.listdir(f"/proc/self/fd/{dir_fd}/{name}")
+            for hidden in set(lower.names(lower_entry)).difference(present):
+                changes.add(f"{path}/{hidden}", DELETED)
     return changes.sorted()
-
-
-def _add_opaque_deletions(
-    changes: _Changes, lower: UnionView, lower_entry: UnionEntry, path: str, present: set[str]
-) -> None:
-    """Record the lower entries that an opaque (removed and recreated) directory hides."""
-    if not lower_entry.is_dir:
-        return
-    for name in lower.names(lower_entry):
-        if name not in present:
-            changes.add(f"{path}/{name}", DELETED)
 
 
 def tree_changes(lower: UnionView, upper: UnionView) -> list[Change]:
@@ -115,27 +101,24 @@ def tree_changes(lower: UnionView, upper: UnionView) -> list[Change]:
     changes = _Changes()
     pending: list[tuple[str, UnionEntry | None, UnionEntry]] = [("", lower.root, upper.root)]
     while pending:
-        path, old, new = pending.pop()
-        before = set(lower.names(old)) if old is not None else set()
+        prefix, old, new = pending.pop()
+        before = lower.names(old) if old else []
         after = upper.names(new)
-        for name in before.difference(after):
-            changes.add(f"{path}/{name}".lstrip("/"), DELETED)
+        for name in set(before).difference(after):
+            changes.add(prefix + name, DELETED)
         for name in after:
-            child_path = f"{path}/{name}".lstrip("/")
-            old_child = lower.child(old, name) if old is not None else None
+            path = prefix + name
+            old_child = lower.child(old, name) if old else None
             new_child = upper.child(new, name)
             if new_child is None:
                 continue  # a running container removed it meanwhile
+            is_same = _is_same_directory if new_child.is_dir else is_same_stat
             if old_child is None:
-                changes.add(child_path, ADDED)
-            elif old_child.is_dir and new_child.is_dir:
-                if not _is_same_directory(old_child.stat, new_child.stat):
-                    changes.add(child_path, CHANGED)
-            elif not is_same_stat(old_child.stat, new_child.stat):
-                changes.add(child_path, CHANGED)
+                changes.add(path, ADDED)
+            elif not is_same(old_child.stat, new_child.stat):
+                changes.add(path, CHANGED)
             if new_child.is_dir:
-                was_directory = old_child is not None and old_child.is_dir
-                pending.append((child_path, old_child if was_directory else None, new_child))
+                pending.append((f"{path}/", old_child, new_child))
     return changes.sorted()
 
 

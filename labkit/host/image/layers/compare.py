@@ -38,9 +38,10 @@ def compare(one: Sequence[NumberedLayer], other: Sequence[NumberedLayer], shared
     with ExitStack() as stack:
         left = stack.enter_context(UnionView([source.path for source in one]))
         right = stack.enter_context(UnionView([source.path for source in other]))
-        names, opaque = _paths_in_layers([*one[: len(one) - shared], *other[: len(other) - shared]])
+        own_layers = [*one[: len(one) - shared], *other[: len(other) - shared]]
+        names, recreated = _paths_in_layers(own_layers)
         complete = len(names) <= _WALKED_MAX
-        for directory in opaque:  # the files it hides appear in no examined layer
+        for directory in recreated:  # the files it hides appear in no examined layer
             for union in (left, right):
                 entry = UnionCursor(union).find(directory)
                 if entry is not None and entry.is_dir:
@@ -63,21 +64,27 @@ def compare(one: Sequence[NumberedLayer], other: Sequence[NumberedLayer], shared
 
 
 def _paths_in_layers(sources: Sequence[NumberedLayer]) -> tuple[set[str], set[str]]:
-    """Return all paths in these layers, and those of the opaque directories."""
+    """Return all paths in these layers, and the directories that may hide lower entries.
+
+    Such a directory is opaque, or another layer has a whiteout or a file in its place.
+    """
     names: set[str] = set()
-    opaque: set[str] = set()
+    directories: set[str] = set()
+    hiding: set[str] = set()
     for source in sources:
         fd = open_directory(source.path)
         try:
             for path, status, dir_fd, name in walk(fd):
-                names.add(path)
-                if stat.S_ISDIR(status.st_mode) and is_opaque(dir_fd, name):
-                    opaque.add(path)
                 if len(names) > _WALKED_MAX:
-                    return names, opaque
+                    break
+                names.add(path)
+                if stat.S_ISDIR(status.st_mode):
+                    directories.add(path)
+                if not stat.S_ISDIR(status.st_mode) or is_opaque(dir_fd, name):
+                    hiding.add(path)
         finally:
             os.close(fd)
-    return names, opaque
+    return names, directories & hiding
 
 
 def _pairs(
@@ -161,5 +168,4 @@ def _row(
 def _side(entry: UnionEntry | None, sources: Sequence[NumberedLayer]) -> JsonDict | None:
     if entry is None:
         return None
-    size = 0 if stat.S_ISDIR(entry.stat.st_mode) else entry.stat.st_size
-    return {"layer": sources[entry.layer].number, "bytes": size}
+    return {"layer": sources[entry.layer].number, "bytes": entry.stat.st_size}

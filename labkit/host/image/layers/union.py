@@ -84,7 +84,7 @@ class UnionView:
         return self._root
 
     def child(self, folder: UnionEntry, name: str) -> UnionEntry | None:
-        """Return the entry `name` of a merged directory, or None."""
+        """Return the entry `name` of a merged directory, or None. A file has no entries."""
         entry: UnionEntry | None = None
         for layer_dir in folder._folders:
             try:
@@ -155,7 +155,7 @@ class UnionView:
             return file.read(limit)
 
     def names(self, folder: UnionEntry) -> list[str]:
-        """Return the names in a merged directory, sorted by bytes."""
+        """Return the names in a merged directory, sorted by bytes. A file has none."""
         present: set[str] = set()
         hidden: set[str] = set()
         for layer_dir in folder._folders:

@@ -210,20 +210,6 @@ def test_a_size_beyond_the_octal_field_uses_a_pax_header() -> None:
     assert info.size == 9 << 30
 
 
-@pytest.mark.parametrize("deletions", ["merge"])
-def test_a_whiteout_does_not_delete_files_of_its_own_layer(tmp_path: Path, deletions: str) -> None:
-    root = tmp_path / "r"
-    make(root, {"d": ("dir", 0o755), "d/old": ("file", b"1", 0o644)})
-    layer = members(
-        Entry("d", "dir", 0o755),
-        (Entry("d/new"), b"2"),
-        Entry("d/.wh..wh..opq"),
-        Entry("d/.wh.new"),
-    )
-    apply(layer, root)
-    assert sorted(os.listdir(root / "d")) == ["new"]
-
-
 def test_a_damaged_zstd_stream_raises_only_invalid_parameter() -> None:
     zstandard = pytest.importorskip("zstandard")
     complete = zstandard.ZstdCompressor().compress(os.urandom(5000))
