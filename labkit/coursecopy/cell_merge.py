@@ -1,9 +1,8 @@
 """The three-way merge of a learner's notebook with a new version, by cell ID.
 
 `theirs` is the learner's copy, `ours` the current course, and `given` the hashes of the cells as
-they were distributed.
-
-Pure: nothing in here touches a kernel or a disk.
+they were handed out. A cell whose hash differs from `given` was changed by that side. The package's
+docstring has an example. These functions do no I/O.
 """
 
 from __future__ import annotations
@@ -62,8 +61,8 @@ def merge_chapter(theirs: Sequence[_Cell], ours: Sequence[_Cell], given: _Cells)
 def _refilled(filled: str, original: str, template: str) -> str:
     """Return `template` with the answer from `filled` in its gap, or "" if there is none.
 
-    Only the hash `original` of the unfilled cell was recorded. The answer is the span that gives
-    that hash when it is blanked.
+    Only the hash `original` of the unfilled cell was recorded, so each span of `filled` is tried
+    as the gap. For `run nginx`, `run ____` has that hash, so the answer is `nginx`.
     """
     before, blank, after = template.partition(BLANK)
     if not blank:

@@ -26,7 +26,7 @@ _SIBLINGS = re.compile(r"`([a-z ]+) [a-z]+`((?:, `[a-z]+`)+)")
 
 @dataclass
 class _Use:
-    """A command's spelling and chapter where it first appears, and the first given line with it."""
+    """How a command is spelled, the chapter in which it first appears, and an example line."""
 
     name: str
     link: str
@@ -50,7 +50,7 @@ def _row(*cells: str) -> str:
 
 
 def _texts(number: str, document: Mapping[str, Any]) -> Iterator[tuple[bool, str]]:
-    """Yield a chapter's cells of code and its quoted code, and whether each is a given cell."""
+    """Yield a chapter's code cells and inline code, and whether each may serve as an example."""
     for step in read_lesson(number, document).steps:
         yield step.gap is None, re.sub(r" *\\\n *", " ", step.source)
     for cell in document["cells"]:

@@ -1,10 +1,13 @@
 """A learner's copy of the course, and updates that preserve the learner's work.
 
-`.labkit-course.json` records a hash of each cell and file as it was distributed. A chapter is
-merged by cell ID, and becomes NAME.earlier.ipynb only if the IDs or that record are lost. An
-exercise is graded as a whole, so it is merged only if the course's code is unchanged up to the
-learner's last work, and that work is not on an earlier edition. Otherwise it keeps its name, and
-the new one becomes NAME.new.ipynb.
+The manifest, `.labkit-course.json`, has a hash of each cell and file as it was handed out.
+
+A chapter is merged cell by cell, by ID. If its IDs or the manifest are lost, the learner's version
+becomes NAME.earlier.ipynb, and the new one takes its name.
+
+An exercise is graded from top to bottom, so new code above an answer could make that answer wrong.
+It is merged only if the course's code is unchanged up to the learner's last work, and that work is
+not on an earlier edition. Otherwise it stays as it is, and the new one becomes NAME.new.ipynb.
 """
 
 from __future__ import annotations
@@ -89,7 +92,8 @@ class CopyResult:
     """The result of `copy_course`: the new, updated and unreadable files.
 
     `kept` maps each notebook with a learner's work that could not be merged to its new version.
-    `skipped` has the other files that are the learner's, and `trashed` those that had to make room.
+    `skipped` has the other files that were not updated because the learner had changed them, and
+    `trashed` those that were moved to `labkit trash` before they were replaced.
     """
 
     folder: Path
@@ -218,6 +222,7 @@ def _start_on_default_route(course: Course) -> None:
 
 
 def _learners_edition(name: str, path: Path, navigation: Navigation) -> dict[str, Any]:
+    """Return a notebook as it is handed out: without answers, and with its route's links."""
     document = public_document(read_document(path))
     if name.startswith("exercises/"):
         return document
@@ -232,7 +237,10 @@ def _learners_edition(name: str, path: Path, navigation: Navigation) -> dict[str
 
 
 def _takes_seed(name: str, document: Mapping[str, Any], manifest: _Manifest, folder: Path) -> bool:
-    """Return whether a notebook is an exercise that was not begun before the copy had a seed."""
+    """Return whether a notebook gets the learner's seed.
+
+    Every exercise does, unless it was begun with the default seed, on which its answers depend.
+    """
     if not name.startswith("exercises/"):
         return False
     given = manifest.notebooks.get(name, {})
@@ -283,7 +291,10 @@ def choose_route(name: str, folder: Path | None = None) -> str:
 
 
 def _leave_route(old: Route | None, new: Route) -> None:
-    """Move the bookmark back after a route of parts, which has jumped over the basics."""
+    """Make a learner who leaves an excerpt, such as the workshop, begin the new route at its start.
+
+    Otherwise "Continue here" would follow the excerpt's last part, far beyond what they have read.
+    """
     if old is None or not old.is_excerpt or new.is_excerpt:
         return
     if new.chapters and last_part()[:2] in old.chapters:
@@ -348,7 +359,7 @@ def _follow_rename(
 ) -> None:
     """Rename the learner's copy of a chapter that the course has renamed to `name`.
 
-    That is a `dropped` chapter in the same directory, most of whose cells the new one has.
+    A `dropped` chapter counts as renamed if the new one has most of its cell IDs.
     """
     ids = hashes(document["cells"]).keys()
     for previous in dropped:
@@ -471,10 +482,12 @@ def _merged(
     name: str, theirs: list[Any], ours: list[Any], given: Mapping[str, str], is_superseded: bool
 ) -> list[Mapping[str, Any]] | None:
     """Return the cells of an updated notebook, or None if both versions must be kept."""
+    ids = hashes(theirs).keys()
+    if len(ids) < len(theirs):  # of cells with the same ID, or with none, a merge would keep one
+        return None
     if hashes(theirs) == hashes(ours):
         return merge(theirs, ours, given)
-    ids = hashes(theirs).keys()
-    if len(ids) < len(theirs) or ids.isdisjoint(given):  # the IDs or the record are lost
+    if ids.isdisjoint(given):  # the IDs were replaced, or the manifest is lost
         return None
     if name.startswith("notebooks/"):
         return merge_chapter(theirs, ours, given)

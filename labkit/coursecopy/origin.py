@@ -59,7 +59,7 @@ def update_copy(folder: Path, surface: Surface, *, trust: bool = False) -> CopyR
         if origin or remote or (folder / SOURCE / LIST_FILE).exists():
             with _fetched(remote or source) as course:
                 _require_same_course(course, folder)
-                if origin and remote:  # the clone stays behind, and must not undo this update
+                if origin and remote:  # the outdated clone must not undo this update later
                     _confirm(folder, remote, surface, trust=True)
                     replace_file(folder / _ORIGIN, os.fsencode(remote))
                 trashed = install_source(course.root, folder)
@@ -138,7 +138,10 @@ def _require_same_course(course: Course, folder: Path) -> None:
 
 
 def _confirm(folder: Path, origin: str, surface: Surface, trust: bool) -> None:
-    """Ask once for each copy and origin. The consent is kept where no course can bring it along."""
+    """Ask whether the course's code may run, once for each copy and origin.
+
+    The consent is stored in LABKIT_HOME. In the copy, a published course could supply its own.
+    """
     digest = hashlib.sha256(os.fsencode(f"{folder.resolve()}\0{origin}")).hexdigest()
     home = LabPaths.from_environment().own.home
     consent = home / "trusted-courses" / digest
@@ -204,7 +207,8 @@ def files_in(root: Path) -> dict[str, Path]:
 def install_source(source: Path, folder: Path) -> list[str]:
     """Make `source` the course of the copy in `folder`. Raises OSError.
 
-    The tutor needs the course as it was published, so other files go to the trash. Return those.
+    The tutor needs the course as it was published, so files that the learner added or changed
+    there go to the trash. Return their names.
     """
     new = {f"{SOURCE}/{name}": path for name, path in files_in(source).items()}
     with locked(folder / STATE / "source"):

@@ -104,7 +104,7 @@ def _of_chapters(contents: list[ContentsLine], numbers: Sequence[str]) -> list[C
 
 
 def _upcoming(navigation: Navigation, route: list[ContentsLine]) -> ContentsLine | None:
-    """Return the first entry to be done from the last visited, or else the furthest finished.
+    """Return the next unfinished entry, counting from the last visited or furthest finished one.
 
     After a chapter that was taken early, the learner returns to where they left the route.
     """
@@ -175,10 +175,10 @@ def start_page(course: Path, copy: Path | None = None, notice: str = "") -> str:
     lines += ["### Explore", "", _EXPLORE, ""]
     if course == builtin_course():  # any other course has its instructor already
         lines += ["### Teach", "", _TEACH, ""]
-    if course.name == SOURCE:  # through nbgitpuller, nothing has said so yet
+    if course.name == SOURCE:  # nbgitpuller fetches a course without this warning
         lines += ["This course is code: its cells and checks run with your permissions.", ""]
     # JupyterLab's course panel shows the rest, but other editors have only this page.
-    has_handouts = any(section.files for section in config.sections)  # the panel lacks those
+    has_handouts = any(section.files for section in config.sections)  # the panel omits handouts
     lines += [
         "<details open>" if has_handouts or not config.chapters else "<details>",
         "<summary>All chapters, and your progress</summary>",
@@ -198,7 +198,7 @@ def start_page(course: Path, copy: Path | None = None, notice: str = "") -> str:
 
 
 def _upgrade_lines(course: Path) -> list[str]:
-    """Warn of a course that is too new. With nbgitpuller, no command of labkit's fetched it."""
+    """Warn if the course needs a newer labkit. nbgitpuller fetches one without that check."""
     try:
         if course.name == SOURCE and (course / LIST_FILE).exists():
             read_list(course / LIST_FILE)

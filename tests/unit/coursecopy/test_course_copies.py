@@ -6,7 +6,7 @@ import re
 import pytest
 
 from labkit.coursecopy.cheat_sheet import cheat_sheet
-from labkit.coursecopy.learner_copy import MARK, copy_course, merge, refresh_start_page
+from labkit.coursecopy.learner_copy import MARK, copy_course, refresh_start_page
 from labkit.coursefiles.files import chapter_document, course_files
 from labkit.outline.lesson import read_lesson, source_of
 from labkit.progress.store import chosen_route, record_route, record_step
@@ -19,27 +19,6 @@ def own_home(tmp_path, monkeypatch):
 
 def cell(ident, source, **more):
     return {"id": ident, "cell_type": "code", "source": source, "metadata": {}, **more}
-
-
-def given(*cells):
-    from labkit.coursecopy.cell_merge import _hash
-
-    return {cell["id"]: _hash(cell) for cell in cells}
-
-
-def test_an_update_takes_what_is_new_and_leaves_what_the_learner_changed():
-    old = [cell("a", "1"), cell("b", "2"), cell("c", "3")]
-    theirs = [cell("a", "1", outputs=["1"]), cell("b", "my 2"), cell("own", "mine"), cell("c", "3")]
-    new = [cell("a", "1"), cell("b", "new 2"), cell("c", "new 3"), cell("d", "4")]
-    merged = merge(theirs, new, given(*old))
-    assert [cell["source"] for cell in merged] == ["1", "my 2", "mine", "new 3", "4"]
-    assert merged[0]["outputs"] == ["1"]
-
-
-def test_cells_deleted_by_the_learner_or_the_course_stay_deleted():
-    old = [cell("a", "1"), cell("b", "2"), cell("c", "3")]
-    theirs, new = [cell("a", "1"), cell("c", "3")], [cell("a", "1"), cell("b", "2")]
-    assert merge(theirs, new, given(*old)) == [cell("a", "1")]
 
 
 def test_the_copy_has_no_solutions_and_an_update_changes_nothing_of_itself(tmp_path):
@@ -71,14 +50,6 @@ def test_a_learners_edits_and_added_cells_survive_an_update(tmp_path):
     sources = [source_of(cell) for cell in json.loads(path.read_text())["cells"]]
     assert sources[3] == "mine"
     assert "# my own note" in sources
-
-
-def test_a_file_that_is_no_notebook_any_more_is_left_alone(tmp_path):
-    folder = copy_course(tmp_path).folder
-    path = folder / "notebooks" / "02-running-containers.ipynb"
-    path.write_text("{ half")
-    assert copy_course(tmp_path).unreadable == ["notebooks/02-running-containers.ipynb"]
-    assert path.read_text() == "{ half"
 
 
 def test_checks_are_found_from_the_copy(tmp_path, monkeypatch):

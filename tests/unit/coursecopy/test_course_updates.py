@@ -1,24 +1,35 @@
 """When an update merges a learner's notebook, and when it keeps both versions."""
 
 import json
+import os
 
 import nbformat
 import pytest
 
 import labkit
+from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.coursecopy import learner_copy
-from labkit.coursecopy.learner_copy import copy_course
+from labkit.coursecopy.copy_seed import SEED_FILE
+from labkit.coursecopy.learner_copy import choose_route, copy_course, given_cells
+from labkit.coursefiles.answers_directory import answers_of_copy
+from labkit.coursefiles.notebook_file import read_notebook
+from labkit.coursefiles.seed_cell import DRAWN_SEEDS
+from labkit.grading.submissions.given_cells import notebook_seed
+from labkit.progress.store import chosen_route, last_part, record_last_part
 from labkit.tutor import earlier_version, part_start
 
 CHAPTER = "notebooks/01-small.ipynb"
 EARLIER = "notebooks/01-small.earlier.ipynb"
 EXERCISE = "exercises/01-small/01-small.ipynb"
+BESIDE = "exercises/01-small/01-small.new.ipynb"
+RENAMED = "notebooks/01-renamed.ipynb"
 OUTPUT = {"output_type": "stream", "name": "stdout", "text": "1\n"}
 SOURCES = {"title": "# 01 · Small", "part": 'labkit.part("01.1")', "a": "x = 1", "b": "y = x"}
 
 
 def code(ident, source):
-    return {**nbformat.v4.new_code_cell(source), "id": ident}
+    tags = {"tags": ["parameters"]} if source.startswith("seed") else {}
+    return {**nbformat.v4.new_code_cell(source, metadata=tags), "id": ident}
 
 
 class Course:
@@ -35,6 +46,11 @@ class Course:
             (self.source / name).write_text(
                 json.dumps({**nbformat.v4.new_notebook(), "cells": cells})
             )
+
+    def configure(self, settings="", tables=""):
+        week = '[[weeks]]\nchapters = ["01-small"]\nexercises = ["01-small"]'
+        text = f'title = "Small"\nid = "small"\n{settings}\n{week}\n{tables}'
+        (self.source / "course.toml").write_text(text)
 
     def update(self, **changes):
         self.release(**changes)
@@ -91,10 +107,9 @@ def test_an_exercise_is_merged_only_if_the_code_behind_the_work_is_unchanged(
     course.work(work, EXERCISE)
     before = course.cells(EXERCISE)
     result = course.update(**changes)
-    beside = EXERCISE.replace(".ipynb", ".new.ipynb")
-    assert result.kept == ({} if is_merged else {EXERCISE: beside})
-    sources = [cell["source"] for cell in course.cells(EXERCISE if is_merged else beside)]
-    assert all(text in sources for text in changes.values() if text)
+    assert result.kept == ({} if is_merged else {EXERCISE: BESIDE})
+    texts = [cell["source"] for cell in course.cells(EXERCISE if is_merged else BESIDE)]
+    assert all(text in texts for text in changes.values() if text)
     if is_merged:
         assert course.cells(EXERCISE)[2]["outputs"] == before[2]["outputs"]
     else:
@@ -120,8 +135,8 @@ def test_an_answer_moves_into_the_rewritten_gap_or_becomes_a_note(course, new, e
     for _ in range(2):  # the second time as if the first had been killed before its last write
         (course.copy / learner_copy.MARK).write_bytes(mark)
         assert course.update(a=new, b="y = z").kept == {}
-        sources = [cell["source"].rpartition("*\n\n")[2] for cell in course.cells()[2:-1]]
-        assert sources == [*expected, "mine", "y = z"]
+        texts = [cell["source"].rpartition("*\n\n")[2] for cell in course.cells()[2:-1]]
+        assert texts == [*expected, "mine", "y = z"]
     nbformat.validate(json.loads((course.copy / CHAPTER).read_text()))
     assert before in [path.read_bytes() for path in course.copy.glob(".labkit/before-update/*")]
 
@@ -148,10 +163,9 @@ def test_each_earlier_version_is_kept_and_listed(course):
 def test_a_started_exercise_keeps_its_name(course):
     course.work(run_a, EXERCISE)
     before = (course.copy / EXERCISE).read_bytes()
-    beside = EXERCISE.replace(".ipynb", ".new.ipynb")
     for source in ("z = 1", "w = 1"):
-        assert course.update(a=source).kept == {EXERCISE: beside}
-        assert course.cells(beside)[2]["source"] == source
+        assert course.update(a=source).kept == {EXERCISE: BESIDE}
+        assert course.cells(BESIDE)[2]["source"] == source
     assert course.update(a="w = 1").kept == {}
     assert (course.copy / EXERCISE).read_bytes() == before
 
@@ -189,3 +203,286 @@ def test_the_tutor_judges_only_the_current_version(course, monkeypatch):
     course.update(a="z = 1")
     labkit.learn("01.1")
     assert (tutored, shown) == (["01.1"], [])
+
+
+def edit_a(cells):
+    cells[2]["source"] = "mine"
+
+
+def sources(course, name=CHAPTER):
+    return [cell["source"] for cell in course.cells(name)]
+
+
+def backups(course):
+    return [path.read_bytes() for path in course.copy.glob(".labkit/before-update/*")]
+
+
+def test_an_update_names_what_is_new_and_what_has_changed(course):
+    (course.copy / EXERCISE).unlink()
+    result = course.update(a="z = 1")
+    assert (result.new, result.updated) == ([EXERCISE], [CHAPTER])
+    [notice] = result.update_notices()
+    assert CHAPTER in notice
+    assert course.update(a="z = 1").update_notices() == []
+
+
+def test_only_a_notebook_with_work_is_backed_up_and_each_version_stays(course):
+    course.update(b="y = 1")
+    assert backups(course) == []
+    versions = []
+    for number in (2, 3):
+        course.work(edit_a)
+        versions.append((course.copy / CHAPTER).read_bytes())
+        course.update(b=f"y = {number}")
+    assert sorted(backups(course)) == sorted(versions)
+
+
+def test_a_correction_of_an_edited_text_is_shown_beside_the_exercise(course):
+    course.work(lambda cells: cells[0].update(source="# Mine"), EXERCISE)
+    [notice] = course.update(title="# 01 · Better").notices
+    assert f"cell 1 of {BESIDE}" in notice
+    assert (sources(course, EXERCISE)[0], sources(course, BESIDE)[0]) == ("# Mine", "# 01 · Better")
+
+
+def test_work_in_the_new_version_of_an_exercise_is_kept_too(course):
+    course.work(run_a, EXERCISE)
+    [notice] = course.update(a="z = 1").kept_notices()
+    assert notice.index(EXERCISE) < notice.index(BESIDE)
+    course.work(edit_a, BESIDE)
+    earlier = BESIDE.replace(".ipynb", ".earlier.ipynb")
+    assert course.update(a="w = 1").kept == {EXERCISE: BESIDE, earlier: BESIDE}
+    assert "mine" in sources(course, earlier)
+
+
+@pytest.mark.parametrize(("work", "kept"), [(run_a, {EXERCISE: BESIDE}), (lambda cells: None, {})])
+def test_work_on_an_earlier_edition_is_never_merged(course, monkeypatch, work, kept):
+    def edition_folder(folder, notebook):
+        return folder / "earlier" if notebook == course.copy / EXERCISE else folder
+
+    course.work(work, EXERCISE)
+    monkeypatch.setattr(learner_copy, "edition_folder", edition_folder)
+    assert course.update(b="y = 2").kept == kept
+
+
+@pytest.mark.parametrize("name", [CHAPTER, EXERCISE])
+def test_a_cell_whose_id_is_there_twice_is_not_lost(course, name):
+    course.work(lambda cells: cells.insert(2, {**cells[2], "source": "mine"}), name)
+    (course.copy / learner_copy.MARK).unlink()
+    [kept] = course.update().kept
+    assert "mine" in sources(course, kept)
+
+
+@pytest.mark.parametrize("content", ["", "[]", '{"notebooks": {"a": 1}}'])
+def test_a_damaged_manifest_changes_no_notebook_that_is_current(course, content):
+    course.work(run_a)
+    (course.copy / learner_copy.MARK).write_text(content)
+    result = course.update()
+    assert (result.updated, result.kept) == ([], {})
+    assert course.cells()[2]["outputs"] == [OUTPUT]
+
+
+def test_a_manifest_without_the_hashes_of_files_is_still_read(course):
+    course.work(edit_a)
+    mark = course.copy / learner_copy.MARK
+    mark.write_text(json.dumps({"notebooks": json.loads(mark.read_text())["notebooks"]}))
+    assert course.update(b="y = 2").kept == {}
+    assert sources(course)[2:4] == ["mine", "y = 2"]
+
+
+def test_a_notebook_that_cannot_be_read_is_left_alone(course):
+    (course.copy / CHAPTER).write_text("{ half")
+    assert course.update(a="z = 1").unreadable == [CHAPTER]
+    assert (course.copy / CHAPTER).read_text() == "{ half"
+
+
+@pytest.mark.parametrize("minor", [4, 5])
+def test_an_earlier_version_is_valid_links_to_the_current_one_and_is_not_judged(course, minor):
+    path, text = course.copy / CHAPTER, 'Call labkit.learn("01.1")'
+    document = json.loads(path.read_text())
+    document["cells"][0]["source"] = text
+    if minor == 4:
+        lose_ids(document["cells"])
+    path.write_text(json.dumps({**document, "nbformat_minor": minor}))
+    (course.copy / learner_copy.MARK).unlink()
+    course.update()
+    nbformat.validate(json.loads((course.copy / EARLIER).read_text()))
+    notice, title, part, *_ = sources(course, EARLIER)
+    assert "](01-small.ipynb)" in notice
+    assert title == text
+    assert 'labkit.learn("01.1", earlier=True)' in part
+
+
+def replace_chapter(course, name, **changes):
+    """Release the chapter under another name, and update the copy."""
+    course.release(**changes)
+    (course.source / CHAPTER).rename(course.source / name)
+    return copy_course(course.copy)
+
+
+def test_a_renamed_chapter_keeps_the_learners_work(course):
+    course.work(edit_a)
+    result = replace_chapter(course, RENAMED, b="y = 2")
+    assert sources(course, RENAMED)[2:4] == ["mine", "y = 2"]
+    assert not (course.copy / CHAPTER).exists()
+    [notice] = result.kept_notices()
+    assert notice.index(CHAPTER) < notice.index(RENAMED)
+
+
+def test_a_rename_never_overwrites_a_notebook(course):
+    course.work(edit_a)
+    (course.copy / RENAMED).write_text("my own file")
+    replace_chapter(course, RENAMED)
+    assert (course.copy / RENAMED).read_text() == "my own file"
+    assert "mine" in sources(course)
+
+
+@pytest.mark.parametrize("is_begun", [False, True])
+def test_a_dropped_chapter_stays_only_if_it_has_work(course, is_begun):
+    if is_begun:
+        course.work(run_a)
+    result = replace_chapter(course, RENAMED, part="", a="", b="", c='labkit.part("01.1")')
+    assert RENAMED in result.new
+    assert (course.copy / CHAPTER).exists() is is_begun
+    assert [CHAPTER in notice for notice in result.notices] == [True] * is_begun
+    assert copy_course(course.copy).notices == []
+
+
+def test_a_renamed_exercise_counts_as_a_new_one(course):
+    course.work(run_a, EXERCISE)
+    course.update(a="z = 1")
+    renamed = (course.source / "exercises/01-small").rename(course.source / "exercises/01-other")
+    (renamed / "01-small.ipynb").rename(renamed / "01-other.ipynb")
+    assert copy_course(course.copy).new == ["exercises/01-other/01-other.ipynb"]
+    assert (course.copy / EXERCISE).exists()
+    assert (course.copy / BESIDE).exists()
+
+
+def test_an_edited_file_is_reported_only_when_the_course_has_a_new_version(course):
+    name = "notebooks/glossary.md"
+    (course.source / name).write_text("one")
+    course.update()
+    (course.copy / name).write_text("mine")
+    assert course.update().skipped == []
+    (course.source / name).write_text("two")
+    result = course.update()
+    assert result.skipped == [name]
+    assert name in result.kept_notices()[0]
+    (course.copy / name).unlink()
+    course.update()
+    assert (course.copy / name).read_text() == "two"
+
+
+def test_an_exercise_brings_only_the_files_that_it_lists(course):
+    folder = (course.source / EXERCISE).parent
+    (folder / "exercise.toml").write_text('files = ["run.sh"]')
+    for name in ("run.sh", "private.txt"):
+        (folder / name).touch(0o755)
+    course.update()
+    copied = (course.copy / EXERCISE).parent
+    assert sorted(os.listdir(copied)) == ["01-small.ipynb", "run.sh"]
+    assert os.access(copied / "run.sh", os.X_OK)
+
+
+def test_a_page_of_which_no_hash_was_recorded_goes_to_the_trash(course):
+    """Releases up to 0.2.0 recorded only the notebooks."""
+    pages, data = ["notebooks/glossary.md", "notebooks/a.svg"], "notebooks/a.csv"
+    for name in (*pages, data):
+        (course.source / name).write_text("new")
+        (course.copy / name).write_text("old")
+    mark = course.copy / learner_copy.MARK
+    mark.write_text(json.dumps({**json.loads(mark.read_text()), "files": {}}))
+    result = course.update(title="# 01\n![](a.svg) [data](a.csv)")
+    assert (sorted(result.trashed), result.skipped) == (sorted(pages), [data])
+    assert [(course.copy / name).read_text() for name in (*pages, data)] == ["new", "new", "old"]
+    assert all(name in result.kept_notices()[-1] for name in pages)
+
+
+def test_the_playground_and_the_tour_are_written_once(course):
+    for name in ("playground.ipynb", "tour.ipynb"):
+        assert course.cells(name)
+        course.work(edit_a, name)
+        course.update(a=name)
+        assert "mine" in sources(course, name)
+    assert (course.copy / "cheat-sheet.md").is_file()
+
+
+def test_a_course_is_not_copied_over_its_originals_or_where_it_cannot_be_written(course):
+    course.configure()
+    with pytest.raises(Conflict, match=str(course.source)):
+        copy_course(course.source)
+    with pytest.raises(SystemFailure, match=r"start\.md/copy"):
+        copy_course(course.copy / "start.md/copy")
+
+
+def test_a_seed_reaches_only_the_exercises_that_were_not_begun(course):
+    course.update(a="seed = 0")
+    course.work(run_a, EXERCISE)
+    (course.copy / SEED_FILE).write_text(str(DRAWN_SEEDS[0]))
+    assert course.update(a="seed = 0").kept == {}
+    assert notebook_seed(read_notebook(course.copy / EXERCISE)) == 0
+    assert given_cells(course.copy, EXERCISE)[2]["source"] == "seed = 0"
+    (course.copy / EXERCISE).unlink()
+    course.update(a="seed = 0")
+    course.work(run_a, EXERCISE)
+    assert course.update(a="seed = 0").kept == {}
+    assert notebook_seed(read_notebook(course.copy / EXERCISE)) == DRAWN_SEEDS[0]
+    assert given_cells(course.copy, EXERCISE)[2]["source"] == [f"seed = {DRAWN_SEEDS[0]}"]
+
+
+def test_each_learner_draws_a_seed_and_the_copy_for_a_class_has_none(course, tmp_path):
+    course.release(a="seed = 0")
+    course.configure("personal_seeds = true")
+    for name, options in (("ada", {}), ("class", {"has_learner": False})):
+        copy_course(tmp_path / "copies" / name, **options)
+    assert notebook_seed(read_notebook(tmp_path / "copies/ada" / EXERCISE)) in DRAWN_SEEDS
+    assert notebook_seed(read_notebook(tmp_path / "copies/class" / EXERCISE)) == 0
+
+
+def test_the_given_cells_are_those_that_the_copy_has_received(course):
+    course.release(c="z = 1")
+    assert [cell["id"] for cell in given_cells(course.copy, EXERCISE)] == list(SOURCES)
+    assert given_cells(course.copy, "notebooks/mine.ipynb") == []
+
+
+ROUTES = """
+[routes.full]
+[routes.taste]
+default = true
+chapters = ["01.1"]
+"""
+
+
+def test_a_new_copy_starts_on_the_default_route_and_an_update_keeps_the_learners(course, tmp_path):
+    def route(copy):
+        with answers_of_copy(copy):
+            return chosen_route()
+
+    course.configure(tables=ROUTES)
+    new = copy_course(tmp_path / "new").folder
+    assert (route(new), route(course.update().folder)) == ("taste", "")
+    choose_route("full", new)
+    assert route(copy_course(new).folder) == "full"
+    with pytest.raises(InvalidParameter, match="fast") as raised:
+        choose_route("fast", new)
+    assert "full, taste" in raised.value.hint
+
+
+@pytest.mark.parametrize(("old", "new", "part"), [("taste", "full", 1), ("full", "taste", 2)])
+def test_after_an_excerpt_the_full_route_begins_with_its_first_part(course, old, new, part):
+    course.release(c='labkit.part("01.2")')
+    course.configure(tables=ROUTES)
+    choose_route(old, course.copy)
+    with answers_of_copy(course.copy):
+        record_last_part("01", 2)
+        choose_route(new, course.copy)
+        assert last_part() == f"01.{part}"
+
+
+@pytest.mark.parametrize(("mode", "copied_mode"), [(0o600, 0o644), (0o700, 0o755)])
+def test_a_copied_file_replaces_the_old_one_and_stays_executable(tmp_path, mode, copied_mode):
+    source, target = tmp_path / "source", tmp_path / "a/b/target"
+    source.touch(mode)
+    for text in ("one", "two"):
+        source.write_text(text)
+        learner_copy.copy_file(source, target)
+        assert (target.read_text(), target.stat().st_mode & 0o777) == (text, copied_mode)
