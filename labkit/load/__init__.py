@@ -1,5 +1,17 @@
 """The load generator: it sends requests to a service, and finds out why some were lost.
 
-`sender` and `subject` observe, and `run` stores what they see in a `record`. `responses`,
-`causes`, `settling` and `verdict` are pure functions of that record.
+"12 requests failed" does not tell a learner what to change: a missing readiness probe and a missing
+preStop hook both end in "connection refused". So a run records where each request went and what
+each replica was doing, and derives the cause from those two.
+
+Take `labkit load deployment/web --disturb rollout`, on a Deployment without a readiness probe:
+
+    10.0 s  the new Pod web-b becomes ready, at 10.0.0.3    seen by `subject`, which polls the API
+    10.1 s  a request to 10.0.0.3 is refused                `sender`; `backends` finds the address
+    13.0 s  10.0.0.3 answers for the first time             `sender`
+
+`run` stores these events in a `record`. The rest are pure functions of that record. `causes` finds
+that web-b was ready before its first answer, and calls the loss `not-listening`. `wording` adds the
+remedy, a readiness probe. `settling` decides when the rollout is over. `verdict` then says
+"failed", because a better manifest would have prevented the loss.
 """

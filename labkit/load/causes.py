@@ -1,7 +1,9 @@
 """The cause of each lost request, as a pure function of a run's record.
 
 In the lab, the record says which replica a request went to, and that replica's history gives the
-cause. Elsewhere only the times are known, so a cause is named only if no other fits them.
+cause. For example, a connection that is refused just after its replica began to stop is `closed`,
+and one that is refused before the replica's first answer is `not-listening`. On another cluster
+only the times are known, so a cause is named only if no other fits them.
 """
 
 from __future__ import annotations
@@ -24,7 +26,7 @@ _REPORT_S = 3.0
 _IN_FLIGHT_S = 0.3
 """A connection that breaks sooner may only have waited in the backlog of a closing port."""
 _START_S = 15.0
-"""For how long a new replica is a suspect, where its answers cannot be seen."""
+"""How long a new replica may refuse connections, assumed if its first answer cannot be seen."""
 _MOMENT_S = 0.001
 _SIGKILL = 137
 
@@ -137,7 +139,8 @@ class _Attribution:
     def _at_cpu_limit(self, loss: Loss, receiver: _History | None) -> Cause | None:
         """Return the replica that was throttled for most of the time that a request waited.
 
-        A request that was refused at once had no replica, whose probe may have timed out before.
+        A request that was refused at once did not wait. For it, the seconds before count, in which
+        throttling may have made a readiness probe time out.
         """
         start = loss.sent_at if loss.is_timeout else loss.sent_at - _REPORT_S
         for name, periods in self._record.throttled.items():
@@ -153,6 +156,7 @@ class _Attribution:
         return Cause(Kind.MACHINE) if is_busy else None
 
     def _receiver_of(self, loss: Loss) -> _History | None:
+        """Return the history of the replica that a request went to, if that is known."""
         if loss.late_for:
             return self._histories.get(loss.late_for)
         holders = [item for item in self._histories.values() if loss.address in item.addresses]
@@ -226,6 +230,7 @@ class _Attribution:
         return Cause(Kind.CLOSED, name)
 
     def _by_timing(self, loss: Loss) -> Cause | None:
+        """Return the cause of a loss whose replica is unknown, if only one fits its time."""
         causes: dict[Kind, Cause] = {}
         for history in self._histories.values():
             if cause := self._at_replica(loss, history):
@@ -243,7 +248,7 @@ class _Attribution:
     # -- no replica at all -------------------------------------------------------------------------
 
     def _in_outage(self, loss: Loss) -> Cause | None:
-        # A node that forwarded a request nowhere had no endpoint, and a busy one learns late.
+        # Without an address, the node had no endpoint. A busy node learns of a new one late.
         has_no_endpoint = self._record.has_addresses and not loss.address
         slack_s = _REPORT_S if has_no_endpoint else _SLACK_S
         for start, end, cause in self._outages:
@@ -268,6 +273,7 @@ class _Attribution:
         return outages
 
     def _cause_of_outage(self, start: float, end: float) -> Cause:
+        """Return why no replica served, from what happened to those that served last."""
         if overlaps(self._record.switched_off, start - _SLACK_S, start + _SLACK_S):
             return Cause(Kind.SWITCHED_OFF)
         histories = self._histories.values()
@@ -289,7 +295,7 @@ class _Attribution:
         has_crashed = any(abs(at - start) < _REPORT_S for item in last for at, _ in item.crashes)
         if not (is_node_down or has_crashed or any(state.is_stopping for state in states)):
             return Cause(Kind.UNREADY)
-        if is_node_down or has_crashed:  # a replica that a rollout has just stopped was no reserve
+        if is_node_down or has_crashed:  # a replica that was already stopping could not take over
             states = [state for state in states if not state.is_stopping] or states
         if len(states) == 1:
             return Cause(Kind.ONE_REPLICA, states[0].name)

@@ -53,7 +53,7 @@ async def watch_pressure(record: Record, throttled_periods: Callable[[Replica], 
 
 
 def add_period(record: Record, before: Sample, after: Sample) -> None:
-    """Record what was short between two samples."""
+    """Record whether the machine was overloaded, or a replica throttled, between two samples."""
     period, elapsed_s = (before.at, after.at), after.at - before.at
     is_any_throttled = False
     for name, count in after.throttled_periods.items():
@@ -73,7 +73,7 @@ def add_period(record: Record, before: Sample, after: Sample) -> None:
 def _waited_s(resource: str, scope: str) -> float:
     try:
         lines = Path("/proc/pressure", resource).read_text().splitlines()
-    except OSError:  # the sender's own delays are then the only sign
+    except OSError:  # only the sender's delays then show an overload
         return 0.0
     return sum(int(line.rpartition("=")[2]) for line in lines if line.startswith(scope)) / 1e6
 

@@ -14,8 +14,8 @@ from typing import Literal, NamedTuple
 __all__ = ["Change", "Interval", "Loss", "Record", "Replica", "Stage", "overlaps"]
 
 Stage = Literal["connect", "connect-timeout", "interrupted", "timeout", "not-http", "status"]
-"""How far a request came: its connection was refused, was never accepted, or broke; or the
-response did not end in time, was not HTTP, or was a server error."""
+"""Where a request failed. In this order: its connection was refused, was never accepted, or broke;
+the response did not end in time, was not HTTP, or was a server error."""
 Interval = tuple[float, float]
 
 
@@ -26,6 +26,7 @@ class Loss(NamedTuple):
     ended_at: float
     stage: Stage
     reason: str
+    """The text for the user. Causes depend only on `stage`."""
     address: str = ""
     """The address to which the node forwarded it, or "" if there was none or it was not seen."""
     late_for: str = ""
@@ -60,7 +61,7 @@ class Replica(NamedTuple):
     exit_code: int | None = None
     grace_s: float = 0.0
     port: int = 0
-    """The port for late requests, or 0 if it gets none."""
+    """The port for late requests (see `sender.LateRequests`), or 0 if it gets none."""
     container: str = ""
     """The ID of the container that serves the requests."""
     is_backing_off: bool = False

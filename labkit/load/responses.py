@@ -1,4 +1,7 @@
-"""What a run's responses show about the application, before any loss is given a cause."""
+"""Whether a run has reached a working page at all.
+
+A run whose every response is 404 loses no request, and would pass without having tested anything.
+"""
 
 from __future__ import annotations
 

@@ -50,7 +50,7 @@ _QUIET_S_MIN, _QUIET_S_MAX, _QUIET_REQUESTS = 1.0, 3.0, 15
 
 
 class LabNodes(Protocol):
-    """The lab's nodes, as they really are."""
+    """The true state of the lab's nodes, which the orchestrator may not know yet."""
 
     def origins(self) -> dict[str, int]:
         """Return the network namespace of each running node that can send the requests."""
@@ -373,7 +373,10 @@ class Load:
         return summary
 
     def _during_command(self) -> JsonDict:
-        """Return the fields of the timeline that differ if it ends with the client's command."""
+        """Return the counts and changes up to the end of COMMAND in `load SERVICE -- COMMAND`.
+
+        The run goes on until the service has settled, but checks judge only this part.
+        """
         end = self._acted_at
         if self._planned or not end:
             return {}

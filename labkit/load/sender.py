@@ -37,7 +37,11 @@ _TEXT_MAX = 60
 
 
 class LateRequests(NamedTuple):
-    """An order to send requests directly to a stopping replica, as a node with old rules does."""
+    """An order to keep sending requests straight to a replica that has begun to stop.
+
+    A real kube-proxy does that for up to a second, which is why a Pod needs a preStop hook. The
+    lab's nodes react within milliseconds, so a missing hook would rarely lose a request.
+    """
 
     replica: str
     host: str
@@ -195,7 +199,7 @@ class _LoadGenerator:
             task.add_done_callback(self._in_flight.discard)
 
     def _print_buckets(self, *, flush_all: bool = False) -> None:
-        """Print finished buckets in order, so that a line proves all earlier requests ended."""
+        """Print the finished buckets in order, so a line means that all earlier requests ended."""
         current_index = int(time.time() / BUCKET_S)
         for index, (bucket, tasks) in list(self._buckets.items()):
             is_finished = index < current_index and all(task.done() for task in tasks)

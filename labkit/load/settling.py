@@ -16,11 +16,11 @@ _PAUSED_S = 1.0
 
 
 class Unsettled(NamedTuple):
-    """What has not ended, as a clause."""
+    """A reason to keep waiting, such as "a Pod is still stopping"."""
 
     reason: str
     timeout_s: float | None = None
-    """How long it can last without any change of a replica, if that is known."""
+    """How long to wait if no replica changes, or None for the caller's default."""
 
 
 def unsettled_replicas(record: Record, desired: int, phase: str) -> Unsettled | None:

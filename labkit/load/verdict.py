@@ -1,4 +1,11 @@
-"""The verdict on one disturbance, as a pure function of a run's record."""
+"""The verdict on one disturbance, as a pure function of a run's record.
+
+survived      no request was lost
+recovered     every loss was unavoidable: a crash or a node's failure was not noticed yet
+failed        a loss was avoidable, or the workload did not recover
+inconclusive  the only avoidable losses were timeouts on an overloaded machine, or the machine
+              kept labkit from measuring just when a replica started or stopped
+"""
 
 from __future__ import annotations
 
@@ -13,12 +20,12 @@ from labkit.load.wording import explain_losses
 __all__ = ["Disturbance", "judge", "overall_verdict"]
 
 _BLIND_S = 1.0
-"""A stall of this length can hide all the losses of a replica's start or stop."""
+"""If labkit sends nothing for this long, it can miss every loss of a replica's start or stop."""
 
 
 @dataclass(slots=True)
 class Disturbance:
-    """One thing that was done to the workload."""
+    """One deliberate change to the workload, such as a crash or a rollout."""
 
     name: str
     action: str
@@ -63,6 +70,7 @@ def judge(record: Record, disturbance: Disturbance) -> JsonDict:
 
 
 def _has_missed_a_change(record: Record, start: float, end: float) -> bool:
+    """Return whether labkit stalled just when a replica became ready or unready."""
     stalls = [(first, last) for first, last in record.stalls if last - first >= _BLIND_S]
     for history in record.histories.values():
         was_ready = False

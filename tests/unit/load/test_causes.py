@@ -1,4 +1,4 @@
-"""Records of typical events: the cause of each loss, the verdict, and when all has settled."""
+"""Records of typical events: the cause of each loss."""
 
 from pathlib import Path
 
@@ -7,39 +7,20 @@ import pytest
 from labkit.diagnosis.load_results import as_shown, load_notes
 from labkit.load.causes import Kind, attribute
 from labkit.load.pressure import Sample, add_period
-from labkit.load.record import Loss, Record, Replica
-from labkit.load.settling import unsettled_replicas
-from labkit.load.verdict import Disturbance, judge, overall_verdict
+from labkit.load.record import Loss, Record
 from labkit.load.wording import WORDINGS, explain_losses
-
-A = Replica("a", "node-1", "10.0.0.1", "v1", is_ready=True, grace_s=30)
-B = A._replace(name="b", node="node-2", address="10.0.0.2")
-NEW = A._replace(name="new", address="10.0.0.3")
-CRASHED = A._replace(is_ready=False, crashes=1, exit_code=137)
-TIMEOUT = "no answer within 3 s"
-
-
-def stopping(replica, **fields):
-    return replica._replace(is_ready=False, is_stopping=True, **fields)
-
-
-def down(replica, **fields):
-    return replica._replace(is_node_down=True, **fields)
-
-
-def record_of(samples, answers=None):
-    record = Record(answers={A.address: [1], B.address: [1], **(answers or {})})
-    for at, replicas in samples.items():
-        record.add_sample(at, replicas)
-    return record
-
-
-def refused(at, replica=None):
-    return Loss(at, at, "connect", "connection refused", replica.address if replica else "")
-
-
-def broken(sent_at, ended_at):
-    return Loss(sent_at, ended_at, "interrupted", "the connection was interrupted", A.address)
+from tests.unit.load.records import (
+    CRASHED,
+    NEW,
+    TIMEOUT,
+    A,
+    B,
+    broken,
+    down,
+    record_of,
+    refused,
+    stopping,
+)
 
 
 def kinds(record, *losses, victims=()):
@@ -190,62 +171,6 @@ def test_each_orchestrator_gets_its_own_words():
     [cause] = explain_losses(record, losses)
     assert cause["sentence"].startswith("Task new ")
     assert "healthcheck" in cause["remedy"]
-
-
-@pytest.mark.parametrize(
-    ("losses", "stalls", "problem", "verdict"),
-    [
-        ([], [], "", "survived"),
-        ([refused(2, B)], [], "", "survived"),
-        ([refused(10, A)], [], "", "recovered"),
-        ([refused(10, A)], [], "it did not recover", "failed"),
-        ([refused(15, B)], [], "", "failed"),
-        ([], [(9, 11)], "", "inconclusive"),
-        ([], [(15, 17)], "", "survived"),
-        ([Loss(14, 17, "timeout", TIMEOUT, B.address)], [(15, 17)], "", "inconclusive"),
-    ],
-)
-def test_the_verdict_on_a_crash(losses, stalls, problem, verdict):
-    record = record_of({1: [A, B], 10: [CRASHED, B]})
-    record.losses, record.stalls = losses, stalls
-    disturbance = Disturbance("crash", "", 9, 20, "a", problem=problem)
-    assert judge(record, disturbance)["verdict"] == verdict
-
-
-@pytest.mark.parametrize(
-    ("verdicts", "overall"),
-    [
-        ("recovered skipped", "passed"),
-        ("skipped skipped", "inconclusive"),
-        ("survived", "inconclusive"),
-        ("survived inconclusive", "inconclusive"),
-        ("failed inconclusive", "failed"),
-    ],
-)
-def test_a_run_of_two_disturbances_passes_only_if_it_tested_them(verdicts, overall):
-    assert overall_verdict([{"verdict": word} for word in verdicts.split()], 2) == overall
-
-
-@pytest.mark.parametrize(
-    ("replicas", "reason"),
-    [
-        ([A, B], None),
-        ([down(A, is_ready=False), B], None),
-        ([down(A), B], "the failure of node-1 is not noticed yet"),
-        ([stopping(A), B, NEW], "a Pod is still stopping"),
-        ([CRASHED, B], "a Pod is still not ready"),
-        ([Replica("pending"), B], "a Pod still has no node"),
-        ([B], "the number of Pods is still 1 instead of 2"),
-    ],
-)
-def test_what_has_not_settled(replicas, reason):
-    unsettled = unsettled_replicas(record_of({1: replicas}), 2, phase="")
-    assert (unsettled and unsettled.reason) == reason
-
-
-def test_a_paused_update_is_not_awaited_although_its_new_task_keeps_restarting():
-    record = record_of({1: [A, B, NEW._replace(is_ready=False)]})
-    assert unsettled_replicas(record, 2, "paused").reason == "the update is paused"
 
 
 def test_explain_repeats_the_causes_and_says_if_they_are_outdated():
