@@ -60,6 +60,7 @@ def test_an_update_takes_the_courses_changes_and_keeps_the_learners(
     ("old", "filled", "new", "expected"),
     [
         ("x = ____", "x = 1", "y = ____  # why", "y = 1  # why"),
+        ("x = ____", "x = 1", "y = ____", "y = 1"),
         ("f(____)", "f(1)\n", "g(____)", "g(1)"),
         ("f(____)", "f(1)", "g(____, '____')", "g(1, '____')"),
         ("f(____)", "f(1)", "# Task 01.1\ng(____)", "# Task 01.1\ng(1)"),

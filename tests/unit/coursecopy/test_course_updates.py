@@ -10,7 +10,13 @@ import labkit
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.coursecopy import learner_copy
 from labkit.coursecopy.copy_seed import SEED_FILE
-from labkit.coursecopy.learner_copy import choose_route, copy_course, given_cells
+from labkit.coursecopy.learner_copy import (
+    CopyResult,
+    choose_route,
+    copy_course,
+    given_cells,
+    outdated_copy,
+)
 from labkit.coursefiles.answers_directory import answers_of_copy
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.coursefiles.seed_cell import DRAWN_SEEDS
@@ -226,6 +232,21 @@ def test_an_update_names_what_is_new_and_what_has_changed(course):
     assert course.update(a="z = 1").update_notices() == []
 
 
+def test_many_updates_are_counted_but_a_corrected_exercise_is_always_named(tmp_path):
+    result = CopyResult(tmp_path, updated=[CHAPTER] * 30, corrected=["07-volumes\x1b"])
+    updated, corrected = result.update_notices()
+    assert "30" in updated
+    assert "07-volumes" in corrected
+    assert corrected.isprintable()
+
+
+def test_only_a_chapter_of_a_copy_can_be_outdated(course, tmp_path):
+    course.release(a="z = 1")
+    assert outdated_copy(course.copy / "notebooks", "01") == course.copy
+    assert outdated_copy(course.copy / "notebooks", "99") is None
+    assert outdated_copy(tmp_path / "elsewhere", "01") is None
+
+
 def test_only_a_notebook_with_work_is_backed_up_and_each_version_stays(course):
     course.update(b="y = 1")
     assert backups(course) == []
@@ -309,7 +330,7 @@ def test_an_earlier_version_is_valid_links_to_the_current_one_and_is_not_judged(
     notice, title, part, *_ = sources(course, EARLIER)
     assert "](01-small.ipynb)" in notice
     assert title == text
-    assert 'labkit.learn("01.1", earlier=True)' in part
+    assert part.endswith('; labkit.learn("01.1", earlier=True)')
 
 
 def replace_chapter(course, name, **changes):
@@ -429,6 +450,13 @@ def test_a_seed_reaches_only_the_exercises_that_were_not_begun(course):
     assert given_cells(course.copy, EXERCISE)[2]["source"] == [f"seed = {DRAWN_SEEDS[0]}"]
 
 
+def test_a_later_seed_reaches_an_exercise_that_is_there_but_untouched(course):
+    course.update(a="seed = 0")
+    (course.copy / SEED_FILE).write_text(str(DRAWN_SEEDS[0]))
+    assert course.update(a="seed = 0").updated == [EXERCISE]
+    assert notebook_seed(read_notebook(course.copy / EXERCISE)) == DRAWN_SEEDS[0]
+
+
 def test_each_learner_draws_a_seed_and_the_copy_for_a_class_has_none(course, tmp_path):
     course.release(a="seed = 0")
     course.configure("personal_seeds = true")
@@ -467,7 +495,10 @@ def test_a_new_copy_starts_on_the_default_route_and_an_update_keeps_the_learners
     assert "full, taste" in raised.value.hint
 
 
-@pytest.mark.parametrize(("old", "new", "part"), [("taste", "full", 1), ("full", "taste", 2)])
+@pytest.mark.parametrize(
+    ("old", "new", "part"),
+    [("taste", "full", 1), ("full", "taste", 2), ("full", "full", 2), ("taste", "taste", 2)],
+)
 def test_after_an_excerpt_the_full_route_begins_with_its_first_part(course, old, new, part):
     course.release(c='labkit.part("01.2")')
     course.configure(tables=ROUTES)

@@ -20,6 +20,7 @@ from tests.unit.load.records import (
     record_of,
     refused,
     stopping,
+    timed_out,
 )
 
 
@@ -152,6 +153,145 @@ def test_replicas_that_are_replaced_on_their_node_were_not_lost_with_it():
     heir = A._replace(name="heir", is_ready=False)
     record = record_of({1: [A, NEW], 10: [stopping(A), stopping(NEW), heir]})
     assert kinds(record, refused(11)) == ["no-replica"]
+
+
+def error(at, replica=None):
+    return Loss(at, at, "status", "answered 503", replica.address if replica else "")
+
+
+UNREADY = A._replace(is_ready=False)
+BACKING_OFF = CRASHED._replace(is_backing_off=True)
+STOPS = {1: [A, B], 10: [stopping(A), B], 40.1: [B]}
+
+
+@pytest.mark.parametrize(
+    ("samples", "loss", "words"),
+    [
+        ({1: [A, B]}, error(5, B), "itself answered 503"),
+        ({1: [A, B]}, error(5), "itself answered 503"),
+        ({1: [A, B]}, refused(5, B), "unknown (connection refused)"),
+        ({1: [A, B], 10: [CRASHED, B]}, refused(10, A), "In Pod a, |exit code 137"),
+        ({1: [A, B], 10: [UNREADY._replace(crashes=1), B]}, refused(10, A), "exit code unknown"),
+        ({1: [A, B], 10: [down(A), B]}, refused(11, A), "Pod a on node-1"),
+        ({1: [A, NEW], 10: [down(A), down(NEW)]}, refused(11, A), "the node node-1"),
+        ({1: [A], 10: [BACKING_OFF]}, refused(11), "In Pod a, |CrashLoopBackOff"),
+        (STOPS, broken(9, 40), "Pod a |grace period of 30 s"),
+        (STOPS, broken(9, 12), "Pod a exited"),
+    ],
+)
+def test_the_learner_is_told_which_replica_it_was_and_what_it_did(samples, loss, words):
+    [cause] = explain_losses(record_of(samples), [loss])
+    assert [word for word in words.split("|") if word not in cause["sentence"]] == []
+
+
+@pytest.mark.parametrize(
+    ("samples", "loss", "kind"),
+    [
+        pytest.param(STOPS, broken(10, 10.1), "closed", id="broken at once, so not in flight"),
+        pytest.param(STOPS, timed_out(11, A), "unknown", id="slow, and still running"),
+        pytest.param(STOPS, timed_out(38, A), "killed", id="timed out as it was killed"),
+        pytest.param(STOPS, timed_out(11, A)._replace(stage="connect-timeout"), "closed", id="SYN"),
+        pytest.param(
+            {1: [A], 10: [stopping(A)]}, refused(11)._replace(late_for="a"), "closed", id="late"
+        ),
+        pytest.param({1: [A, B], 10: [CRASHED, B]}, error(9, A), "error", id="before a crash"),
+        pytest.param(
+            {1: [A, B], 10: [down(A), B]}, refused(9.8, A), "node", id="seen a poll later"
+        ),
+        pytest.param(
+            {1: [A, B], 10: [down(A), B], 15: [down(UNREADY), B]},
+            refused(16, A),
+            "node",
+            id="just noticed",
+        ),
+        pytest.param(
+            {1: [A, B], 10: [down(A), B], 15: [down(UNREADY), B]},
+            refused(25, A),
+            "unknown",
+            id="noticed long ago",
+        ),
+        pytest.param(
+            {1: [A, B], 10: [CRASHED, B], 12: [stopping(CRASHED), B]},
+            refused(11.8, A),
+            "closed",
+            id="stopped after a crash",
+        ),
+        pytest.param(
+            {1: [A], 10: [A, NEW], 20: [A, stopping(NEW)]},
+            refused(20, NEW),
+            "closed",
+            id="stopped unused",
+        ),
+    ],
+)
+def test_a_loss_belongs_to_what_its_replica_was_doing_then(samples, loss, kind):
+    assert kinds(record_of(samples), loss) == [kind]
+
+
+@pytest.mark.parametrize(
+    ("answers", "loss", "kind"),
+    [
+        pytest.param([13], error(11, NEW), "not-listening", id="errors until the first answer"),
+        pytest.param([], error(11, NEW), "error", id="errors for ever"),
+        pytest.param([13], timed_out(11, NEW), "unknown", id="it was listening, but slow"),
+        pytest.param([9.8, 13], refused(11, NEW), "unknown", id="answered before the poll"),
+    ],
+)
+def test_a_new_replica_was_ready_too_early_only_until_its_first_answer(answers, loss, kind):
+    assert kinds(record_of({1: [A], 10: [A, NEW]}, {NEW.address: answers}), loss) == [kind]
+
+
+def test_an_answer_just_before_a_restart_was_the_old_containers():
+    record = record_of({1: [A, B], 10: [A._replace(crashes=1), B]}, {A.address: [1, 9.8, 15]})
+    assert kinds(record, refused(14, A)) == ["not-listening"]
+
+
+def test_a_replica_that_was_there_from_the_start_is_not_blamed_for_starting():
+    samples = {1: [A, B], 5: [UNREADY, B], 6: [A, B]}
+    assert kinds(record_of(samples, {A.address: [9]}), refused(7, A)) == ["unknown"]
+
+
+def test_a_stop_that_labkit_saw_only_after_a_stall_still_explains_a_loss():
+    record = record_of({1: [A, B], 13.2: [stopping(A), B]})
+    assert kinds(record, refused(10, A)) == ["unknown"]
+    record.stalls.append((10, 13))
+    assert kinds(record, refused(10, A)) == ["closed"]
+
+
+def test_a_probe_that_failed_at_the_cpu_limit_names_the_replica():
+    record = record_of({1: [A], 10: [UNREADY]})
+    record.throttled = {"a": [(7, 10)]}
+    assert attribute(record, [refused(10.2)]) == [("cpu-limit", "a", "")]
+
+
+def test_a_busy_machine_does_not_excuse_a_refused_connection():
+    record = record_of({1: [A, B]})
+    record.overloads.append((0, 20))
+    assert kinds(record, refused(10, A), timed_out(10, A)) == ["unknown", "machine"]
+
+
+def test_only_a_node_without_an_endpoint_may_learn_late_that_an_outage_is_over():
+    record = record_of({1: [A], 5: [UNREADY], 10: [A]})
+    assert kinds(record, refused(12), refused(12, A)) == ["unready", "unknown"]
+
+
+@pytest.mark.parametrize(
+    ("samples", "loss", "cause"),
+    [
+        (STOPS, refused(11), ("closed", "a", "")),
+        ({1: [A], 10: [A, NEW]}, refused(11), ("not-listening", "new", "")),
+        ({1: [A], 10: [A, NEW]}, timed_out(11), ("unknown", "", TIMEOUT)),
+    ],
+)
+def test_without_addresses_the_only_replica_that_fits_is_named(samples, loss, cause):
+    record = record_of(samples)
+    record.answers.clear()
+    assert attribute(record, [loss]) == [cause]
+
+
+def test_the_replica_that_was_left_alone_is_named():
+    record = record_of({1: [A, B], 8: [A, stopping(B)], 10: [CRASHED, stopping(B)]})
+    assert attribute(record, [refused(11)]) == [("one-replica", "a", "")]
 
 
 def test_each_cause_has_its_words_and_is_in_the_manual():

@@ -95,12 +95,12 @@ def _pairs(
         removed: list[_Pair] = [
             (file_path, entry, None) for file_path, entry in files_below(left, old, path)
         ]
-        return [*removed, (path, None, new)] if new is not None else removed
+        return [*removed, (path, None, new)]
     if new is not None and new.is_dir and (old is None or not old.is_dir):
         added: list[_Pair] = [
             (file_path, None, entry) for file_path, entry in files_below(right, new, path)
         ]
-        return [(path, old, None), *added] if old is not None else added
+        return [(path, old, None), *added]
     return [(path, old, new)]
 
 
@@ -143,7 +143,7 @@ def _same_content(old: UnionEntry, new: UnionEntry) -> bool:
         while chunk := first.read(1 << 18):
             if chunk != second.read(1 << 18):
                 return False
-        return not second.read(1)
+        return True
 
 
 def _row(

@@ -44,15 +44,12 @@ class TreeArchiver:
         content = read_file(dir_fd, name, entry.size) if entry.kind == "file" else ()
         self._writer.add(entry, content)
 
-    def delete(self, path: str, mtime_ns: int = 0) -> None:
-        parent, _, name = path.rpartition("/")
-        whiteout = WHITEOUT_PREFIX + name
-        self._writer.add(
-            Entry(f"{parent}/{whiteout}" if parent else whiteout, mode=0, mtime_ns=mtime_ns)
-        )
+    def delete(self, path: str) -> None:
+        parent, separator, name = path.rpartition("/")
+        self._writer.add(Entry(f"{parent}{separator}{WHITEOUT_PREFIX}{name}", mode=0))
 
     def opaque(self, path: str) -> None:
-        self._writer.add(Entry(f"{path}/{OPAQUE_MARK}" if path else OPAQUE_MARK, mode=0))
+        self._writer.add(Entry(f"{path}/{OPAQUE_MARK}", mode=0))
 
 
 def write_tree(root_fd: int, writer: TarWriter) -> None:

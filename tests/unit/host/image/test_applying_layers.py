@@ -25,7 +25,6 @@ LOWER = "a/ a/b/ a/b/old a/file other"
         pytest.param("a/.wh.file", "a/ a/b/ a/b/old other", id="a file"),
         pytest.param(".wh.a", "other", id="a directory"),
         pytest.param("a/.wh.missing", LOWER, id="nothing"),
-        pytest.param("a/.wh..wh.plnk", LOWER, id="bookkeeping of aufs"),
         pytest.param("a/ a/.wh..wh..opq", "a/ other", id="opaque"),
         pytest.param("a/.wh..wh..opq a/b/ a/b/new", "a/ a/b/ a/b/new other", id="opaque first"),
         pytest.param("a/b/ a/b/new a/.wh..wh..opq", "a/ a/b/ a/b/new other", id="opaque last"),
@@ -41,6 +40,19 @@ LOWER = "a/ a/b/ a/b/old a/file other"
 )
 def test_a_whiteout_hides_the_lower_layers_and_never_its_own(tmp_path, deletions, upper, expected):
     assert visible(unpack(tmp_path, [LOWER, upper], deletions)) == expected
+
+
+def test_the_bookkeeping_of_aufs_leaves_nothing_behind(tmp_path):
+    apply(layer(".wh..wh.plnk"), tmp_path, "overlay")
+    assert os.listdir(tmp_path) == []
+
+
+@pytest.mark.parametrize("name", ["", ".", ".."])
+def test_a_whiteout_cannot_delete_its_own_directory_or_the_one_above(tmp_path, name):
+    [root] = unpack(tmp_path, [LOWER], "merge")
+    with pytest.raises(InvalidParameter, match="deletion"):
+        apply(layer(f"a/b/.wh.{name}"), root)
+    assert visible([root]) == LOWER
 
 
 def test_a_whiteout_in_a_missing_directory_does_not_create_it(tmp_path):
@@ -69,6 +81,15 @@ def test_an_entry_replaces_its_path_unless_both_are_directories(
     assert visible(unpack(tmp_path, [lower, upper], deletions)) == expected
 
 
+@pytest.mark.parametrize(
+    ("listing", "is_symlink"),
+    [("t s->t x=>s", True), ("t s->t x=>t x=>s", True), ("t x->t x=>t", False)],
+)
+def test_a_hard_link_tells_a_symbolic_link_from_its_target(tmp_path, listing, is_symlink):
+    apply(layer(listing), tmp_path)
+    assert (tmp_path / "x").is_symlink() is is_symlink
+
+
 @pytest.mark.parametrize("name", [".", "d"])
 def test_a_directory_gets_the_attributes_of_its_latest_entry(tmp_path, name):
     apply(members(Entry(name, "dir", 0o700, xattrs={"user.a": b"1"})), tmp_path)
@@ -89,6 +110,11 @@ def test_directories_that_the_archive_omits_are_readable_by_every_user(tmp_path)
     apply(layer("a/b/c/file"), tmp_path)
     modes = [stat.S_IMODE((tmp_path / name).stat().st_mode) for name in ("a", "a/b", "a/b/c")]
     assert modes == [0o755] * 3
+
+
+def test_a_missing_directory_is_created_behind_a_link(tmp_path):
+    apply(layer("usr/ usr/lib/ lib->/usr/lib lib/new/file"), tmp_path)
+    assert (tmp_path / "usr/lib/new/file").is_file()
 
 
 def test_a_layers_size_is_that_of_its_files_and_link_targets(tmp_path):
@@ -118,6 +144,7 @@ def test_a_short_write_is_continued(tmp_path, monkeypatch):
         ("link=>.", "link"),
         ("link->", "link"),
         ("file file/below", "file/below"),
+        ("link->absent link/below", "link/below"),
     ],
 )
 def test_an_impossible_entry_is_refused_by_name(tmp_path, listing, culprit):

@@ -15,7 +15,7 @@ from labkit.host.image.tar.entry import Entry
 from tests.unit.host.image.listings import unpack
 from tests.unit.host.image.trees import archive, opened
 
-IMAGE = "etc/ etc/ssl/ etc/ssl/cert=old etc/motd=old tmp/ file=old"
+IMAGE = "etc/ etc/ssl/ etc/ssl/cert=old etc/motd=old tmp/ file=old u/ u/v/ u/v/w/ u/v/w/old"
 LATER = 10**18
 
 
@@ -60,6 +60,11 @@ def docker_diff(root, written, deletions):
             id="recreated directory with the old names",
         ),
         pytest.param(
+            ".wh.u u/ u/v/ u/v/w/",
+            "C /u/v/w, D /u/v/w/old",
+            id="recreated at every depth",
+        ),
+        pytest.param(
             "etc/ etc/.wh.ssl etc/ssl/ etc/ssl/cert=longer etc/motd=longer etc/new tmp/",
             "C /etc, C /etc/motd, A /etc/new, C /etc/ssl/cert",
             id="the neighbours of a recreated directory",
@@ -92,6 +97,8 @@ def compare(root, before, after):
         (["x->a y->a"], ["x->a y->b"], "changed /y"),
         ([], ["x", ".wh.x"], ""),
         ([], ["a/ a/b/ a/b/c a-b"], "added /a/b/c, added /a-b"),
+        (["a/ a/z=1 a-b=1"], ["a/ a/z=2 a-b=2"], "changed /a/z, changed /a-b"),
+        (["x/ x/.wh..wh..opq"], [], ""),
         ([], [".wh.etc"], "removed /etc/motd, removed /etc/ssl/cert"),
         ([".wh.etc"], [], "added /etc/motd, added /etc/ssl/cert"),
         (["x/ x/a"], ["x"], "removed /x/a, added /x"),
@@ -127,6 +134,12 @@ def test_each_difference_names_the_layer_and_the_size_on_both_sides(tmp_path):
             "after": {"layer": 2, "bytes": 4},
         },
     ]
+
+
+def test_a_large_file_is_compared_to_its_last_byte(tmp_path):
+    start = "x" * 600_000
+    rows = compare(tmp_path, [f"a={start}1 b={start}1"], [f"a={start}1 b={start}2"])["files"]
+    assert [row["path"] for row in rows] == ["/b"]
 
 
 def test_a_long_list_is_cut_but_counted_whole(tmp_path, monkeypatch):
@@ -166,6 +179,7 @@ def changeset(root, before, after):
     [
         pytest.param("a/ a/b/ a/b/x=1 a/l->b", "a/ a/b/ a/b/x=1 a/l->b", "", id="nothing"),
         pytest.param("a/ a/b/ a/b/x=1", "a/ a/b/ a/b/x=2", "a/b/x", id="same size and time"),
+        pytest.param("a/ a/x=1 x=2", "a/ a/x=2 x=2", "a/x", id="a namesake in the root"),
         pytest.param("x->a", "x->b", "x", id="a link's target"),
         pytest.param("x", [Entry("x", mode=0o755)], "x", id="mode"),
         pytest.param("x", [Entry("x", xattrs={"user.a": b"1"})], "x", id="attribute"),
@@ -192,10 +206,10 @@ def test_a_commit_writes_the_markers_of_overlayfs_as_whiteouts(tmp_path):
 
 
 def test_an_export_stores_a_hard_linked_file_once_and_no_socket(tmp_path, monkeypatch):
-    [tree] = unpack(tmp_path, ["a=text b=>a"])
+    [tree] = unpack(tmp_path, ["a=text b=>a c=other d=>c"])
     monkeypatch.chdir(tree)
     with socket.socket(socket.AF_UNIX) as server, opened(tree) as root:
         server.bind("socket")
         members = read_members(lambda writer: write_tree(root, writer))
     rows = [(member.name, member.size, member.linkname) for member in members]
-    assert rows == [("a", 4, ""), ("b", 0, "a")]
+    assert rows == [("a", 4, ""), ("b", 0, "a"), ("c", 5, ""), ("d", 0, "c")]
