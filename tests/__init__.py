@@ -1,4 +1,4 @@
 from pathlib import Path
 
-# `python -m tests.mutations` and its like were documented before the tools had a directory.
+# `python -m tests.build_mutations` and its like were documented before the tools had a directory.
 __path__.append(str(Path(__file__).with_name("tools")))

@@ -38,6 +38,10 @@ pytest_plugins = [
 # LABKIT_TEST_SEED or HYPOTHESIS_PROFILE=explores.
 hypothesis.settings.register_profile("lands", derandomize=True, deadline=None)
 hypothesis.settings.register_profile("explores", deadline=None, max_examples=250)
+# tests/tools/mutate needs only to know whether a test fails, and not its smallest example.
+hypothesis.settings.register_profile(
+    "mutants", hypothesis.settings.get_profile("lands"), phases=["explicit", "generate"]
+)
 hypothesis.settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "lands"))
 os.environ.setdefault("LABKIT_TEST_SEED", "1")
 # A test that opens a chapter would otherwise fetch the next one's images too.

@@ -10,7 +10,6 @@ Without `--tier`, pytest selects tests as usual.
 
 from __future__ import annotations
 
-import os
 import tomllib
 from functools import cache
 from pathlib import Path
@@ -76,18 +75,6 @@ def keep_only(config: pytest.Config, items: list[pytest.Item], selected: list[py
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if tier := config.getoption("tier"):
         keep_only(config, items, [item for item in items if tier_of(item) in tier.split(",")])
-
-
-def pytest_runtest_logstart(nodeid: str) -> None:
-    """Under `make coverage`, record which test file reaches a line, for tools/mutations.py."""
-    if "COVERAGE_PROCESS_START" not in os.environ:
-        return
-    import coverage
-
-    test_file = nodeid.partition("::")[0]
-    if os.environ.get("COVERAGE_TEST_FILE") != test_file:
-        os.environ["COVERAGE_TEST_FILE"] = test_file
-        coverage.Coverage.current().switch_context(test_file)
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

@@ -25,6 +25,13 @@ def no_descriptor_leaks() -> Iterator[None]:
     assert len(os.listdir("/proc/self/fd")) <= before
 
 
+@pytest.fixture(autouse=True)
+def away_from_the_source(short_tmp: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Code that loses a `dir_fd`, as a mutant does, removes files in the working directory."""
+    (short_tmp / "cwd").mkdir()
+    monkeypatch.chdir(short_tmp / "cwd")
+
+
 @pytest.fixture
 def silent() -> Iterator[str]:
     """The address of a socket of ours on which nobody listens: who connects is refused."""
