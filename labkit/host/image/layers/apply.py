@@ -66,6 +66,7 @@ class LayerApplier:
     def add(self, entry: Entry, content: Iterable[tuple[int, bytes]] = ()) -> None:
         """Apply one entry."""
         parts = clean_name(entry.name)
+        self.result.entries += 1
         # Only here, between entries: while one is applied, its parent's descriptor must stay open.
         if len(self._parents) >= _CACHED_PARENTS:
             self._close_parents()

@@ -44,9 +44,10 @@ class TreeArchiver:
         content = read_file(dir_fd, name, entry.size) if entry.kind == "file" else ()
         self._writer.add(entry, content)
 
-    def delete(self, path: str) -> None:
+    def delete(self, path: str, mtime_ns: int = 0) -> None:
         parent, separator, name = path.rpartition("/")
-        self._writer.add(Entry(f"{parent}{separator}{WHITEOUT_PREFIX}{name}", mode=0))
+        whiteout = f"{parent}{separator}{WHITEOUT_PREFIX}{name}"
+        self._writer.add(Entry(whiteout, mode=0, mtime_ns=mtime_ns))
 
     def opaque(self, path: str) -> None:
         self._writer.add(Entry(f"{path}/{OPAQUE_MARK}", mode=0))

@@ -21,6 +21,7 @@ class ApplyResult:
 
     size: int = 0
     """Bytes of file content, which is what Docker calls a layer's size."""
+    entries: int = 0
     refused: dict[str, dict[str, Any]] = field(default_factory=dict)
     """For each path, the metadata that could not be set (uid, gid, device, xattrs)."""
 

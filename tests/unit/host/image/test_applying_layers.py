@@ -118,7 +118,8 @@ def test_a_missing_directory_is_created_behind_a_link(tmp_path):
 
 
 def test_a_layers_size_is_that_of_its_files_and_link_targets(tmp_path):
-    assert apply(layer("d/ a=12345 b=123 soft->abcd hard=>a .wh.old"), tmp_path).size == 12
+    result = apply(layer("d/ a=12345 b=123 soft->abcd hard=>a .wh.old"), tmp_path)
+    assert (result.size, result.entries) == (12, 6)
 
 
 def test_a_sparse_file_keeps_its_holes_at_both_ends(tmp_path):
