@@ -412,8 +412,9 @@ def test_a_page_of_which_no_hash_was_recorded_goes_to_the_trash(course):
         (course.copy / name).write_text("old")
     mark = course.copy / learner_copy.MARK
     mark.write_text(json.dumps({**json.loads(mark.read_text()), "files": {}}))
-    result = course.update(title="# 01\n![](a.svg) [data](a.csv)")
-    assert (sorted(result.trashed), result.skipped) == (sorted(pages), [data])
+    course.release(title="# 01\n![](a.svg) [data](a.csv)")
+    result = copy_course(course.copy, trashed=["by the caller"])
+    assert (set(result.trashed), result.skipped) == ({"by the caller", *pages}, [data])
     assert [(course.copy / name).read_text() for name in (*pages, data)] == ["new", "new", "old"]
     assert all(name in result.kept_notices()[-1] for name in pages)
 
