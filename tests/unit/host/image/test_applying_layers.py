@@ -117,6 +117,11 @@ def test_a_missing_directory_is_created_behind_a_link(tmp_path):
     assert (tmp_path / "usr/lib/new/file").is_file()
 
 
+def test_setting_the_times_does_not_bring_back_a_replaced_directory(tmp_path):
+    apply(layer("other/ d/ d/sub/ d->other"), tmp_path)
+    assert os.listdir(tmp_path / "other") == []
+
+
 def test_a_layers_size_is_that_of_its_files_and_link_targets(tmp_path):
     result = apply(layer("d/ a=12345 b=123 soft->abcd hard=>a .wh.old"), tmp_path)
     assert (result.size, result.entries) == (12, 6)
