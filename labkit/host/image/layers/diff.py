@@ -45,14 +45,12 @@ class TreeArchiver:
         self._writer.add(entry, content)
 
     def delete(self, path: str, mtime_ns: int = 0) -> None:
-        parent, _, name = path.rpartition("/")
-        whiteout = WHITEOUT_PREFIX + name
-        self._writer.add(
-            TarEntry(f"{parent}/{whiteout}" if parent else whiteout, mode=0, mtime_ns=mtime_ns)
-        )
+        parent, separator, name = path.rpartition("/")
+        whiteout = f"{parent}{separator}{WHITEOUT_PREFIX}{name}"
+        self._writer.add(TarEntry(whiteout, mode=0, mtime_ns=mtime_ns))
 
     def opaque(self, path: str) -> None:
-        self._writer.add(TarEntry(f"{path}/{OPAQUE_MARK}" if path else OPAQUE_MARK, mode=0))
+        self._writer.add(TarEntry(f"{path}/{OPAQUE_MARK}", mode=0))
 
 
 def write_tree(root_fd: int, writer: TarWriter) -> None:
