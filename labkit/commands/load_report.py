@@ -80,7 +80,8 @@ def _show_disturbances(load: JsonDict, surface: Surface) -> None:
     text += "".join(map(_paragraph, _notes(load)))
     if "statuses" in load:
         text += _paragraph(
-            f"Tested {_tested(load)}. Clients that keep a connection open may lose more."
+            f"Tested {_tested(load)}. Unlike the table, this includes the requests before and "
+            "after each disturbance. Clients that keep a connection open may lose more."
         )
     counts = Counter(result["verdict"] for result in results)
     totals = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
