@@ -2,17 +2,24 @@
 
 from __future__ import annotations
 
+import io
+import json
 import re
+import subprocess
+import tarfile
 from pathlib import Path
 
 import pytest
 
 from labkit import cli
+from labkit.base.written_files import content_hash
 from labkit.coursecopy.learner_copy import MARK, copy_course
+from labkit.coursefiles.course_directory import builtin_course
 from labkit.coursefiles.course_location import course_files
 from labkit.practice.project.files import catch_up, default_directory, files_after, files_of
 from labkit.practice.project.milestones import MILESTONES
 from labkit.progress.store import record_milestone
+from tests.support.releases import since
 
 
 @pytest.fixture(autouse=True)
@@ -122,3 +129,24 @@ def test_an_earlier_releases_reference_is_replaced(tmp_path):
     (tmp_path / "Dockerfile").write_bytes(files_of(2)["Dockerfile"].replace(b"3.15-", b""))
     written, kept = catch_up(tmp_path, 3)
     assert ("Dockerfile" in written, kept) == (True, [])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("commit", since("0.3.0"))
+def test_catching_up_recognizes_every_released_solution(commit):
+    """If this fails, add the hashes that it names to notebooks/project/earlier-versions.json."""
+    command = ["git", "archive", f"{commit}:notebooks/project"]
+    archive = subprocess.run(command, cwd=builtin_course(), capture_output=True, check=False)
+    if archive.returncode:
+        pytest.skip("needs the repository's history")
+    folder = builtin_course() / "notebooks/project"
+    known = json.loads((folder / "earlier-versions.json").read_text())
+    unknown = {}
+    with tarfile.open(fileobj=io.BytesIO(archive.stdout)) as files:
+        for file in files:
+            if file.isfile() and file.name[:2].isdigit():
+                data, current = files.extractfile(file).read(), folder / file.name
+                is_current = current.exists() and current.read_bytes() == data
+                if not is_current and content_hash(data) not in known.get(file.name, ()):
+                    unknown[file.name] = content_hash(data)
+    assert not unknown
