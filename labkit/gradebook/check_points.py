@@ -14,7 +14,11 @@ __all__ = ["decided_checks", "incident_hints", "incident_points"]
 
 
 def decided_checks(row: Result) -> list[GradedCheck]:
-    """Return the checks with the points that the final mark stands for, or none if unknown."""
+    """Return the checks with the points of the final mark, or none if those are unknown.
+
+    A mark that was set by hand is only a total. Its checks' points are known if that total equals
+    the replay's, the maximum, or that of the student's saved Check.
+    """
     if row.checks_score is None or row.is_undecided:
         return []
     checks = row.checks

@@ -313,7 +313,7 @@ def _write(call: Call, default: Path, content: str | bytes) -> Path:
 def _write_default(call: Call, path: Path, content: str | bytes) -> None:
     """Write a file that the user did not name.
 
-    An edited one gives up its name, or a script would upload outdated marks.
+    An earlier file that was edited is renamed, so that the usual name has the current marks.
     """
     data = content.encode(errors="replace") if isinstance(content, str) else content
     try:

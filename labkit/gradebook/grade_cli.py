@@ -469,7 +469,7 @@ class _ProgressLine:
 def _with_stored_names(
     submissions: Sequence[Submission], stored: Sequence[Result]
 ) -> list[Submission]:
-    """Keep the name of a student who was renamed on the platform, who would else count twice."""
+    """Give a student who was renamed on the platform their stored name, so they count once."""
     current = {submission.student for submission in submissions}
     names = {
         (result.origin.platform, result.origin.id): result.student
@@ -592,7 +592,7 @@ class _GradingRun:
     def _keep_earlier_results(
         self, submissions: Sequence[Submission], stored: Sequence[Result]
     ) -> None:
-        """Keep the results of students who have no notebook in this run, such as a latecomer's."""
+        """Keep the results of students whom this run lacks, as when it grades only latecomers."""
         present = {s.student for s in submissions if not s.is_missing}
         missing = {s.student for s in submissions if s.is_missing}
         for result in stored:

@@ -190,7 +190,7 @@ class GradeDirectory:
             yield OutputFiles(self.path)
 
     def hide_from_git(self) -> bool:
-        """Return whether the directory ignores itself. One that holds a course must not."""
+        """Make Git ignore the directory, unless it is a course. Return whether Git now does."""
         return not is_course(self.path) and hide_from_git(self.path)
 
     @property

@@ -32,7 +32,7 @@ def marker_notes(own: Drill) -> str:
 
 
 def shown_texts(name: str, own: Drill) -> list[str]:
-    """Return the debriefs and the hints of an incident. A classmate may pass on another's."""
+    """Return the debriefs and hints of every variant, since classmates may pass theirs on."""
     texts = []
     for drill in _all_variants(own):
         texts += [debrief(name, drill), *hint_texts(name, drill)]
@@ -91,7 +91,7 @@ def with_answer_doubts(results: Sequence[Result]) -> list[Result]:
 
 
 def _words(text: str) -> list[str]:
-    """Return a text's words. Those with a digit count as one, because seeds draw them."""
+    """Return a text's words, with "0" for each that has a digit: those differ from seed to seed."""
     return re.findall(r"\w+", re.sub(r"\b\w*\d\w*", "0", text.casefold()))
 
 

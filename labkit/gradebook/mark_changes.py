@@ -1,4 +1,11 @@
-"""How the mark for the same files has changed from one grading run to the next, and why."""
+"""How the mark for the same files has changed from one grading run to the next, and why.
+
+Suppose that Bo got 5, the instructor makes a check stricter, and grading again gives 4.
+`with_change_recorded` stores "5 to 4, the exercise was corrected" in his new result, and notes it
+in his report. `with_fall_listed` then lists him for review and offers the 5, until the instructor
+decides. A mark that rises is recorded and noted too, but needs no review. A student who hands in
+other files begins without a history.
+"""
 
 from __future__ import annotations
 
@@ -8,10 +15,12 @@ from dataclasses import replace
 
 from labkit.grading.reports.result import MARKED, MarkChange, Result
 from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason, kind_of
+from labkit.grading.seen_marks import CorrectionNote
 from labkit.judging.report import format_points
 
 __all__ = ["describe_changes", "with_change_recorded", "with_fall_listed"]
 
+_CORRECTED = "the exercise was corrected"
 _NO_CAUSE = "it was run again, and nothing is known to have changed"
 
 
@@ -19,29 +28,46 @@ def with_change_recorded(result: Result, stored: Result | None) -> Result:
     """Return a new result with the history of the `stored` one that it replaces."""
     if stored is None or stored.work != result.work:
         return result
-    result = replace(result, changes=list(stored.changes), was_reproduced=stored.was_reproduced)
+    result = replace(result, changes=stored.changes, was_reproduced=stored.was_reproduced)
     # A run without a mark, on a busy machine for example, must not erase the mark before it.
     old = stored.last_score if stored.score is None else stored.score
     cause = _cause(stored, result) or stored.last_cause
     if result.score is None:
-        result.last_score, result.last_cause = old, cause
-    elif old is not None and old != result.score:
-        result.changes.append(MarkChange(old, result.score, cause or _NO_CAUSE))
-        is_corrected = (
-            stored.version != result.version
-            if stored.version
-            else stored.conditions != result.conditions
-        )
-        was_listed = has_reason(stored.review, ReasonKind.MISMATCH) and not stored.was_reproduced
-        result.was_reproduced = is_corrected and stored.score is not None and not was_listed
-        figures = f"{format_points(old)} points before, and {format_points(result.score)} now"
-        result.notes = [*result.notes, f"graded again: {figures}; {result.changes[-1].cause}"]
-    return result
+        return replace(result, last_score=old, last_cause=cause)
+    if old is None or old == result.score:
+        return result
+
+    change = MarkChange(old, result.score, cause or _NO_CAUSE)
+    notes = result.notes
+    if cause == _CORRECTED:
+        notes = [note for note in notes if not isinstance(note, CorrectionNote)]
+    figures = f"{format_points(old)} points before, and {format_points(result.score)} now"
+    return replace(
+        result,
+        changes=[*stored.changes, change],
+        notes=[*notes, f"graded again: {figures}; {change.cause}"],
+        was_reproduced=_has_other_exercise(stored, result) and _agreed_with_student(stored),
+    )
+
+
+def _has_other_exercise(stored: Result, result: Result) -> bool:
+    """Return whether the exercise has changed. A result of 0.9.0 has only its `conditions`."""
+    if stored.version:
+        return stored.version != result.version
+    return stored.conditions != result.conditions
+
+
+def _agreed_with_student(stored: Result) -> bool:
+    """Return whether this run, or one before an earlier correction, gave what the student saw."""
+    if stored.score is None:
+        return False
+    return stored.was_reproduced or not has_reason(stored.review, ReasonKind.MISMATCH)
 
 
 def _cause(stored: Result, result: Result) -> str:
+    """Return what has changed between two runs, or "" if nothing is known to have."""
     if stored.version and stored.version != result.version:
-        return "the exercise was corrected"
+        return _CORRECTED
     release = stored.judged_by.labkit or "0.9.0 or earlier"
     if stored.conditions != result.conditions:
         if stored.version:
@@ -75,18 +101,20 @@ def describe_changes(
 
 def with_fall_listed(result: Result) -> Result:
     """Return a result that is listed for review if the same files once got more."""
-    if result.score is None or not result.changes:
+    score = result.score
+    if score is None or not result.changes:
         return result
     if result.was_reproduced and has_reason(result.review, ReasonKind.MISMATCH):
-        # Work from before there were records of its checks: only the history shows the cause.
+        # A receipt of 0.9.0 does not name its checks, so after a correction it looks forged. But
+        # a run before the correction gave the receipt's mark.
         reasons = [reason for reason in result.review if kind_of(reason) != ReasonKind.MISMATCH]
         result = replace(result, review=reasons, evidence={}, saved_score=None)
-    best = max(result.changes, key=lambda change: change.old)
-    if best.old <= (result.score or 0) or has_reason(result.review, ReasonKind.EARLIER_MARK):
+    highest = max(change.old for change in result.changes)
+    if highest <= score:
         return result
-    text = f"the same files got {format_points(best.old)} before; {result.changes[-1].cause}"
-    return replace(
-        result,
-        review=[ReviewReason(ReasonKind.EARLIER_MARK, text), *result.review],
-        saved_score=min(max(best.old, result.saved_score or 0), result.max),
-    )
+    review = result.review
+    if not has_reason(review, ReasonKind.EARLIER_MARK):
+        text = f"the same files got {format_points(highest)} before; {result.changes[-1].cause}"
+        review = [ReviewReason(ReasonKind.EARLIER_MARK, text), *review]
+    offered = min(max(highest, result.saved_score or 0), result.max)
+    return replace(result, review=review, saved_score=offered)

@@ -1,4 +1,9 @@
-"""The final grades: the grader's results, joined with the roster and the marks set by hand."""
+"""The final grades: the grader's results, joined with the roster and the marks set by hand.
+
+`merge` does no I/O. For each student it applies, in this order: a mark set by hand, which replaces
+the checks' points; the marks of written answers, which are added; and the policy. So a late penalty
+also applies to a mark that was set by hand.
+"""
 
 from __future__ import annotations
 
@@ -38,10 +43,7 @@ def merge(
     `due` is an ISO time. `pending` stands for the submissions that are not graded yet: they have
     no row, but their students are not reported as absent.
     """
-    rows = [
-        replace(result, review=list(result.review), notes=list(result.notes))
-        for result in (*results, *pending)
-    ]
+    rows = [replace(result, review=list(result.review)) for result in (*results, *pending)]
     if roster is not None and rows:
         rows = list(_with_roster(rows, roster))
     waiting = {result.student for result in pending}
@@ -52,7 +54,7 @@ def merge(
         if row.origin.is_draft and row.reason != ABSENT:
             row.review.append(DRAFT)
         row.review += policy.doubts(row, due) if policy else late_doubts(row)
-        # A member's own mark wins. One that was set before the submission came has the label.
+        # The last mark wins: the group's, then one under the roster's label, then the student's.
         for key in dict.fromkeys((row.submitted_as, row.listed_as, row.student)):
             if key in marks:
                 _apply(marks[key], row)
@@ -144,7 +146,6 @@ def _member(group: Result, label: str, person: Person) -> Result:
         submitted_as=group.student,
         origin=origin,
         review=list(group.review),
-        notes=list(group.notes),
     )
 
 
@@ -158,6 +159,7 @@ def _absent(other: Result, label: str, person: Person) -> Result:
 
 
 def _apply(mark: Mark, row: Result) -> None:
+    """Enter a decision in a row, and list the row again if the decision may be out of date."""
     row.comment = mark.comment or row.comment
     if mark.points is not None:
         earned = "no mark" if row.score is None else format_points(row.score)

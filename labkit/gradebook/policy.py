@@ -1,4 +1,12 @@
-"""A course's policy: late penalties, extensions and bonus points. See docs/gradebook.md."""
+"""A course's policy: late penalties, extensions and bonus points. See docs/gradebook.md.
+
+Suppose that Ada earned 8 of 10, and Moodle says "2 days 1 hour late". She has an extension of one
+day, which leaves 25 hours, or two days that have begun. At 10 % of the maximum for each, her mark
+is 6. Her row keeps the 8 as `earned`, and the -2 in `adjustments`.
+
+Canvas says that a file is late, but not how late. Nothing is deducted then, and the student is
+listed for review until the instructor gives the days in [days_late].
+"""
 
 from __future__ import annotations
 
@@ -40,6 +48,14 @@ class LateRule:
     grace_minutes: float = 0.0
     zero_after_days: float = math.inf
 
+    def penalty(self, days: int, score: float, maximum: float) -> float:
+        """Return the points that `days` of lateness cost, which are at most the `score`."""
+        if days > self.zero_after_days:
+            return score
+        percent = min(days * self.percent_per_day, self.max_percent)
+        base = maximum if self.percent_of == "maximum" else score
+        return min(percent / 100 * base, score)
+
 
 @dataclass(frozen=True)
 class Policy:
@@ -53,10 +69,12 @@ class Policy:
     def doubts(self, row: Result, due: str) -> list[ReviewReason]:
         """Return the reasons to review a row's lateness, which the policy cannot decide."""
         days = self._days(row, due)
-        if days == 0 or (days is not None and self.late is not None):
+        if days == 0:
             return []
         if self.late is None:
             return late_doubts(row)
+        if days is not None:
+            return []
         text = f"late by an unknown time; give it in the policy's [days_late] ({row.origin.late})"
         return [ReviewReason(ReasonKind.LATE, text)]
 
@@ -65,13 +83,12 @@ class Policy:
         if row.score is None:
             return
         adjustments = {}
-        if (rule := self.late) and (days := self._days(row, due)):
-            percent = min(days * rule.percent_per_day, rule.max_percent)
-            penalty = percent / 100 * (row.max if rule.percent_of == "maximum" else row.score)
-            penalty = row.score if days > rule.zero_after_days else min(penalty, row.score)
-            beyond = " beyond the extension" if _lookup(self.extensions, row) else ""
+        days = self._days(row, due)
+        if self.late and days:
             unit = "days" if days > 1 else "day"
-            adjustments[f"{days} {unit} late{beyond}"] = -round(penalty, 6) + 0.0
+            beyond = " beyond the extension" if _lookup(self.extensions, row) else ""
+            penalty = round(self.late.penalty(days, row.score, row.max), 6)
+            adjustments[f"{days} {unit} late{beyond}"] = -penalty or 0.0  # never -0.0
         if bonus := _lookup(self.bonus, row):
             adjustments["bonus"] = bonus
         if adjustments:
@@ -123,16 +140,19 @@ def _lookup(table: Mapping[str, float], row: Result) -> float | None:
 
 
 def _seconds_late(row: Result, due: str) -> float | None:
+    """Return the delay from the two times, or else from a text such as "1 day 2 hours late"."""
     if not row.origin.late:
         return 0.0
     if due and row.origin.submitted:
         delay = datetime.fromisoformat(row.origin.submitted) - datetime.fromisoformat(due)
         return delay.total_seconds()
-    amounts = [
-        next((int(number) * size for names, size in _UNITS_S if fold(unit).startswith(names)), None)
-        for number, unit in re.findall(r"(\d+) ([^\W\d]+)", row.origin.late)
-    ]
-    return None if not amounts or None in amounts else float(sum(filter(None, amounts)))
+    amounts = []
+    for number, unit in re.findall(r"(\d+) ([^\W\d]+)", row.origin.late):
+        unit_s = next((size for names, size in _UNITS_S if fold(unit).startswith(names)), None)
+        if unit_s is None:
+            return None
+        amounts.append(int(number) * unit_s)
+    return sum(amounts) if amounts else None
 
 
 def parse_policy(data: bytes, name: str) -> Policy:

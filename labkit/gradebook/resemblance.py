@@ -65,8 +65,9 @@ def group_pairs(
 ) -> list[list[Pair]]:
     """Return each group that shares a long answer, as its first member paired with each other one.
 
-    Such a group may be too large for `similar_pairs`. Natural code is told from a copy by who has
-    it: its parts each turn up with other students, while all of a copy has the same holders.
+    `similar_pairs` ignores code that many students have, so it misses a large group. But if twelve
+    students write similar code on their own, each run of tokens occurs in a different subset of
+    them. If they copied, many runs occur in exactly the same twelve.
     """
     results = [result for result in results if result.code]
     natural = {run for solution in solutions for run in _own_runs(solution, given)}
@@ -139,8 +140,8 @@ def _runs(tokens: Sequence[tuple[int, str]]) -> list[int]:
 def _covered_lines(code: str, common: set[int], given: str) -> set[int]:
     """Return the lines most of whose tokens are in the `common` runs.
 
-    A line that is long enough needs such a run of its own. Otherwise one that the whole class wrote
-    would be covered by the runs that reach into it from a copied neighbour.
+    A line that is as long as a run must also contain a whole one. Otherwise a line that everybody
+    wrote would be highlighted, only because runs reach into it from a copied line next to it.
     """
     tokens = _tokens(code, given)
     covered, with_own_run = set[int](), set[int]()

@@ -1,7 +1,8 @@
 """`labkit gradebook review`: the review page with forms, served to this machine's user alone.
 
 It listens on the loopback address, and every path begins with a random token. The page has no
-scripts. Other sites learn neither the token nor, through a name that they control, the page.
+scripts. Its referrer policy keeps the token from other sites, and a request for any host name but
+the local one is refused, which stops DNS rebinding.
 """
 
 from __future__ import annotations

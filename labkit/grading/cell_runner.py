@@ -140,9 +140,10 @@ def session_engine() -> str:
 
 @contextlib.contextmanager
 def _without_iri_parsers() -> Iterator[None]:
-    """Import jsonschema without what it takes for the format `iri`, which no notebook has.
+    """Keep jsonschema from importing rfc3987_syntax, which checks a format that no notebook uses.
 
-    rfc3987_syntax builds 38 parsers when it is imported: two thirds of what nbformat costs."""
+    That package builds 38 parsers, which takes two thirds of the time of importing nbformat.
+    """
     name = "rfc3987_syntax"
     if name in sys.modules:
         yield

@@ -1,4 +1,10 @@
-"""Grading one submission from its bytes to a Result."""
+"""Grading one submission, from its bytes to a `Result`.
+
+`Grader.grade` picks the exercise's edition, and `_run_until_sure` replays the notebook once or
+twice. `_run` is one replay: it opens a lab, lets papermill send the cells to the lab's shell, and
+collects the `Evidence`. This module does the I/O. The rules that turn the evidence into a mark are
+in `reports.status`, `two_runs` and `seen_marks`.
+"""
 
 from __future__ import annotations
 
@@ -23,31 +29,19 @@ from labkit.coursefiles.notebook_file import Attachment, Notebook
 from labkit.coursefiles.seed_cell import DRAWN_SEEDS
 from labkit.grading.cell_runner import Journal, session_engine
 from labkit.grading.needs import unmet_needs
-from labkit.grading.replay.added_goals import explains_shortfall, list_added_goals
+from labkit.grading.replay.added_goals import list_added_goals
 from labkit.grading.replay.confirmations import reply_files
-from labkit.grading.replay.corrections import compare_with_earlier_checks
 from labkit.grading.replay.difference import first_difference
 from labkit.grading.replay.exclusive import RunLock
 from labkit.grading.replay.judge import Judge
 from labkit.grading.replay.observer import LabObserver
 from labkit.grading.replay.pasted_ids import PastedIds
 from labkit.grading.replay.pauses import early_commands, plan_pauses
-from labkit.grading.replay.receipts import (
-    compare_with_receipt,
-    points_below,
-)
 from labkit.grading.replay.saved_outputs import (
-    SavedCheck,
     saved_checks,
     saved_ids,
     saved_texts,
     unrun_sources,
-)
-from labkit.grading.replay.second_run import (
-    better_run,
-    compare_with_saved,
-    could_be_timing,
-    is_confirmed,
 )
 from labkit.grading.replay.session import ReplaySession
 from labkit.grading.replay.settler import Settler
@@ -65,10 +59,13 @@ from labkit.grading.reports.result import (
 from labkit.grading.reports.result_json import FailedCell, GradedCheck, GradedReport
 from labkit.grading.reports.status import Evidence, Suspicions, decide
 from labkit.grading.review_reason import ReasonKind, ReviewReason
+from labkit.grading.seen_marks import SeenMarks, compare_with_seen, seen_marks
 from labkit.grading.submissions.discovery import Submission
 from labkit.grading.submissions.given_cells import notebook_seed
+from labkit.grading.submissions.receipt import Receipt
 from labkit.grading.submissions.variants import variant_files
 from labkit.grading.submissions.written import WrittenAnswer, written_answers, written_solutions
+from labkit.grading.two_runs import GradedRun, SecondRun, choose_result, plan_second_run
 from labkit.judging.checks import Check
 from labkit.judging.exercise import Exercise, Limits
 from labkit.judging.report import Report, first_code_line, run_all
@@ -183,12 +180,13 @@ class Grader:
             result.status, result.score = "blank", 0.0
             result.reason = "no code was written"
         else:
+            # With `files_only`, the instructor's notebook runs on the student's files.
             trusted = self.exercise.notebook if self.exercise.files_only else notebook
             grader = replace(
                 self, variants=self.variants_for(submission), release=submission.release
             )
             result = grader._run_until_sure(submission, trusted)
-        self._compare_with_seen(result, submission)
+        result = compare_with_seen(result, self._seen_marks(notebook, submission.receipt))
         for path in submission.discarded:
             remark = f"the given file {path} was edited, and is graded as it was handed out"
             result.notes.append(remark)
@@ -198,98 +196,37 @@ class Grader:
             result.review.insert(0, _status_reason(result))
         return result
 
-    def _compare_with_seen(self, result: Result, submission: Submission) -> None:
-        """List a result for review if the student has seen another mark."""
-        earlier = self._seen_scores(submission)
-        submission = self._without_earlier_receipt(submission)
-        saved, receipt = self._students_checks(submission, submission.notebook), submission.receipt
-        seen = [check.score for check in saved]
-        if receipt and receipt.score is not None:
-            seen.append(receipt.score)
-        if explains_shortfall(result, seen or earlier):
-            result.evidence = {}  # no cell is to blame
-            return
-        if earlier and not seen:
-            result.evidence = {}
-            compare_with_earlier_checks(result, max(earlier))
-            return
-        difference = result.evidence
-        compare_with_saved(result, saved)
-        if receipt:
-            compare_with_receipt(result, receipt)
-            # The receipt has no mark yet while the student hands in, and needs the evidence too.
-            if receipt.score is None or points_below(result, receipt):
-                result.evidence = result.evidence or difference
-
-    def _seen_scores(self, submission: Submission) -> list[float]:
-        """Return every mark that the student has seen, whichever checks gave it."""
-        notebook, receipt = submission.notebook, submission.receipt
-        scores = [c.score for c in saved_checks(notebook, self.exercise.name)] if notebook else []
-        if receipt and receipt.last_check:
-            scores.append(sum(receipt.last_check.values()))
-        if receipt and receipt.score is not None:
-            scores.append(receipt.score)
-        return scores
-
-    def _without_earlier_receipt(self, submission: Submission) -> Submission:
-        """Return the submission without a receipt from before a correction of the checks."""
-        receipt = submission.receipt
-        if receipt and receipt.judged_by.has_other_checks(self.exercise.judged_by):
-            return replace(submission, receipt=None)
-        return submission
-
-    def _students_checks(
-        self, submission: Submission, notebook: Notebook | None
-    ) -> list[SavedCheck]:
-        """Return the results of Check that the notebook and the receipt report.
-
-        Those from before a correction are left out: the replay is not expected to repeat them.
-        """
-        checks = saved_checks(notebook, self.exercise.name) if notebook else []
-        checks = [c for c in checks if not c.judged_by.has_other_checks(self.exercise.judged_by)]
-        if submission.receipt and (scores := submission.receipt.last_check):
-            checks.append(SavedCheck(round(sum(scores.values()), 6), {}, scores))
-        return checks
+    def _seen_marks(self, notebook: Notebook | None, receipt: Receipt | None) -> SeenMarks:
+        saved = saved_checks(notebook, self.exercise.name) if notebook else []
+        return seen_marks(saved, receipt, self.exercise.judged_by)
 
     def _run_until_sure(
         self, submission: Submission, notebook: Notebook, at_least: float = 0.0
     ) -> Result:
-        """Run a notebook, and again if timing may have cost points or it is below `at_least`."""
-        first, second = self._result(submission), self._result(submission)
-        submission = self._without_earlier_receipt(submission)
-        receipt = submission.receipt.score if submission.receipt else None
+        """Replay a notebook once or twice, as `two_runs` decides, and return what counts."""
+        seen = self._seen_marks(notebook, submission.receipt)
         with self.lock.shared():
-            evidence = self._run(notebook, first, submission.attachments, receipt)
-        saved = self._students_checks(submission, notebook)
-        seen = saved if receipt is None else [*saved, SavedCheck(receipt, {})]
-        was_slowed = evidence.was_slowed or bool(evidence.overload)
-        is_below = points_below(first, submission.receipt) > 0 or (first.score or 0) < at_least
-        early = early_commands(notebook, [trouble["cell"] for trouble in first.troubles])
+            first = self._replay(submission, notebook, seen.receipt_score)
+
+        early = early_commands(notebook, [trouble["cell"] for trouble in first.result.troubles])
         pauses = plan_pauses(notebook, early, self.limits)
-        was_hasty = bool(early and pauses) and first.status not in ("ok", "forbidden")
-        if not (is_below or was_hasty or could_be_timing(first, seen, was_active=was_slowed)):
-            return first
+        plan = plan_second_run(
+            first, seen, at_least=at_least, has_early_command=bool(early and pauses)
+        )
+        if plan is SecondRun.NONE:
+            return first.result
+
         executed = private_folder(self.executed / "second-runs") if self.executed else None
-        is_void = bool(evidence.overload) or first.score is None
-        needs_machine = is_void or (was_slowed and is_below)
-        with self.lock.exclusive() if needs_machine else self.lock.shared():
-            patient = replace(self, executed=executed, pauses=pauses)
-            again = patient._run(notebook, second, submission.attachments)
-        if pauses and (second.score or 0) > (first.score or 0):
-            result = second  # it is the truer replay, so the difference is no reason for review
-            result.notes.append("this mark is from a second run, with the student's pauses")
-        else:
-            result = better_run(first, second)
-        result.seconds = round(first.seconds + second.seconds, 2)
-        overload = again.overload or evidence.overload
-        are_both_void = is_void and (again.overload or second.score is None)
-        if are_both_void and result.score is not None and not is_confirmed(result, saved, receipt):
-            result.reason = (
-                f"could not judge: {overload}. It gets at least {result.score:g}; grade it "
-                "again when the machine is less busy"
-            )
-            result.status, result.score = "not-gradable-here", None
-        return result
+        with self.lock.exclusive() if plan is SecondRun.ALONE else self.lock.shared():
+            second = replace(self, executed=executed, pauses=pauses)._replay(submission, notebook)
+        return choose_result(first, second, seen, had_pauses=bool(pauses))
+
+    def _replay(
+        self, submission: Submission, notebook: Notebook, receipt: float | None = None
+    ) -> GradedRun:
+        result = self._result(submission)
+        evidence = self._run(notebook, result, submission.attachments, receipt)
+        return GradedRun(result, evidence.was_slowed, evidence.overload)
 
     @property
     def conditions(self) -> str:
@@ -319,7 +256,7 @@ class Grader:
         return default_seed(self.exercise.notebook) if seed is None else seed
 
     def variants_for(self, submission: Submission) -> dict[str, VariantRecord]:
-        """Return the record of each incident's variant. Work without one is taken for 0.8.0's."""
+        """Return the variant that the work records for each incident, or else only its seed."""
         unrecorded = VariantRecord(self.seed_for(submission.notebook))
         names = incident_names(self.exercise.for_notebook(submission.notebook).notebook)
         return {name: submission.variants.get(name, unrecorded) for name in names}
@@ -382,6 +319,7 @@ class Grader:
         return result
 
     def _result(self, submission: Submission) -> Result:
+        """Return a result without points, which has the doubts that need no replay."""
         review = list(submission.doubts)
         review += [ReviewReason(ReasonKind.SEED, text) for text in self._seed_doubts(submission)]
         if submission.twins:
@@ -464,6 +402,7 @@ class Grader:
         result: Result,
         receipt: float | None,
     ) -> None:
+        """Run the cells and the checks, and record what happened in `evidence` and `result`."""
         lab.wait_ready()
         seed = self.seed_for(notebook)
         judge = self._judge(lab, notebook, seed)
@@ -508,7 +447,10 @@ class Grader:
     def _own_failure(
         self, lab: BaseLab, notebook: Notebook, journal: Journal, result: Result, report: Report
     ) -> str:
-        """Return how the lab or the setup may have cost points, or ""."""
+        """Return how the lab or the exercise's setup cells may have cost points, or "".
+
+        The self-check runs the solution first. A setup cell that fails there is meant to fail.
+        """
         outcomes = {_number(notebook, i): outcome for i, outcome in reversed(journal.outcomes)}
         errors = {trouble["cell"]: trouble["error"] for trouble in result.troubles}
         failures = setup_failures(self.exercise, notebook, outcomes, errors)
@@ -523,6 +465,7 @@ class Grader:
         return setup_problem(failures, self.intended_failures.get(folder))
 
     def _judge(self, lab: BaseLab, notebook: Notebook, seed: int) -> Judge:
+        """Return the judge that evaluates the exercise's checks on this lab."""
         exercise = self.exercise
         images = image_ids(lab.world(), exercise.images)
 

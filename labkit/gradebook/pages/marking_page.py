@@ -32,7 +32,7 @@ class AnswerGroup:
 
     @property
     def key(self) -> str:
-        """The group's part of an address."""
+        """The ID of this answer in the URL of its page."""
         return _key(self.rows[0], self.answer)
 
     @property

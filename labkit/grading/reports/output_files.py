@@ -37,7 +37,7 @@ class OutputFiles:
                 self._files.record(name, digest)
 
     def _earlier_digests(self) -> dict[str, str]:
-        """Return the digests that an earlier release recorded; the first kept only results."""
+        """Return the digests that an earlier release recorded. The first release recorded none."""
         try:
             digests = json.loads((self._out / "grader" / _OLD_LEDGER).read_text("utf-8"))
             return {str(name): str(digest) for name, digest in digests.items()}

@@ -95,7 +95,7 @@ class Evidence:
     was_active: bool = False
     """True if containers or a cluster ran, so that the report may depend on timing."""
     is_confirmed: bool = False
-    """True if the report is all that the student saw, so the lab was no longer needed."""
+    """True if the report has all the points that the student saw, so a later crash cost none."""
     problem: str = ""
     """The error message if the grader itself failed."""
     overload: str = ""

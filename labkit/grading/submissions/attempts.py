@@ -150,7 +150,8 @@ class _ParsedCandidate:
     def rank(self) -> _Rank:
         """Return the sort key that takes precedence over the file's age.
 
-        A perfect notebook may equal the solution, so that only counts among equally likely files.
+        A copy of the solution ranks low, unless it has the exercise's file name: then it may be a
+        student's perfect answer.
         """
         if self.notebook is None:
             worth = 0

@@ -27,8 +27,9 @@ def restore_given_cells(
 ) -> tuple[Notebook, list[str]]:
     """Return `submitted` with its given code cells as handed out, and the edits that were undone.
 
-    The first of `editions` is the one that the student worked on. A cell of any other edition is
-    no edit, because updating a copy of the course mixes them. The student's seed is kept.
+    `editions` are the notebook's published texts, beginning with the one that the student worked
+    on. A cell from another of them is no edit, because an update of the student's copy of the
+    course can mix them. The student's seed is kept.
     """
     cells, edits = list(submitted.cells), []
     position = -1

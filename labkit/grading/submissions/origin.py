@@ -49,8 +49,8 @@ class Attribution:
 class Layout:
     """A platform's way to name files.
 
-    If students' own names could look the same, `usual_depth` is the number of directories above
-    the students, the only place where a single student is believed.
+    A student's own file name may fit a platform's pattern by chance. So if the names give only one
+    student, the layout is accepted only `usual_depth` directories deep. With None, it always is.
     """
 
     parse: Callable[[Parts], Attribution | None]

@@ -191,7 +191,7 @@ def test_grading_again_lists_the_changes_and_reviews_only_a_fall(room, judged_by
         assert [reason.kind for reason in bo.review] == [ReasonKind.EARLIER_MARK]
         assert "corrected" in bo.review[0]
         assert (bo.saved_score, bo.evidence) == (5, {})
-        assert "corrected" in Path("grades/reports/ada.html").read_text()
+        assert Path("grades/reports/ada.html").read_text().count("corrected") == 1
         room.grade()
         assert "have changed;" not in room.out
 

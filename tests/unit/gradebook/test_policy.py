@@ -11,9 +11,12 @@ from labkit.gradebook.marks import Mark
 from labkit.gradebook.merging import merge
 from labkit.gradebook.policy import parse_policy
 from labkit.grading.reports.student_view import student_view
+from labkit.grading.review_reason import ReasonKind
 from labkit.grading.submissions.origin import Origin
+from tests.support.tables import table
 from tests.unit.gradebook.test_gradebook import result
 
+LATE = ReasonKind.LATE
 RULE = "[late]\npercent_per_day = 10\n"
 
 
@@ -23,29 +26,98 @@ def final(policy, late="", marks=None, due="", submitted=""):
     return merge([row], None, marks or {}, due=due, policy=parse_policy(policy.encode(), "p"))[0]
 
 
-@pytest.mark.parametrize(
+@table(
+    # Ada has earned 8 of 10, and each day that has begun costs 10 % of the maximum.
     ("more", "late", "score"),
-    [
-        ("", "", 8),
-        ("", "5 mins 3 secs late", 7),
-        ("grace_minutes = 15", "14 mins 59 secs late", 8),
-        ("", "1 day late", 7),
-        ("", "1 day 2 hours late", 6),
-        ("", "2 Tage 3 Stunden zu spät", 5),
-        ("", "en retard de 1 jour 4 heures", 6),
-        ("", "1 year late", 0),
-        ('percent_of = "earned"', "2 days late", 6.4),
-        ("max_percent = 30", "9 days late", 5),
-        ("zero_after_days = 2", "2 days 1 hour late", 0),
-        ('[extensions]\n"ada@example.edu" = 2', "1 day 2 hours late", 8),
-        ("[extensions]\nada = 1", "1 day 2 hours late", 7),
-        ("[days_late]\nada = 3", "late", 5),
-        ("[bonus]\nada = 3.5", "1 day late", 10.5),
-    ],
+    {
+        "on time": ("", "", 8),
+        "a second": ("", "1 sec late", 7),
+        "within the grace": ("grace_minutes = 15", "15 mins late", 8),
+        "beyond the grace": ("grace_minutes = 15", "15 mins 1 sec late", 7),
+        "the grace is not deducted": ("grace_minutes = 15", "1 day 5 mins late", 6),
+        "exactly a day": ("", "1 day late", 7),
+        "exactly a day, in hours": ("", "23 hours 60 mins late", 7),
+        "a second day has begun": ("", "1 day 2 hours late", 6),
+        "in German": ("", "2 Tage 3 Stunden zu spät", 5),
+        "in French": ("", "en retard de 1 jour 4 heures", 6),
+        "never below 0": ("", "1 year late", 0),
+        "a share of what was earned": ('percent_of = "earned"', "2 days late", 6.4),
+        "a share of the maximum": ('percent_of = "maximum"', "2 days late", 6),
+        "at most 30 %": ("max_percent = 30", "9 days late", 5),
+        "on the last day": ("zero_after_days = 2", "2 days late", 6),
+        "after the last day": ("zero_after_days = 2", "2 days 1 hour late", 0),
+        "after the last day, despite a cap": ("zero_after_days = 0\nmax_percent = 5", "1 day", 0),
+        "within an extension": ('[extensions]\n"ada@example.edu" = 2', "1 day 2 hours late", 8),
+        "beyond an extension": ("[extensions]\nada = 1", "1 day 2 hours late", 7),
+        "a classmate's extension": ("[extensions]\nbo = 1", "1 day late", 7),
+        "the days are given": ("[days_late]\nada = 3", "late", 5),
+        "she is excused": ("[days_late]\nada = 0", "3 days late", 8),
+        "a bonus": ("[bonus]\nada = 3.5", "1 day late", 10.5),
+        "a bonus after a total loss": ("[bonus]\nada = 1", "1 year late", 1),
+    },
 )
 def test_the_policy_decides_the_final_mark(more, late, score):
     row = final(RULE + more, late)
     assert (row.score, row.review) == (pytest.approx(score), [])
+
+
+DUE = "2026-11-03 23:59:59"
+
+
+@table(
+    ("submitted", "late", "score"),
+    {
+        "in the last second": (DUE, "", 8),
+        "a second later": ("2026-11-04 00:00:00", "", 7),
+        "the two times count, not the platform's text": ("2026-11-05 00:00:00", "9 days late", 6),
+        "the platform's deadline was earlier": ("2026-11-03 12:00:00", "2 days late", 8),
+        "the time is unknown, but the platform gives the delay": ("", "2 days late", 6),
+        "nothing is known": ("", "", 8),
+    },
+)
+def test_a_deadline_of_the_instructors_own(submitted, late, score):
+    row = final(RULE, late, due=DUE, submitted=submitted)
+    assert (row.score, row.review) == (score, [])
+    assert bool(row.origin.late) == (bool(late) or score < 8)
+
+
+@table(
+    ("policy", "late", "text"),
+    {
+        "on time": (RULE, "", ""),
+        "one day": (RULE, "1 hour late", "earned: 8, 1 day late: -1"),
+        "free days": ("[late]", "2 days late", "earned: 8, 2 days late: -0"),
+        "an extension": (
+            f"{RULE}[extensions]\nada = 1",
+            "3 days late",
+            "earned: 8, 2 days late beyond the extension: -2",
+        ),
+    },
+)
+def test_the_student_reads_what_was_deducted(policy, late, text):
+    assert student_view(final(policy, late), "")["adjustments"] == text
+
+
+@table(
+    ("policy", "late", "reason"),
+    {
+        "no length": (RULE, "late", "late by an unknown time; give it in the policy's [days_late]"),
+        "an unknown unit": (RULE, "2 dni 3 mins", "late by an unknown time"),
+        "no rule": ("", "1 sec late", "handed in 1 sec late; no points were deducted"),
+        "no rule and no length": ("", "late", "handed in late; no points were deducted"),
+        "no rule, but an extension": ("[extensions]\nada = 1", "1 day late", ""),
+    },
+)
+def test_lateness_that_the_policy_cannot_price_costs_nothing_and_is_reviewed(policy, late, reason):
+    row = final(policy, late)
+    assert row.score == 8
+    assert [(r.kind, r[: len(reason)]) for r in row.review] == [(LATE, reason)] * bool(reason)
+
+
+def test_the_policy_gives_no_mark_to_work_that_has_none():
+    policy = parse_policy(f"{RULE}[bonus]\nada = 1".encode(), "p")
+    row = result(student="ada", status="unreadable", origin=Origin(late="1 day late"))
+    assert merge([row], None, {}, policy=policy)[0].score is None
 
 
 def test_the_earned_mark_stays_apart_also_if_it_was_set_by_hand():
@@ -55,24 +127,42 @@ def test_the_earned_mark_stays_apart_also_if_it_was_set_by_hand():
     assert student_view(row, "")["adjustments"] == "earned: 9, 2 days late: -2, bonus: +0.5"
 
 
-def test_lateness_of_unknown_length_costs_nothing_and_is_reviewed():
-    row = final(RULE, "late")
-    assert row.score == 8
-    assert "[days_late]" in row.review[0]
-
-
 @pytest.mark.parametrize(
-    "text",
-    ["[lates]", "late = 1", "[late]\nper_day = 1", '[bonus]\na = "1"', "[bonus]\na = -1", "["],
+    ("text", "hint"),
+    [
+        ("[lates]", "known: late, extensions, days_late, bonus"),
+        ("[late]\nper_day = 1", "known: percent_per_day, percent_of, max_percent"),
+        ('[late]\npercent_of = "all"', 'give "maximum" or "earned"'),
+        ('[bonus]\na = "1"', "give a number from 0"),
+        ("[bonus]\na = -1", "give a number from 0"),
+        ("[bonus]\na = 1e6", "give a number from 0"),
+        ("[bonus]\nada.quill = 1", "give a number from 0, and put a student's name in quotes"),
+        ("late = 1", ""),
+        ("[", ""),
+    ],
 )
-def test_a_mistake_in_the_policy_is_refused(text):
-    with pytest.raises(InvalidParameter, match=r"^policy\.toml: "):
+def test_a_mistake_in_the_policy_is_refused(text, hint):
+    with pytest.raises(InvalidParameter, match=r"^policy\.toml: ") as caught:
         parse_policy(text.encode(), "policy.toml")
+    assert (caught.value.hint or "").startswith(hint)
+
+
+def test_a_policy_that_is_no_text_is_refused_by_its_name():
+    with pytest.raises(InvalidParameter, match=r"policy\.toml"):
+        parse_policy(b"\xff\xfe\x00", "policy.toml")
+
+
+def test_a_groups_name_counts_for_each_member():
+    members = [result(student=name, submitted_as="Red", score=2.0) for name in ("ada", "bo")]
+    policy = parse_policy(b"[bonus]\nRed = 1", "p")
+    policy.require_students(members, "p")
+    assert [row.score for row in merge(members, None, {}, policy=policy)] == [3, 3]
 
 
 def test_a_name_must_fit_one_student():
     ada = result(student="Ada_1", origin=Origin(name="Ada"))
     for name, count in (("Ada", 2), ("Adda", 0)):
         policy = parse_policy(f"[bonus]\n{name} = 1".encode(), "p")
-        with pytest.raises(InvalidParameter, match=f"fits {count} students"):
+        with pytest.raises(InvalidParameter, match=f"fits {count} students") as caught:
             policy.require_students([ada, replace(ada, student="Ada_2")], "p")
+        assert caught.value.hint.startswith("use a name from grades.csv")

@@ -3,17 +3,25 @@
 import json
 import sys
 from dataclasses import replace
+from unittest.mock import MagicMock
 
 import pytest
 
 from labkit.base.errors import InvalidParameter, Unavailable
+from labkit.coursefiles.judged_by import JudgedBy
+from labkit.coursefiles.notebook_file import Attachment
 from labkit.grading import runner
 from labkit.grading.reports.output_files import OutputFiles
+from labkit.grading.review_reason import ReasonKind
 from labkit.grading.runner import Cancelled, open_grader
 from labkit.grading.submissions.discovery import Submission
+from labkit.grading.submissions.receipt import Receipt
 from labkit.judging.report import MIME_TYPE
+from labkit.judging.state.world import World
+from labkit.lesson_labs.incident_records import VariantRecord
+from labkit.recording.cell_source import heading
 from tests.system.grading import tiny
-from tests.unit.grading.fake_labs import SOLVED, submission, tiny_grader
+from tests.unit.grading.fake_labs import SOLVED, FakeLab, submission, tiny_grader
 
 
 @pytest.fixture
@@ -45,6 +53,14 @@ def test_a_solution_gets_all_points_in_one_lab_that_is_removed(grader):
     assert [lab.is_closed for lab in grader.factory.opened] == [True]
 
 
+def test_with_files_only_the_instructors_notebook_runs_and_not_the_students(grader):
+    grader.exercise = replace(grader.exercise, files_only=True)
+    files = (Attachment("project/app.py", b"print()"),)
+    result = grader.grade(submission(SOLVED, attachments=files))
+    assert (result.status, result.score) == ("partial", 0)
+    assert [file.path for file in grader.factory.opened[0].attachments] == ["project/app.py"]
+
+
 def test_the_best_check_counts_so_cleaning_up_costs_nothing(grader):
     assert grader.grade(submission(SOLVED, "check()", "lab.answers.clear()")).score == 5
 
@@ -65,10 +81,10 @@ def test_a_student_without_a_notebook_is_listed_without_a_score(grader, is_missi
 
 def test_a_blank_notebook_gets_zero_and_an_unmet_need_no_score(grader):
     blank = grader.grade(submission("# nothing"))
-    unmet = replace(grader, unmet_needs=("memory",)).grade(submission(SOLVED))
-    assert [(r.status, r.score) for r in (blank, unmet)] == [
-        ("blank", 0),
-        ("not-gradable-here", None),
+    unmet = replace(grader, unmet_needs=("memory", "pids")).grade(submission(SOLVED))
+    assert [(r.status, r.score, r.reason) for r in (blank, unmet)] == [
+        ("blank", 0, "no code was written"),
+        ("not-gradable-here", None, "this machine cannot enforce: memory, pids"),
     ]
     assert grader.factory.opened == []
 
@@ -97,6 +113,7 @@ def test_an_edited_given_file_is_noted_and_reviewed_if_points_were_lost(
     result = grader.grade(submission(source, discarded=("app.py",)))
     assert "app.py was edited" in result.notes[0]
     assert result.review == result.notes * is_reviewed
+    assert [reason.kind for reason in result.review] == [ReasonKind.FILES] * is_reviewed
 
 
 def test_identical_code_and_cgroups_that_remain_are_reviewed(grader):
@@ -161,7 +178,7 @@ def test_an_internal_error_of_the_lab_is_no_mark(grader):
 
 
 def test_a_slow_cell_is_a_timeout_that_runs_again_and_is_reviewed(grader):
-    result = grader.grade(submission("outcome.is_interrupted = True", tiny.SUM))
+    result = grader.grade(submission("outcome.is_interrupted = True", tiny.SUM, twins=("bob",)))
     assert (result.status, result.score, len(grader.factory.opened)) == ("timeout", 3, 2)
     assert result.review[0].startswith("timeout: ")
     assert result.reason.endswith("cell 1")
@@ -192,6 +209,43 @@ def test_a_mark_below_the_saved_check_is_reviewed_with_the_cell_that_differs(gra
     result = grader.grade(submission(*cells))
     assert (result.score, result.saved_score) == (3, 5)
     assert "cell 1 has another output" in result.review[0]
+    assert len(grader.factory.opened) == 2
+
+
+@pytest.mark.parametrize(
+    ("is_corrected", "kind", "runs"),
+    [(False, ReasonKind.MISMATCH, 2), (True, ReasonKind.EARLIER_MARK, 1)],
+)
+def test_a_mark_below_the_receipt_is_tried_again_unless_the_checks_were_corrected(
+    grader, is_corrected, kind, runs
+):
+    record = JudgedBy(1, "0" * 16, "0.10.0") if is_corrected else grader.exercise.judged_by
+    result = grader.grade(submission(tiny.SUM, receipt=Receipt(4, 4, judged_by=record)))
+    assert (result.score, result.saved_score, len(grader.factory.opened)) == (3, 5, runs)
+    assert [reason.kind for reason in result.review] == [kind]
+
+
+def test_only_the_first_run_skips_the_waits_that_hand_in_has_made(grader, monkeypatch):
+    receipts = []
+    monkeypatch.setattr(
+        runner.Judge, "_matches_receipt", lambda judge: receipts.append(judge.receipt_score)
+    )
+    grader.grade(submission(tiny.SUM, receipt=Receipt(3, 4)))
+    assert receipts == [3, None]
+
+
+def test_a_wrong_answer_is_replayed_once(grader):
+    assert (grader.grade(submission("x = 1")).score, len(grader.factory.opened)) == (0, 1)
+
+
+def test_the_checks_get_the_release_and_the_variant_that_the_work_records(grader, monkeypatch):
+    variant = VariantRecord(3, "volumes-owner", 7)
+    monkeypatch.setattr(runner, "incident_names", lambda _: ["volumes"])
+    monkeypatch.setattr(FakeLab, "world", worlds := MagicMock(return_value=World(None)))
+    receipt = Receipt(judged_by=JudgedBy(labkit="0.8.0"))
+    grader.grade(submission(SOLVED, receipt=receipt, variants={"volumes": variant}))
+    assert worlds.call_args.kwargs["variants"] == {"volumes": variant}
+    assert worlds.return_value.release == "0.8.0"
 
 
 @pytest.mark.parametrize("has_records", [False, True])
@@ -243,6 +297,34 @@ def test_a_loss_on_a_busy_machine_gets_a_second_run_and_both_are_saved(
         assert path.stat().st_mode & 0o777 == 0o600
         assert len(json.loads(path.read_text())["cells"]) == 2
         assert grader.products.place(path) == path  # not taken for a file edited by hand
+
+
+@pytest.mark.parametrize(("slowdown", "turn"), [(1, "shared"), (9, "exclusive")])
+def test_a_second_run_has_the_students_files_and_after_a_slow_one_the_machine(
+    grader, monkeypatch, slowdown, turn
+):
+    with_a_container(grader, monkeypatch, slowdown)
+    grader.lock, files = MagicMock(), (Attachment("app.py", b"print()"),)
+    grader.grade(submission(tiny.SUM, receipt=Receipt(4, 4), attachments=files))
+    assert [name for name, *_ in grader.lock.method_calls] == ["shared", turn]
+    assert [lab.attachments[0].path for lab in grader.factory.opened] == ["app.py"] * 2
+
+
+@pytest.mark.parametrize(("pause_s", "score", "runs"), [(2, 5, 2), (0, 3, 1)])
+def test_a_typed_command_that_came_too_early_gets_the_students_pause(
+    grader, monkeypatch, pause_s, score, runs
+):
+    waits = grader.factory.waits = []
+    monkeypatch.setattr("time.sleep", waits.append)
+    typed = f"{heading('a', pause_s)}\nif lab.labs.waits: {tiny.WORDS}\nelse: outcome.exit_code = 1"
+    result = grader.grade(submission(tiny.SUM, typed))
+    assert (result.score, result.review, len(grader.factory.opened)) == (score, [], runs)
+    assert sum(waits) == pause_s
+
+
+def test_a_pause_is_no_reason_for_a_second_run_if_no_command_failed(grader):
+    typed = f"{heading('a', 2)}\nprint('docker exec')"
+    assert (grader.grade(submission(tiny.SUM, typed)).score, len(grader.factory.opened)) == (3, 1)
 
 
 def test_no_grader_opens_without_papermill(grader, monkeypatch):

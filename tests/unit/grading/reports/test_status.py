@@ -26,7 +26,8 @@ def report(state):
         ("passed", {"ending": "garbage"}, "forbidden", "channel"),
         ("passed", {"ending": "timeout", "ended_cell": 3}, "timeout", "cell 3"),
         ("passed", {"interrupted": (2, 5)}, "timeout", "cell 2, 5"),
-        ("failed", {"ending": "died", "ended_cell": 3}, "killed", "cell 3"),
+        ("failed", {"ending": "died", "ended_cell": 3}, "killed", "cell 3: the process that runs"),
+        ("failed", {"ending": "died", "state": {"oom": 1}}, "killed", "more than 64 MiB"),
         ("failed", {"ending": "left", "unrun": 2}, "killed", "2 later cells"),
         ("passed", {"ending": "left"}, "ok", "every check"),
         ("failed", {"state": {"pids": 1}}, "killed", "20 processes"),
@@ -39,6 +40,16 @@ def test_the_status_names_what_ended_a_run(state, facts, status, reason):
     decision = decide(Evidence(report(state), **facts), LIMITS)
     assert decision[0] == status
     assert reason in decision[1]
+
+
+def test_a_run_that_never_reached_the_checks_has_no_mark():
+    reason = "some checks could not be decided: no check ran"
+    assert decide(Evidence(), LIMITS) == ("not-gradable-here", reason)
+
+
+def test_every_forbidden_action_is_named_whatever_the_checks_give():
+    evidence = Evidence(report("passed"), suspicions=Suspicions(("read a", "called b")))
+    assert decide(evidence, LIMITS) == ("forbidden", "the notebook read a; it called b")
 
 
 @pytest.mark.parametrize(
