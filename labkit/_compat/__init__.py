@@ -10,8 +10,9 @@ without the `labkit.` prefix:
     module[:name] !sentence             something that was removed, and what replaces it
 
 The table is searched by bisection and never parsed as a whole, so an import costs one lookup.
-The other modules of this package are the adapters. Each is imported when an old name first needs
-it; it may import current modules, and none of them imports it.
+`old_marks` holds what the marks of earlier releases depend on. The other modules of this package
+are the adapters. Each is imported when an old name first needs it; it may import current modules,
+and none of them imports it.
 """
 
 from __future__ import annotations

@@ -8,11 +8,13 @@ from labkit.exam.cli import earned_share
 from labkit.judging.checks import Check, Verdict, expect
 from labkit.judging.state.world import Container, World
 from labkit.practice.drills.catalog import docker
+from labkit.practice.drills.catalog.running_state import COMPOSE_FAULTS, DOCKER_FAULTS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.model import App, BuildTask, Disturbance, Fault, Goal
 from labkit.practice.drills.runner import Runner
 
 __all__ = [
+    "NEWER_FAULTS",
     "Requirement",
     "judge_health",
     "judge_isolation",
@@ -20,6 +22,8 @@ __all__ = [
     "share_of",
     "unless",
 ]
+
+NEWER_FAULTS = frozenset(fault.name for fault in DOCKER_FAULTS + COMPOSE_FAULTS)
 
 
 class Requirement(BaseRequirement[App]):

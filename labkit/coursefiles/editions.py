@@ -5,11 +5,17 @@
     exercises/earlier-editions/EDITION.zip    such copies in one file, as labkit ships its own
     exercises/earlier-editions.json           each notebook that was handed out
 
-A correction makes a new handout, which the same checks judge. New tasks, or another list of an
-incident's variants, make a new edition.
+Two things are kept, because an exercise changes in two ways:
 
-An edition has a number from the start, and a name once it has been replaced. Its notebooks record
-the number: see `judged_by`.
+- An *edition* is a set of tasks with their checks. If the instructor replaces "start a web server"
+  with "start a database", those who have the old notebook still need the old checks. Changing the
+  list of an incident's variants makes a new edition too.
+- A *handout* is one published text of an edition's notebook. If the instructor mends a typo in a
+  given cell, the checks stay. But the grader must know the old text, or it would report everyone
+  who has it for editing that cell.
+
+An edition has a number from the start, and gets a name when it is replaced. Work records the
+number: see `judged_by`.
 """
 
 from __future__ import annotations
@@ -105,14 +111,18 @@ class Editions:
         return recorded[0] if len(recorded) == 1 else self._inferred(notebook, recorded or editions)
 
     def _inferred(self, notebook: Notebook, editions: list[str]) -> str:
-        """Return one of `editions`, newest first, by the texts and IDs in which they differ."""
+        """Return the one of `editions` whose cells the notebook has most of.
+
+        They come newest first, and each is compared with the best so far. Only the texts and IDs
+        in which the two differ count.
+        """
         present, chosen = _features(notebook), editions[0]
         for edition in editions[1:]:
             only_older = self._features[edition] - self._features[chosen]
             only_newer = self._features[chosen] - self._features[edition]
             older, newer = len(present & only_older), len(present & only_newer)
             if older == newer:
-                # It would record the higher number if it had that edition.
+                # A notebook of the later edition would have recorded that edition's number.
                 is_older = self.number(edition) < self.number(chosen)
             else:
                 # Old cells that were pasted into a newer notebook must not outvote its own.
@@ -187,7 +197,7 @@ def _parse(document: object) -> Notebook:
 
 
 def _features(notebook: Notebook) -> set[str]:
-    """Return the texts and the grade IDs. A student may delete the one, and an editor the other."""
+    """Return a notebook's cell texts and grade IDs. Students delete texts, and editors drop IDs."""
     sources = (EDITION_LINE.sub("", cell.normal).rstrip() for cell in notebook.cells)
     texts = {f"text:{source}" for source in sources if source}
     return texts | {f"id:{cell.grade_id}" for cell in notebook.cells if cell.grade_id}

@@ -1,10 +1,22 @@
-"""The record of what judged a piece of work: the edition, the checks, and labkit's version.
+"""The record of what judged a piece of work, and how the work keeps its mark when things change.
 
     {"edition": 2, "checks": "9f2c41d07be3a655", "labkit": "1.0.0"}
 
-Check saves it with its output, and Hand in writes it into the receipt. With it, the grader can tell
-a mark that differs because the instructor has corrected a check from one that differs for no known
-reason. A student can edit it, so it never earns points by itself.
+Check saves this record with its output, and Hand in writes it into the receipt. A student can edit
+it, so it never earns points by itself. Suppose that Ada hands in with this record, and something
+changes before she is graded. Each field answers one kind of change:
+
+- `edition`: the instructor replaces the tasks. Her work is still judged by the checks of edition 2,
+  which were kept (`editions`).
+- `checks`: the instructor corrects a check. The new check judges her. If her mark differs from the
+  one that she saw, the correction is named as the cause (`labkit.grading.seen_marks`).
+- `labkit`: release 1.1.0 adds a requirement, declared with `added_after="1.0.0"`. The code of
+  incidents and milestones is part of labkit, so no edition keeps it. If her repair of an incident
+  fails only that goal, the instructor is offered her mark without it. A milestone skips it for her.
+
+Work of 0.9.0 and earlier has no such record. Its edition is inferred from its texts, and its
+release from its receipt or its variants (`Submission.release`). The tables that only such work
+needs are in `labkit._compat.old_marks`.
 """
 
 from __future__ import annotations
@@ -25,6 +37,7 @@ __all__ = [
     "CHECK_MIME_TYPE",
     "EDITION_LINE",
     "JudgedBy",
+    "is_added_since",
     "notebook_records",
     "recorded_edition",
     "release_numbers",
@@ -71,6 +84,16 @@ class JudgedBy:
 def release_numbers(release: str) -> tuple[int, ...]:
     """Return a version in the form in which 0.10.0 comes after 0.9.0."""
     return tuple(int(number) for number in release.split("."))
+
+
+def is_added_since(release: str, added_after: str) -> bool:
+    """Return whether work done with `release` predates a requirement with this `added_after`.
+
+    An empty `release` is the running one, and an empty `added_after` means from the start.
+    """
+    if not (release and added_after):
+        return False
+    return release_numbers(release) <= release_numbers(added_after)
 
 
 def notebook_records(notebook: Notebook) -> list[JudgedBy]:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 import math
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
+from labkit._compat.old_marks import upgraded_reason
 from labkit.base.errors import InvalidParameter
 from labkit.base.text_files import decode, read_settings
 from labkit.grading.reports.result import Result, write_atomically
@@ -26,32 +26,28 @@ __all__ = [
 ]
 
 _FILE = "marks.json"
-_RELEASED_FALL = re.compile(
-    r"earns less than with labkit 0.8.0, which gave (\S+) to the same files"
-)
 
 
 @dataclass(frozen=True)
 class Mark:
-    """A decision on one student or group. Without `points`, the checks' points stand.
-
-    `work` identifies the files that were judged, and `maximum` the points that could be earned.
-    `reviewed` has the reasons for review that the decision settles. A 0 for a case that had no
-    mark `is_whole`: it stands for the written answers too.
-    """
+    """The instructor's decision on one student or group."""
 
     points: float | None = None
+    """The points that replace those of the checks, or None to accept those."""
     comment: str = ""
     work: str = ""
+    """The digest of the files that the instructor saw. Other files open the review again."""
     maximum: float = 0.0
+    """The checks' maximum at that time. Another maximum opens the review again."""
     reviewed: tuple[str, ...] = ()
+    """The reasons for review that this decision settles."""
     is_whole: bool = False
+    """Whether `points` is a 0 for a case without a mark, which counts for written answers too."""
 
     def settles(self, reason: str) -> bool:
         """Return whether a reason was reviewed. Its details, after a semicolon, may differ."""
-        # 0.9.0 had other words for a mark that has fallen.
-        reviewed = [_RELEASED_FALL.sub(r"the same files got \1 before", t) for t in self.reviewed]
-        return reason.partition("; ")[0] in {text.partition("; ")[0] for text in reviewed}
+        settled = {upgraded_reason(text).partition("; ")[0] for text in self.reviewed}
+        return reason.partition("; ")[0] in settled
 
 
 def read_entries(path: Path) -> dict[str, Any]:
@@ -95,6 +91,7 @@ def decide(
 
     Raises InvalidParameter if that leaves neither a mark nor a comment.
     """
+    # A mark from before the submission came is stored under the student's label on the roster.
     earlier = marks.pop(rows[0].listed_as, Mark()) if rows[0].student == student else Mark()
     earlier = marks.pop(student, earlier)
     points = earlier.points if points is None else points

@@ -47,16 +47,6 @@ class ReasonKind(StrEnum):
     """A reason that an earlier release stored, without a kind."""
 
 
-_RELEASED_KINDS = {
-    "earns less than with labkit": ReasonKind.EARLIER_MARK,
-    "the same code, character for character": ReasonKind.SAME_CODE,
-    "has the code of the exercise's own solution": ReasonKind.SOLUTION,
-    "the receipt shows": ReasonKind.MISMATCH,
-    "the saved %check shows": ReasonKind.MISMATCH,
-}
-"""Results of 0.9.0 and earlier store no kinds. These are the phrases of those that we act on."""
-
-
 class ReviewReason(str):
     """A sentence for the instructor, with a `kind` for the code that acts on it.
 
@@ -76,11 +66,8 @@ class ReviewReason(str):
 
 
 def kind_of(reason: str) -> ReasonKind:
-    """Return a reason's kind. Earlier releases, and programs written for them, give plain text."""
-    if isinstance(reason, ReviewReason):
-        return reason.kind
-    kinds = (kind for phrase, kind in _RELEASED_KINDS.items() if phrase in reason)
-    return next(kinds, ReasonKind.OTHER)
+    """Return a reason's kind. A program written for an earlier release gives plain text."""
+    return reason.kind if isinstance(reason, ReviewReason) else ReasonKind.OTHER
 
 
 def has_reason(reasons: Iterable[str], kind: ReasonKind) -> bool:

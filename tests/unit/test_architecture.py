@@ -22,6 +22,8 @@ PACKAGE = Path(__file__).resolve().parents[2] / "labkit"
 SHARED = ("labkit.dockerapi", "labkit.kubeapi")
 # The records of teaching that clients and daemons read too, lowest first. None talks to a lab.
 RECORDS = ("labkit.grader_mode", "labkit.coursefiles", "labkit.exam_journal", "labkit.lesson_labs")
+# The tables and formats that earlier releases' marks depend on. It imports nothing from labkit.
+OLD_MARKS = "labkit._compat.old_marks"
 
 WITHOUT_TEACHING = ("labkit.base", "labkit.cluster", "labkit.load", "labkit.world", *SHARED)
 
@@ -303,7 +305,7 @@ def test_imports_follow_the_layers() -> None:
         if layer not in ("labkit.base", *SHARED):
             allowed += SHARED
         if not any(is_within(layer, other) for other in (*WITHOUT_TEACHING, *RECORDS)):
-            allowed += RECORDS
+            allowed += (*RECORDS, OLD_MARKS)
         for line, name in imports(module):
             # Any module may import the top-level package, which holds the version.
             if name.startswith("labkit.") and not any(is_within(name, other) for other in allowed):
@@ -424,8 +426,10 @@ def test_no_current_module_imports_an_adapter() -> None:
         for module in modules()
         for _, name in imports(module)
         if is_within(name, "labkit._compat") and not is_within(module, "labkit._compat")
+        if not is_within(name, OLD_MARKS)
     }
     assert importers == {("labkit", "labkit._compat")}, "only the import hook may be imported"
+    assert not [name for _, name in imports(OLD_MARKS) if is_within(name, "labkit")]
 
 
 def test_the_top_level_has_only_the_documented_entries() -> None:

@@ -14,6 +14,7 @@ from copy import deepcopy
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
+from labkit._compat.old_marks import upgraded_result
 from labkit.base.stored_file import replace_file
 from labkit.coursefiles.judged_by import JudgedBy
 from labkit.grading.reports.result_json import (
@@ -63,8 +64,10 @@ class MarkChange:
 class Result:
     """A submission's result. `score` is None if it needs manual review.
 
-    `report` holds all checks, with hidden ones marked. `review` lists the reasons for review.
-    `quotes` holds the student's cells by grade_id, and `troubles` the cells that failed.
+    `report` holds all checks, with hidden ones marked. The student reads `notes`, and only the
+    instructor reads the reasons for `review`. `quotes` holds the student's cells by grade_id, and
+    `troubles` the cells that failed. A *final grade* is a copy that `gradebook.merging` has
+    completed with the marks set by hand, the written answers and the late policy.
     """
 
     student: str
@@ -98,7 +101,7 @@ class Result:
     """The mark before the policy's `adjustments`, in a final grade that has any."""
     adjustments: dict[str, float] = field(default_factory=dict)
     saved_score: float | None = None
-    """The mark if the saved `%check` is believed, where that is higher."""
+    """A higher mark that the review offers: what the student saw, or got before a change."""
     evidence: ReviewEvidence = field(default_factory=lambda: ReviewEvidence())
     written: list[WrittenAnswer] = field(default_factory=list)
     """The written answers. Only in a final grade do `score` and `max` include them."""
@@ -107,7 +110,7 @@ class Result:
     hint_texts: list[str] = field(default_factory=list)
     """The exercise's `hint_texts`, as `report` quotes them."""
     hints_read: dict[str, int] | None = None
-    """The hints that the student has read, by check, if the hand-in reports them."""
+    """The number of hints that the student has read, by check, if the hand-in reports it."""
     incident_answer: str = ""
     """The model answer to the written question on the student's incidents."""
     incidents: list[GradedIncident] | None = None
@@ -126,7 +129,10 @@ class Result:
     last_cause: str = ""
     """What has changed since the run that gave `last_score`."""
     was_reproduced: bool = False
-    """Whether a run before a change of the exercise agreed with the mark that the student saw."""
+    """Whether a run before a correction gave the mark that the student saw.
+
+    A difference from that mark is then due to the correction, and casts no doubt on the student.
+    """
     levels: list[AnsweredLevel] = field(default_factory=list)
 
     def __post_init__(self) -> None:
@@ -266,17 +272,12 @@ class ResultStore:
 
 def _read_result(path: Path) -> Result | None:
     try:
-        fields = dict(json.loads(path.read_text("utf-8")))
+        fields = upgraded_result(json.loads(path.read_text("utf-8")))
         fields["written"] = [WrittenAnswer(**entry) for entry in fields.get("written", ())]
-        if kinds := fields.pop("review_kinds", None):
-            fields["review"] = list(map(ReviewReason, map(ReasonKind, kinds), fields["review"]))
+        kinds = map(ReasonKind, fields.pop("review_kinds"))
+        fields["review"] = list(map(ReviewReason, kinds, fields.get("review", ())))
         fields["judged_by"] = JudgedBy.parse(fields.get("judged_by"))
         fields["changes"] = [MarkChange(**entry) for entry in fields.get("changes", ())]
-        earlier, score = fields.pop("earlier_score", None), fields.get("score")  # 0.9.0 stored it
-        if None not in (earlier, score) and earlier != score:
-            fields["changes"] = [
-                MarkChange(earlier, fields["score"], "labkit was upgraded from 0.8.0")
-            ]
         result = Result(**{**fields, "origin": Origin(**fields.get("origin", {}))})
         for number in (result.score or 0, result.max, result.seconds):
             float(number)

@@ -9,6 +9,7 @@ from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.commands.grammar.tree import Call
+from labkit.coursefiles.judged_by import is_added_since
 from labkit.coursefiles.notebook_file import serialize
 from labkit.judging.checks import CannotJudge, Verdict, expect
 from labkit.judging.state.world import World
@@ -70,7 +71,7 @@ def judge_drill(world: World, drill: Drill) -> list[Verdict]:
     If only goals fail that were added after the work's `release`, the verdicts name them.
     """
     broken = [fault.breaks for fault in drill.faults]
-    added = {goal for goal in drill.requirements if goal.is_newer_than(world.release)}
+    added = {g for g in drill.requirements if is_added_since(world.release, g.added_after)}
     judgement = drill.judge_all(world, optional={*broken, *added})
     verdicts = {goal: verdict_of(result) for goal, result in judgement.goals.items()}
     verdicts |= judgement.lost

@@ -10,6 +10,7 @@ from itertools import combinations, permutations
 from pathlib import Path
 from random import Random
 
+from labkit._compat.old_marks import ASSIGNED_FAULTS
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
@@ -25,8 +26,7 @@ from labkit.judging.checks import (
 )
 from labkit.judging.state.commands import record_command
 from labkit.judging.state.world import World
-from labkit.practice.drills.catalog import FAULTS, INCIDENT_OF, NEWER_FAULTS
-from labkit.practice.drills.catalog.kube_requirements import INGRESS
+from labkit.practice.drills.catalog import FAULTS, INCIDENT_OF
 from labkit.practice.drills.catalog.shop import (
     COMPANIONS_RUN,
     PAGE,
@@ -399,13 +399,7 @@ def choose_drill(
     names = [name for name, (_, fault) in FAULTS.items() if isinstance(fault, BuildTask) == build]
     names = [name for name in names if FAULTS[name][0].name != STARTER]  # a seed keeps its drill
     if assigned:
-        # A seed must select the same drill in every release, so no kind is ever added here.
-        names = [name for name in names if name not in NEWER_FAULTS and FAULTS[name][0].url]
-        # The ingress and gateway controllers need nginx, and the grader has only busybox.
-        names = [name for name in names if FAULTS[name][1].breaks is not INGRESS]
-        names = [name for name in names if "gateway" not in FAULTS[name][1].needs]
-        # Not every student's lab enforces memory limits.
-        names = [name for name in names if "memory" not in FAULTS[name][1].needs]
+        names = [name for name in names if name in ASSIGNED_FAULTS]
     topics = sorted({topic_of_fault(name) for name in names})
     topic = topic or random.choice(topics)
     names = sorted(name for name in names if topic_of_fault(name) == topic)

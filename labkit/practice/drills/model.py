@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Any, Literal, Protocol
 
-from labkit.coursefiles.judged_by import release_numbers
 from labkit.judging.availability import expect_available
 from labkit.judging.checks import Check, Missing, Verdict, verdicts_of
 from labkit.judging.state.commands import recording
@@ -60,12 +59,6 @@ class Goal:
     wait_s: float = 0.0
     added_after: str = ""
     """The last release whose incident did not have this goal, such as "0.8.0"."""
-
-    def is_newer_than(self, release: str) -> bool:
-        """Return whether a release of labkit lacked this goal. "" stands for the running one."""
-        if not (self.added_after and release):
-            return False
-        return release_numbers(release) <= release_numbers(self.added_after)
 
     @property
     def check(self) -> Check:

@@ -10,7 +10,7 @@ import json
 from pathlib import Path
 
 from labkit.base.errors import Conflict, SystemFailure
-from labkit.coursefiles.judged_by import release_numbers
+from labkit.coursefiles.judged_by import is_added_since
 from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.world import World
@@ -90,11 +90,11 @@ def judge_milestone(world: World, number: int) -> list[Verdict]:
     if findings.undecided:
         raise world.not_gradable(findings.undecided)
     milestone = MILESTONES[number - 1]
-    goals = {goal.title for goal in milestone.new_checks} - set(milestone.added_after)
+    added_after = {c.title: milestone.added_after.get(c.function, "") for c in milestone.checks}
+    goals = {goal.title for goal in milestone.new_checks if not added_after[goal.title]}
     verdicts = []
     for title, problem in findings.problems.items():
-        lacking = milestone.added_after.get(title)
-        if lacking and world.release and release_numbers(world.release) <= release_numbers(lacking):
+        if is_added_since(world.release, added_after.get(title, "")):
             continue
         if title in goals or problem:
             found = "not checked, because of an earlier requirement" if problem is None else problem

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import InitVar, dataclass, field, replace
 
 from labkit.judging.checks import Check, check_of
@@ -31,6 +31,8 @@ class Milestone:
     trial: type[Trial]
     requirements: InitVar[Sequence[Check]] = ()
     checks: tuple[Check, ...] = field(init=False)
+    added_after: Mapping[Callable[..., object], str] = field(default_factory=dict, compare=False)
+    """The last release that lacked a requirement, by the requirement's function."""
 
     def __post_init__(self, requirements: Sequence[Check]) -> None:
         # The attribute `requirements` is a released name, with another type.
@@ -52,21 +54,6 @@ class Milestone:
             known.add(image.builds)
         return [check for check in self.checks if check.function not in known]
 
-    @property
-    def added_after(self) -> dict[str, str]:
-        """The last release that lacked a requirement, by its title, if one did."""
-        return {
-            check.title: _ADDED_AFTER[self.number, check.function]
-            for check in self.checks
-            if (self.number, check.function) in _ADDED_AFTER
-        }
-
-
-_ADDED_AFTER: dict[tuple[int, Callable[..., object]], str] = {
-    (4, service.has_no_bound_data): "0.9.0",
-    (5, service.tests_redis): "0.9.0",
-    (11, service.redis_keeps_votes): "0.9.0",
-}
 
 _GATES = {
     *(image.builds, image.serves, image.votes_with_volume),
@@ -123,8 +110,22 @@ MILESTONES = (
     Milestone(1, "00", "Your first image", Trial, _IMAGE + _requirements(image.has_own_greeting)),
     Milestone(2, "05", "A good Dockerfile", Trial, _IMAGE + _GOOD_IMAGE),
     Milestone(3, "07", "Data that survives", Trial, _IMAGE + _VOLUME),
-    Milestone(4, "09", "Compose", ComposeTrial, _COMPOSE + _STORE),
-    Milestone(5, "10", "Health", ComposeTrial, _COMPOSE + _HEALTH),
+    Milestone(
+        4,
+        "09",
+        "Compose",
+        ComposeTrial,
+        _COMPOSE + _STORE,
+        added_after={service.has_no_bound_data: "0.9.0"},
+    ),
+    Milestone(
+        5,
+        "10",
+        "Health",
+        ComposeTrial,
+        _COMPOSE + _HEALTH,
+        added_after={service.tests_redis: "0.9.0"},
+    ),
     Milestone(6, "14", "A stack", StackTrial, _STACK + _UPDATE),
     Milestone(7, "16", "Manifests", KubeTrial, _MANIFESTS + _requirements(service.is_replicated)),
     Milestone(8, "16", "A rollout without failed requests", KubeTrial, _MANIFESTS + _ROLLOUT),
@@ -132,7 +133,14 @@ MILESTONES = (
     Milestone(
         10, "18", "A claim", KubeTrial, _MANIFESTS + _requirements(service.redis_keeps_votes)
     ),
-    Milestone(11, "21", "Least privilege", KubeTrial, _MANIFESTS + _CONFINEMENT),
+    Milestone(
+        11,
+        "21",
+        "Least privilege",
+        KubeTrial,
+        _MANIFESTS + _CONFINEMENT,
+        added_after={service.redis_keeps_votes: "0.9.0"},
+    ),
     Milestone(12, "23", "A chart", ChartTrial, _CHART + _VALUES),
     Milestone(13, "26", "Shipping with Git", release.ReleaseTrial, _PIPELINE),
 )

@@ -80,7 +80,7 @@ def test_work_on_an_earlier_edition_is_graded_unchanged(tmp_path, name):
     ],
 )
 def test_work_on_the_last_release_is_graded_unchanged(tmp_path, name, release):
-    """If this fails, add that release's edition of the exercise to the editions' file."""
+    """If this fails, add that release's notebook and solution to earlier-editions.json."""
     edition = {}
     for key, stem in (("notebook", name), ("solution", "solution")):
         command = ["git", "show", f"{release}:exercises/{name}/{stem}.ipynb"]

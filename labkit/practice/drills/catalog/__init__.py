@@ -13,7 +13,7 @@ from labkit.practice.drills.catalog.running_state import COMPOSE_FAULTS, DOCKER_
 from labkit.practice.drills.catalog.starters import STARTERS
 from labkit.practice.drills.catalog.swarm import SWARM
 
-__all__ = ["FAULTS", "INCIDENTS", "INCIDENT_OF", "NEWER_FAULTS", "SCENARIOS"]
+__all__ = ["FAULTS", "INCIDENTS", "INCIDENT_OF", "SCENARIOS"]
 
 SCENARIOS = (
     replace(DOCKER, faults=DOCKER.faults + DOCKER_FAULTS),
@@ -21,8 +21,6 @@ SCENARIOS = (
     SWARM,
     KUBERNETES,
 )
-NEWER_FAULTS = frozenset(fault.name for fault in DOCKER_FAULTS + COMPOSE_FAULTS)
-"""The faults that came after drills could be assigned, and so are never assigned."""
 FAULTS = {
     fault.name: (scenario, fault)
     for scenario in (*SCENARIOS, *EXAM_TASKS, *STARTERS)

@@ -79,7 +79,7 @@ def test_any_unmet_requirement_rules_out_full_marks(milestone: Milestone) -> Non
 )
 def test_an_added_requirement_costs_only_later_work_points(release, problem, passed) -> None:
     health = MILESTONES[4]
-    [added] = health.added_after
+    [added] = (check.title for check in health.checks if check.function in health.added_after)
     findings = {requirement.title: "" for requirement in health.checks}
     findings |= {"web waits until Redis is healthy": "no", added: problem}
     world = World(Mock(), answers={"findings": findings})
