@@ -1,4 +1,4 @@
-"""Marks set by hand: what a decision settles, and what opens it again (docs/reviewing.md)."""
+"""Marks set by hand: what a decision settles, and what opens it again (docs/gradebook.md)."""
 
 import pytest
 

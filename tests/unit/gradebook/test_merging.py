@@ -1,4 +1,4 @@
-"""Who gets which mark: "The roster" in docs/gradebook.md, and docs/reviewing.md."""
+"""Who gets which mark: "The roster" in docs/gradebook.md."""
 
 from labkit.gradebook.marks import Mark
 from labkit.gradebook.merging import DRAFT, MARKED, assign, merge

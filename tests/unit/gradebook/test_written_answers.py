@@ -1,4 +1,4 @@
-"""Written answers, from the exercise's notebook to the returned marks (docs/reviewing.md)."""
+"""Written answers, from the exercise's notebook to the returned marks (docs/gradebook.md)."""
 
 import json
 import re

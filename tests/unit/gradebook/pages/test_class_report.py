@@ -1,4 +1,4 @@
-"""The class report and the term's table ("The class report" in docs/reviewing.md)."""
+"""The class report and the term's table ("The class report" in docs/gradebook.md)."""
 
 import base64
 from dataclasses import replace

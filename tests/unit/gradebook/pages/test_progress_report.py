@@ -1,4 +1,4 @@
-"""The students' progress in the class report ("Where the class is" in docs/reviewing.md)."""
+"""The students' progress in the class report ("Where the class is" in docs/gradebook.md)."""
 
 import pytest
 

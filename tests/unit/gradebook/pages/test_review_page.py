@@ -1,4 +1,4 @@
-"""The review page, as docs/reviewing.md describes it."""
+"""The review page, as docs/gradebook.md describes it."""
 
 import shlex
 from pathlib import Path
