@@ -279,7 +279,7 @@ def sibling_graph(graph: dict[str, set[str]]) -> dict[str, set[str]]:
     """Lift each import to the two direct children of the innermost package that has both ends."""
     siblings = defaultdict(set)
     for module, targets in graph.items():
-        for target in targets:
+        for target in targets - {OLD_MARKS}:  # a leaf, unlike the adapters beside it
             source_parts, target_parts = module.split("."), target.split(".")
             for depth in range(1, min(len(source_parts), len(target_parts)) + 1):
                 if source_parts[:depth] != target_parts[:depth]:
