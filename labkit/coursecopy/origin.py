@@ -75,7 +75,7 @@ def update_copy(folder: Path, surface: Surface, *, trust: bool = False) -> CopyR
 
 
 def _exercise_digests(folder: Path) -> dict[str, str]:
-    """Return a digest of the files that judge each exercise of a copy, in the learner's edition."""
+    """Return a digest of the files that judge each exercise of a copy, in the learner's version."""
     digests = {}
     for checks in sorted((folder / SOURCE).glob("exercises/*/checks.py")):
         name, digest = checks.parent.name, hashlib.sha256()

@@ -1,4 +1,4 @@
-"""A part of the learner's edition, run in JupyterLab and written as Markdown for a git host.
+"""A part of the learner's version, run in JupyterLab and written as Markdown for a git host.
 
 Git hosts run no scripts and remove styles, so outputs become plain text and views become pictures.
 """

@@ -109,7 +109,7 @@ TABLE = Tree(
         Command(
             "preview",
             "",
-            "Write the students' edition of all weeks to preview/",
+            "Write all weeks to preview/, as students will get them",
             "cli:preview",
             operands=(0, 0),
         ),
@@ -133,7 +133,7 @@ TABLE = Tree(
         Command(
             "publish",
             "[OPTIONS] DIR",
-            "Write the students' edition of the weeks released so far",
+            "Write the weeks released so far, as students get them",
             "cli:publish",
             operands=(1, 1),
             flags="""

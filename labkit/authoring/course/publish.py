@@ -1,4 +1,4 @@
-"""The students' edition of a course: a fresh copy, with what the tutor reads in its .course.
+"""The students' version of a course: a fresh copy, with what the tutor reads in its .course.
 
 Nothing is copied because it lies in the course's directory. A file is published only if
 course.toml or exercise.toml lists it, or a published page links to it.
@@ -141,12 +141,12 @@ def write_preview(course: Course, folder: Path) -> CopyResult:
 
 
 def publish(course: Course, out: Path) -> int:
-    """Write the students' edition to `out`, and return the number of files that changed."""
+    """Write the students' version to `out`, and return the number of files that changed."""
     return len(publish_changes(course, out))
 
 
 def publish_changes(course: Course, out: Path, *, dry_run: bool = False) -> list[PublishedChange]:
-    """Bring the students' edition in `out` up to date, and return what that changes."""
+    """Bring the students' version in `out` up to date, and return what that changes."""
     if course.root.resolve().is_relative_to(out.resolve()) or (out / COURSE_FILE).exists():
         raise InvalidParameter(
             f"cannot publish to {out}: it contains a course with its solutions",

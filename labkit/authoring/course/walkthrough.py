@@ -1,4 +1,4 @@
-"""Working through the learner's edition of a chapter with the answers in its checks file."""
+"""Working through the learner's version of a chapter with the answers in its checks file."""
 
 from __future__ import annotations
 

@@ -24,14 +24,14 @@ A replay can still earn less than the student saw, in a saved `%check` or in the
 in wrote. Then:
 
 1. The notebook runs a second time, in another new lab, because timing may be the cause
-   (`second_run`). That run waits before typed commands as the student did (`pauses`), and has the
-   machine to itself if the first was slowed by other replays (`slowdown`, `exclusive`).
+   (`grading.two_runs`). That run waits before typed commands as the student did (`pauses`), and has
+   the machine to itself if the first was slowed by other replays (`slowdown`, `exclusive`).
 2. The better run counts. If an overloaded machine has spoilt both, there is no mark, and the
    instructor is told to grade again.
 3. If the mark is still lower, it counts as undecided, and the submission is listed for review with
-   both scores (`second_run`, `receipts`) and the first cell that behaved differently
-   (`difference`). The instructor decides in `labkit.gradebook`. What the student saw never becomes
-   the mark by itself.
+   both scores (`grading.seen_marks`) and the first cell that behaved differently (`difference`).
+   The instructor decides in `labkit.gradebook`. What the student saw never becomes the mark by
+   itself.
 
 Two known causes are reported as such instead: the instructor has corrected the checks since
 (`corrections`), or a newer labkit has added a goal to the incident (`added_goals`).

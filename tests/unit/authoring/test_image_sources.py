@@ -1,4 +1,4 @@
-"""The image sources of course.toml are checked, and reach the students' edition."""
+"""The image sources of course.toml are checked, and reach the students' version."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What a student sends of their progress ("Where the class is" in docs/reviewing.md)."""
+"""What a student sends of their progress ("Where the class is" in docs/gradebook.md)."""
 
 from dataclasses import replace
 

@@ -36,7 +36,7 @@ _RECORD = ".labkit-site.json"
 
 
 class SiteBuild:
-    """One build, from the students' edition of a course. `runs` keeps the chapters' runs."""
+    """One build, from the students' version of a course. `runs` keeps the chapters' runs."""
 
     def __init__(
         self, course: Course, scratch: Path, runs: Path, say: Callable[[str], None]

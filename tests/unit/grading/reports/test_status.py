@@ -44,11 +44,11 @@ def test_the_status_names_what_ended_a_run(state, facts, status, reason):
 
 def test_a_run_that_never_reached_the_checks_has_no_mark():
     reason = "some checks could not be decided: no check ran"
-    assert decide(Evidence(), LIMITS) == ("not-gradable-here", reason)
+    assert decide(RunEvidence(), LIMITS) == ("not-gradable-here", reason)
 
 
 def test_every_forbidden_action_is_named_whatever_the_checks_give():
-    evidence = Evidence(report("passed"), suspicions=Suspicions(("read a", "called b")))
+    evidence = RunEvidence(report("passed"), suspicions=Suspicions(("read a", "called b")))
     assert decide(evidence, LIMITS) == ("forbidden", "the notebook read a; it called b")
 
 

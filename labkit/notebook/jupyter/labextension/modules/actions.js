@@ -256,7 +256,7 @@ export class Actions {
   async #preview({ kind, path }) {
     const { Notification } = this.jupyter;
     const { root } = this.course.outline;
-    const progress = Notification.emit("Preparing the students' edition in preview/…", "in-progress", {
+    const progress = Notification.emit("Preparing the students' files in preview/…", "in-progress", {
       autoClose: false,
     });
     try {
