@@ -2,8 +2,8 @@
 
 `Grader.grade` picks the exercise's edition, and `_run_until_sure` replays the notebook once or
 twice. `_run` is one replay: it opens a lab, lets papermill send the cells to the lab's shell, and
-collects the `RunEvidence`. This module does the I/O. The rules that turn the evidence into a mark are
-in `reports.status`, `two_runs` and `seen_marks`.
+collects the `RunEvidence`. This module does the I/O. The rules that turn the evidence into a mark
+are in `reports.status`, `two_runs` and `seen_marks`.
 """
 
 from __future__ import annotations
