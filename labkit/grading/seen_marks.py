@@ -10,7 +10,7 @@ she is listed for review with both figures. The mark is undecided until the inst
     the replay's mark                                listed for review as    `saved_score`
     is lower only because of goals added since       EARLIER_MARK            without those goals
     comes from checks that were corrected since      EARLIER_MARK, if lower  what she saw, if more
-    is lower than a saved Check or the receipt       MISMATCH                what she saw
+    is lower than a saved Check or the receipt       MISMATCH                the most that she saw
     is higher than a receipt of the same checks      MISMATCH                none
     any other                                        not listed              none
 

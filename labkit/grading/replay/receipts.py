@@ -41,4 +41,6 @@ def compare_with_receipt(result: Result, receipt: Receipt) -> None:
     if difference > 0 or receipt.judged_by == result.judged_by:
         result.list_for_review(ReasonKind.MISMATCH, remark)
     if difference > 0:
-        result.saved_score = min(result.score + difference, result.max)
+        # A saved Check may have shown more than Hand in.
+        offered = max(result.score + difference, result.saved_score or 0)
+        result.saved_score = min(offered, result.max)

@@ -45,6 +45,7 @@ def test_which_marks_a_replay_should_repeat(saved_by, receipt_by, current, befor
         "less than the receipt's last Check": (1, saw(last_check=2.5), [MISMATCH], 3.5),
         "less than Hand in": (2.5, saw(hand_in=3), [MISMATCH], 4),
         "less than both": (2, saw(3, hand_in=3), [MISMATCH, MISMATCH], 4),
+        "less than both, and Check showed more": (1, saw(3, hand_in=2), [MISMATCH, MISMATCH], 4),
         "less than a forged Check": (2, saw(99), [MISMATCH], 5),
         "less than a forged receipt": (2, saw(hand_in=99), [MISMATCH], 5),
         "less than a receipt of 0.9.0": (2, saw(hand_in=3, by=UNRECORDED), [MISMATCH], 4),
