@@ -1,5 +1,8 @@
 """labkit: a Jupyter teaching lab with real containers.
 
+Each package's docstring says what belongs in it. To follow a student's work to its mark, read those
+of `recording`, `exercise`, `grading` and `gradebook`, in that order.
+
 Importing this package is cheap on purpose; everything heavier is loaded on first use.
 """
 

@@ -666,7 +666,7 @@ class _GradingRun:
         except OSError:  # a disk error would affect every submission
             raise
         except Exception as error:  # noqa: BLE001 - the error is recorded in place of the result
-            self._record(self._grader.undecided(submission, error), submission)
+            self._record(self._grader.failed_result(submission, error), submission)
 
     def _record(self, result: Result, submission: Submission) -> None:
         result = self._described(result, submission)

@@ -9,8 +9,8 @@ Suppose that an exercise gives 4 points for a web server, and Ada types this in 
     docker run -d --name web nginx
 
 1. Her lab records the command. She presses Check, which shows 4 points, and then Hand in. That
-   packs her notebook with a cell that repeats the command (`labkit.recording`), and a *receipt*
-   with the marks that she was shown (`labkit.exercise`).
+   offers her a cell that repeats the command (`labkit.recording`), replays the notebook on her
+   machine, and packs it with a *receipt* of the marks that she was shown (`labkit.exercise`).
 2. The instructor runs `labkit grade`. `submissions` finds her files among the class's, and restores
    the cells that the exercise gave her, in case she has edited them.
 3. `runner.Grader` opens an empty lab in a `labkit.sandbox`, and runs her cells there (`replay`).

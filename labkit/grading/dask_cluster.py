@@ -148,7 +148,7 @@ class DaskCluster:
                     f"the connection to the Dask scheduler at {self._address} was lost",
                     hint="the same command continues where it stopped",
                 ) from error
-            return grader.undecided(submission, error)
+            return grader.failed_result(submission, error)
         if grader.executed and grader.products:
             for directory in notebooks.keys() & _NOTEBOOK_DIRECTORIES:
                 path = private_folder(grader.executed / directory) / _file_name(submission)

@@ -155,10 +155,10 @@ class Grader:
             raise
         except Exception as error:  # noqa: BLE001 - logged, and recorded in this student's result
             _LOG.exception("grading %r failed", submission.student)
-            result = self.undecided(submission, error)
+            result = self.failed_result(submission, error)
         return result
 
-    def undecided(self, submission: Submission, error: Exception) -> Result:
+    def failed_result(self, submission: Submission, error: Exception) -> Result:
         """Return the result for a submission on which the grader failed; it needs manual review."""
         result = self._result(submission)
         result.status, result.score = "not-gradable-here", None

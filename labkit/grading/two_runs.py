@@ -1,7 +1,7 @@
 """Whether a notebook is replayed a second time, and which of the two results counts.
 
 One replay can lose points through no fault of the student. Suppose that Check showed Ada 4 points,
-and the first replay gives 2, because her database was not ready on the grader's busy machine.
+and the first replay gives 2, because her database was not ready on an overloaded grader.
 `plan_second_run` asks for another replay, with no other notebook beside it. That gives 4, so
 `choose_result` enters 4, and lists her for review because the two runs differ. If the machine had
 been overloaded again, she would get no mark, and never a mark that the load has lowered.

@@ -23,16 +23,17 @@ The difficulty is that a program runs cells differently from a person. Take this
 A replay can still earn less than the student saw, in a saved `%check` or in the receipt that Hand
 in wrote. Then:
 
-1. The notebook runs a second time, in another new lab, because timing may be the cause
-   (`grading.two_runs`). That run waits before typed commands as the student did (`pauses`), and has
-   the machine to itself if the first was slowed by other replays (`slowdown`, `exclusive`).
-2. The better run counts. If an overloaded machine has spoilt both, there is no mark, and the
-   instructor is told to grade again.
+1. The notebook runs a second time, in another new lab, because timing may be the cause. That run
+   repeats some of the student's pauses before typed commands (`pauses`). It has the machine to
+   itself if the first shows signs of overload (`slowdown`, `exclusive`).
+2. The better run counts. If an overloaded machine may have lowered both, there is no mark, and the
+   instructor is told to grade again. `grading.two_runs` has the exact rules of both steps.
 3. If the mark is still lower, it counts as undecided, and the submission is listed for review with
    both scores (`grading.seen_marks`) and the first cell that behaved differently (`difference`).
    The instructor decides in `labkit.gradebook`. What the student saw never becomes the mark by
    itself.
 
 Two known causes are reported as such instead: the instructor has corrected the checks since
-(`corrections`), or a newer labkit has added a goal to the incident (`added_goals`).
+(`corrections`), or a newer labkit has added a goal to the exercise's *incident*, the broken
+application that the student repairs (`added_goals`).
 """

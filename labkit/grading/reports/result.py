@@ -62,7 +62,7 @@ class MarkChange:
 
 @dataclass
 class Result:
-    """A submission's result. `score` is None if it needs manual review.
+    """A submission's result. `score` is None if no mark could be given.
 
     `report` holds all checks, with hidden ones marked. The student reads `notes`, and only the
     instructor reads the reasons for `review`. `quotes` holds the student's cells by grade_id, and
