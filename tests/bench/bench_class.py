@@ -100,8 +100,7 @@ def teach(options):
             walks += learners
             print(
                 f"part {part}: {(time.monotonic() - started) / 60:.1f} min; each learner took "
-                f"{(meter.busy_s() - busy_s) / count:.0f} s of CPU time, and holds "
-                f"{meter.memory().total() / count:.0f} MB",
+                f"{(meter.busy_s() - busy_s) / count:.0f} s of CPU time",
                 flush=True,
             )
     each = Counter({kind: size / count for kind, size in meter.peak.items()})
