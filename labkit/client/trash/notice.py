@@ -40,4 +40,5 @@ def flush(file: TextIO | None = None) -> None:
         _dropped.clear()
 
 
-atexit.register(flush, sys.stderr)  # a command in a cell's pipeline is a process of its own
+# A command in a cell's pipeline is a process of its own. At exit, sys.stderr may be another file.
+atexit.register(lambda: flush(sys.stderr))
