@@ -50,10 +50,8 @@ def test_the_layers_view_follows_a_container_that_writes(notebook: Callable[...,
     fresh = view.locator(ROW.format(path="/app/new"))
     fresh.wait_for(timeout=60_000)
     assert "layer 5" in fresh.get_attribute("aria-label")
-    assert "copied up from layer 3" in page.page.evaluate(
-        "() => { document.querySelector('.lky-layer.own').click();"
-        " return document.querySelector('.lky-more').textContent; }"
-    )
+    view.locator(".lky-layer.own").dispatch_event("click")
+    view.locator(".lky-more").filter(has_text="copied up from layer 3").wait_for(state="attached")
     page.shoot(".lky", "layers-light.png")
     view.get_by_label("Topic").select_option("Write")
     assert "The container wrote to /app/word" in caption.inner_text()
