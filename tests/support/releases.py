@@ -9,6 +9,7 @@ RELEASES = {
     "0.6.0": "1eae78a9",
     "0.7.0": "09cc69e6",
     "0.8.0": "faf89b9e",
+    "0.9.0": "ea3029ca",
 }
 LAST_RELEASE = list(RELEASES.values())[-1]
 LAST_TWO = dict(list(RELEASES.items())[-2:])
