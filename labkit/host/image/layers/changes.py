@@ -1,8 +1,7 @@
 """A container's file system changes for `docker diff`: 0 C(hanged), 1 A(dded), 2 D(eleted).
 
 As in Docker, a path's letter says how it differs from the image, whatever happened in between, and
-paths are sorted component by component. A directory that was only copied up is listed if an entry
-was added to it or removed from it. Docker also lists every other ancestor of a change.
+every directory above a change counts as changed. Paths are sorted component by component.
 """
 
 from __future__ import annotations
@@ -47,8 +46,9 @@ class _Changes:
     def add(self, path: str, kind: int) -> None:
         self._kinds[path] = kind
         parent = path.rpartition("/")[0]
-        if kind != CHANGED and parent:
-            self._kinds.setdefault(parent, CHANGED)
+        while parent and parent not in self._kinds:
+            self._kinds[parent] = CHANGED
+            parent = parent.rpartition("/")[0]
 
     def sorted(self) -> list[Change]:
         ordered = sorted(

@@ -1,8 +1,6 @@
 """What differs between trees: `docker diff`, the comparison of two images, and a commit's layer."""
 
-import io
 import socket
-import tarfile
 
 import pytest
 
@@ -13,7 +11,7 @@ from labkit.host.image.layers.listing import NumberedLayer
 from labkit.host.image.layers.union import UnionView
 from labkit.host.image.tar.entry import TarEntry
 from tests.unit.host.image.listings import unpack
-from tests.unit.host.image.trees import archive, opened
+from tests.unit.host.image.trees import opened, read_members
 
 IMAGE = "etc/ etc/ssl/ etc/ssl/cert=old etc/motd=old tmp/ file=old u/ u/v/ u/v/w/ u/v/w/old"
 LATER = 10**18
@@ -38,6 +36,11 @@ def docker_diff(root, written, deletions):
     [
         pytest.param("etc/ etc/ssl/", "", id="only copied up"),
         pytest.param("file=longer", "C /file", id="edited"),
+        pytest.param(
+            "u/ u/v/ u/v/w/ u/v/w/old=longer",
+            "C /u, C /u/v, C /u/v/w, C /u/v/w/old",
+            id="edited deeply, as recorded on Docker Engine 28.5",
+        ),
         pytest.param("tmp/ tmp/new", "C /tmp, A /tmp/new", id="added"),
         pytest.param("tmp/ tmp/a/ tmp/a/b", "C /tmp, A /tmp/a, A /tmp/a/b", id="added deeply"),
         pytest.param("etc/ etc/.wh.motd", "C /etc, D /etc/motd", id="deleted"),
@@ -61,12 +64,12 @@ def docker_diff(root, written, deletions):
         ),
         pytest.param(
             ".wh.u u/ u/v/ u/v/w/",
-            "C /u/v/w, D /u/v/w/old",
+            "C /u, C /u/v, C /u/v/w, D /u/v/w/old",
             id="recreated at every depth",
         ),
         pytest.param(
             "etc/ etc/.wh.ssl etc/ssl/ etc/ssl/cert=longer etc/motd=longer etc/new tmp/",
-            "C /etc, C /etc/motd, A /etc/new, C /etc/ssl/cert",
+            "C /etc, C /etc/motd, A /etc/new, C /etc/ssl, C /etc/ssl/cert",
             id="the neighbours of a recreated directory",
         ),
     ],
@@ -159,11 +162,6 @@ def test_files_too_large_to_read_are_compared_by_their_times(tmp_path, monkeypat
     after = [(TarEntry("a"), b"old"), (TarEntry("b", mtime_ns=LATER), b"new")]
     rows = compare(tmp_path, ["a=old b=old"], [after])["files"]
     assert [(row["how"], row["path"]) for row in rows] == [("changed", "/b")]
-
-
-def read_members(write):
-    with tarfile.open(fileobj=io.BytesIO(archive(write))) as file:
-        return file.getmembers()
 
 
 def changeset(root, before, after):

@@ -6,6 +6,7 @@ import contextlib
 import io
 import os
 import stat
+import tarfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Literal
@@ -141,3 +142,8 @@ __all__ = [
     "members",
     "opened",
 ]
+
+
+def read_members(write):
+    with tarfile.open(fileobj=io.BytesIO(archive(write))) as file:
+        return file.getmembers()
