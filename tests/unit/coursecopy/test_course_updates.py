@@ -17,6 +17,7 @@ from labkit.coursecopy.learner_copy import (
     given_cells,
     outdated_copy,
 )
+from labkit.coursefiles import course_config
 from labkit.coursefiles.answers_directory import answers_of_copy
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.coursefiles.seed_cell import DRAWN_SEEDS
@@ -494,6 +495,47 @@ def test_a_new_copy_starts_on_the_default_route_and_an_update_keeps_the_learners
     with pytest.raises(InvalidParameter, match="fast") as raised:
         choose_route("fast", new)
     assert "full, taste" in raised.value.hint
+
+
+def test_a_chapter_has_only_the_text_of_the_chosen_route(course):
+    document = json.loads((course.source / CHAPTER).read_text())
+    text = nbformat.v4.new_markdown_cell("Only a taste.", metadata={"tags": ["route-taste"]})
+    document["cells"].insert(1, text)
+    (course.source / CHAPTER).write_text(json.dumps(document))
+    course.configure(tables=ROUTES)
+    for route, has_text in (("taste", True), ("full", False)):
+        message = choose_route(route, course.copy)
+        assert f"{course.copy} now follow the route {route}" in message
+        assert ("Only a taste." in [cell["source"] for cell in course.cells()]) == has_text
+        given = given_cells(course.copy, CHAPTER)
+        assert [cell["id"] for cell in given] == [cell["id"] for cell in course.cells()]
+
+
+def test_a_link_to_a_lesson_that_an_instructor_replaced_becomes_plain_text(course, monkeypatch):
+    gone, kept = "[Containerizing](25-containerizing.ipynb)", "[Small](01-small.ipynb)"
+    text = f"See {gone}, {kept} and [the notes](notes.md)."
+    course.release(title=f"# 01 · Small\n\n{text}", a=f"print('{gone}')")
+    course.configure()
+    notebooks = course.source / "notebooks"
+    (notebooks / "notes.md").write_text(f"{text} [Data](data.txt)")
+    (notebooks / "data.txt").write_text(gone)
+    for name in ("25-containerizing", "25-terraform"):
+        chapter = (course.source / CHAPTER).read_text().replace("01.1", "25.1")
+        (notebooks / f"{name}.ipynb").write_text(chapter)
+    monkeypatch.setattr(course_config, "builtin_course", lambda: course.source)
+
+    notices = copy_course(course.copy).notices
+    expected = text.replace(gone, "Containerizing")
+    title, _, step, *_ = course.cells()
+    assert expected in title["source"]
+    assert gone in step["source"]
+    assert (course.copy / "notebooks/notes.md").read_text() == f"{expected} [Data](data.txt)"
+    assert (course.copy / "notebooks/data.txt").read_text() == gone
+    assert "25-terraform.ipynb replaces labkit's chapter" in notices[0]
+
+    (course.copy / "notebooks/notes.md").write_text("My own notes")
+    assert copy_course(course.copy).skipped == []
+    assert (course.copy / "notebooks/notes.md").read_text() == "My own notes"
 
 
 @pytest.mark.parametrize(
