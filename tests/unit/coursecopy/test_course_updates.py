@@ -350,6 +350,18 @@ def test_a_renamed_chapter_keeps_the_learners_work(course):
     assert notice.index(CHAPTER) < notice.index(RENAMED)
 
 
+def test_a_rename_is_followed_when_another_chapter_is_dropped_too(course):
+    other = [{**nbformat.v4.new_markdown_cell("# 00 · Gone"), "id": "gone"}]
+    other.append(code("gone-part", 'labkit.part("00.1")'))
+    dropped = course.source / "notebooks/00-gone.ipynb"
+    dropped.write_text(json.dumps({**nbformat.v4.new_notebook(), "cells": other}))
+    course.update()
+    course.work(edit_a)
+    dropped.unlink()
+    replace_chapter(course, RENAMED)
+    assert "mine" in sources(course, RENAMED)
+
+
 def test_a_rename_never_overwrites_a_notebook(course):
     course.work(edit_a)
     (course.copy / RENAMED).write_text("my own file")
@@ -420,6 +432,20 @@ def test_a_page_of_which_no_hash_was_recorded_goes_to_the_trash(course):
     assert all(name in result.kept_notices()[-1] for name in pages)
 
 
+def test_an_agents_file_goes_when_the_instructor_withdraws_it(course):
+    (course.source / "rules.md").write_text("Give hints only.")
+    course.configure('agents_file = "rules.md"')
+    for _ in range(2):
+        assert (course.update().folder / "AGENTS.md").read_text() == "Give hints only."
+    course.configure()
+    assert not (course.update().folder / "AGENTS.md").exists()
+
+
+def test_a_mistake_in_a_chapter_is_reported_with_its_file(course):
+    with pytest.raises(InvalidParameter, match=CHAPTER):
+        course.update(a="x = 1\n#| gap: nowhere")
+
+
 def test_the_playground_and_the_tour_are_written_once(course):
     for name in ("playground.ipynb", "tour.ipynb"):
         assert course.cells(name)
@@ -453,9 +479,10 @@ def test_a_seed_reaches_only_the_exercises_that_were_not_begun(course):
 
 
 def test_a_later_seed_reaches_an_exercise_that_is_there_but_untouched(course):
-    course.update(a="seed = 0")
+    course.update(a="seed = 0", b="y = seed")
     (course.copy / SEED_FILE).write_text(str(DRAWN_SEEDS[0]))
-    assert course.update(a="seed = 0").updated == [EXERCISE]
+    assert course.update(a="seed = 0", b="y = seed").updated == [EXERCISE]
+    assert "seed = 0" in sources(course, CHAPTER)
     assert notebook_seed(read_notebook(course.copy / EXERCISE)) == DRAWN_SEEDS[0]
 
 
@@ -495,6 +522,25 @@ def test_a_new_copy_starts_on_the_default_route_and_an_update_keeps_the_learners
     with pytest.raises(InvalidParameter, match="fast") as raised:
         choose_route("fast", new)
     assert "full, taste" in raised.value.hint
+
+
+def test_a_learner_who_has_progress_is_not_moved_to_the_default_route(
+    course, tmp_path, monkeypatch
+):
+    course.configure(tables=ROUTES)
+    monkeypatch.setattr(learner_copy, "steps_done", lambda number: ["a"])
+    with answers_of_copy(copy_course(tmp_path / "new").folder):
+        assert chosen_route() == ""
+
+
+def test_a_route_needs_a_copy_and_a_course_that_has_routes(course, monkeypatch):
+    with pytest.raises(InvalidParameter, match="short") as raised:
+        choose_route("short", course.copy)
+    assert "only one order" in raised.value.hint
+    monkeypatch.setattr(learner_copy, "current_copy", lambda: None)
+    with pytest.raises(InvalidParameter, match="no copy") as raised:
+        choose_route("short")
+    assert raised.value.hint == "labkit lab"
 
 
 def test_a_chapter_has_only_the_text_of_the_chosen_route(course):

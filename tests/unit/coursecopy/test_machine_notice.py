@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from labkit.coursecopy import learner_copy
 from labkit.coursecopy.learner_copy import MARK, refresh_start_page, set_machine_notice
 from labkit.coursecopy.machine_notice import machine_notice
 
@@ -36,3 +37,15 @@ def test_what_only_skips_cells_comes_last_and_names_no_kernel_flag(tmp_path, mon
     assert page.startswith("# labkit")
     assert "is skipped" in page.splitlines()[-1]
     assert "CONFIG" not in page
+
+
+def test_a_start_page_that_cannot_be_written_stops_nothing(tmp_path, monkeypatch):
+    def refuse(*args, **kwargs):
+        raise PermissionError
+
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
+    monkeypatch.setattr(learner_copy, "write_page", refuse)
+    (tmp_path / MARK).write_text("{}")
+    set_machine_notice(tmp_path, "# A notice")
+    refresh_start_page(tmp_path)
+    assert not (tmp_path / "start.md").exists()

@@ -264,6 +264,36 @@ def test_a_probe_that_failed_at_the_cpu_limit_names_the_replica():
     assert attribute(record, [refused(10.2)]) == [("cpu-limit", "a", "")]
 
 
+@pytest.mark.parametrize("period", [(2, 5), (9, 10.2)])
+def test_an_old_or_a_brief_throttling_does_not_explain_a_failed_probe(period):
+    record = record_of({1: [A], 10: [UNREADY]})
+    record.throttled = {"a": [period]}
+    assert kinds(record, refused(10.2)) == ["unready"]
+
+
+def test_an_error_names_the_replica_that_sent_it_if_that_is_known():
+    causes = attribute(record_of({1: [A, B]}), [error(5, B), error(5)])
+    assert [cause.replica for cause in causes] == ["b", ""]
+
+
+def test_a_reused_address_belongs_to_the_new_pod_just_before_a_poll_sees_it():
+    heir = NEW._replace(address=A.address)
+    record = record_of({1: [A, B], 10: [B], 12: [B, heir]}, {A.address: [1, 9, 15]})
+    assert attribute(record, [refused(11.8, A)]) == [("not-listening", "new", "")]
+
+
+def test_a_replica_that_has_long_been_backing_off_is_not_blamed_for_a_new_outage():
+    record = record_of({1: [BACKING_OFF, B], 10: [BACKING_OFF, down(B)]})
+    assert attribute(record, [refused(11)]) == [("one-replica", "b", "")]
+
+
+def test_a_workload_that_was_switched_off_for_a_moment_needs_no_other_cause():
+    record = record_of({1: [A, NEW], 10: [stopping(A), stopping(NEW)]})
+    record.set_switched_off(9.8, is_off=True)
+    record.set_switched_off(10.2, is_off=False)
+    assert kinds(record, refused(11)) == ["switched-off"]
+
+
 def test_a_busy_machine_does_not_excuse_a_refused_connection():
     record = record_of({1: [A, B]})
     record.overloads.append((0, 20))

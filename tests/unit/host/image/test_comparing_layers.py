@@ -68,6 +68,11 @@ def docker_diff(root, written, deletions):
             id="recreated at every depth",
         ),
         pytest.param(
+            "u/ u/.wh.v u/v/ u/v/w/",
+            "C /u, C /u/v, C /u/v/w, D /u/v/w/old",
+            id="recreated below the top",
+        ),
+        pytest.param(
             "etc/ etc/.wh.ssl etc/ssl/ etc/ssl/cert=longer etc/motd=longer etc/new tmp/",
             "C /etc, C /etc/motd, A /etc/new, C /etc/ssl, C /etc/ssl/cert",
             id="the neighbours of a recreated directory",
@@ -106,6 +111,8 @@ def compare(root, before, after):
         ([".wh.etc"], [], "added /etc/motd, added /etc/ssl/cert"),
         (["x/ x/a"], ["x"], "removed /x/a, added /x"),
         (["x"], ["x/ x/a"], "removed /x, added /x/a"),
+        ([], ["x/ x/a x/b"], "added /x/a, added /x/b"),
+        (["x/ x/a x/b"], [], "removed /x/a, removed /x/b"),
         ([], ["etc/ etc/.wh..wh..opq etc/motd=old"], "removed /etc/ssl/cert"),
         (["etc/ etc/.wh..wh..opq etc/motd=old"], [], "added /etc/ssl/cert"),
         ([], [".wh.etc", "etc/ etc/motd=old"], "removed /etc/ssl/cert"),
