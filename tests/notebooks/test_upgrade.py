@@ -88,13 +88,13 @@ print(json.dumps({"sources": sources, "answers": answers, "part": part.id, **pro
 
 # It runs on the release's own code too.
 MODEL_ANSWER = """
-import json, sys
+import json, pathlib, sys
 from labkit.practice.drills.incident import drill_of
 from labkit.practice.drills.incident_solution import evidence_cells, repair_cells
 
-name, seed = sys.argv[1:]
-drill = drill_of(name, int(seed))
-evidence = evidence_cells(name, drill)[-1]
+name, seed, exercise = sys.argv[1:]
+drill = drill_of(name, int(seed), folder=pathlib.Path(exercise))
+evidence = evidence_cells(drill)[-1]
 print(json.dumps({"variant": drill.names[0], "evidence": evidence, "repair": repair_cells(drill)}))
 """
 
@@ -304,7 +304,7 @@ def test_a_student_keeps_their_variant_and_their_marks_in_mid_incident(
     path = copy / "exercises" / name / f"{name}.ipynb"
     original = released.parents[2] / "exercises" / name
     [incident] = incidents_of(original)
-    model = json.loads(run(released, "-Pc", MODEL_ANSWER, incident, str(COPY_SEED)))
+    model = json.loads(run(released, "-Pc", MODEL_ANSWER, incident, str(COPY_SEED), original))
     with monkeypatch.context() as patch:
         patch.setattr(sys, "executable", str(released))
         student = TerminalStudent(path, is_real=False)
