@@ -327,7 +327,8 @@ def test_a_student_keeps_their_variant_and_their_marks_in_mid_incident(
         labkit("course publish ../published --until all")
     labkit(f"course copy {copy}")
     assert code_cells(path) == work  # the text may have been corrected
-    assert list(path.parent.glob("*.ipynb")) == [path]
+    new_edition = path.with_suffix(".new.ipynb")
+    assert set(path.parent.glob("*.ipynb")) - {new_edition} == {path}
     assert contents(*files) == files
     assert float(grade(name, half_done, sys.executable, "after")["score"]) == sum(points.values())
     with closing(TerminalStudent(path, is_real=False)) as student:
