@@ -42,7 +42,7 @@ _DATE = re.compile(
 )
 _ID = re.compile(r"""^(\s*["']?id["']?\s*=\s*["']+)[\w.-]+""", re.MULTILINE)
 _HEAD = """\
-id = "{name}"  # students get the directory ~/labkit-{name}, so keep it once you have published
+id = "{name}"  # students get the directory ~/labkit-ID, so keep the ID once you have published
 title = "{name}"
 page = "welcome.md"
 image_lock = "images.lock"
