@@ -354,8 +354,9 @@ def _report_undated(submissions: Sequence[Submission], deadline: str) -> None:
     undated = [s.student for s in submissions if not s.is_missing and not s.origin.submitted]
     if undated:
         print(
-            f"{deadline} cannot judge {len(undated)} of {len(submissions)} submissions, such as "
-            f"{undated[0]!r}: they have no time from a platform, a commit or timestamp.txt",
+            f"{deadline} does not apply to {len(undated)} of {len(submissions)} submissions, such "
+            f"as {undated[0]!r}: they have no time from a platform, a commit or timestamp.txt. "
+            "They count as late only if the download, the roster or the policy says so",
             file=sys.stderr,
         )
 

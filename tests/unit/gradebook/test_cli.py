@@ -145,6 +145,13 @@ def test_the_deadline_follows_the_course_until_one_is_given(classroom):
         assert ("late" in classroom.review.get("ada", "")) == is_late
 
 
+def test_a_deadline_names_the_submissions_that_have_no_time(classroom):
+    classroom.hand_in("ada")
+    classroom.grade("--due", "2026-11-02")
+    assert "--due does not apply to 1 of 1 submissions, such as 'ada'" in classroom.err
+    assert not classroom.review
+
+
 def test_a_time_in_utc_is_converted_to_the_zone_of_the_course(classroom):
     classroom.exercise = shutil.copytree(classroom.exercise, f"cs/exercises/{tiny.NAME}")
     classroom.write(f"handed-in/ada/{tiny.NAME}/{tiny.NAME}.ipynb", WRONG_SUM)
