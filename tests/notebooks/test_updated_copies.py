@@ -70,6 +70,8 @@ for path in folder.glob("notebooks/*.ipynb"):
 print(json.dumps(finished))
 """
 
+PARTS_ADDED_IN_0_9 = ("04.4", "08.2", "15.3", "20.7")
+
 ANSWER_EVERY_GAP = """
 import json, os, pathlib, sys
 sys.path[0] = os.getcwd()
@@ -206,13 +208,8 @@ def test_own_answers_stay_in_their_gaps_or_become_notes(commit, tmp_path, monkey
         assert parts_done(lesson.number) == set(part_ids) <= {part.id for part in lesson.parts}
         if commit in since("0.5.0"):  # a part that was only split off is finished too
             for part in lesson.required_parts:
-                is_new = f"{lesson.number}.{part.number}" in (
-                    "04.4",
-                    "08.2",
-                    "08.5",
-                    "15.3",
-                    "20.7",
-                )
+                number = f"{lesson.number}.{part.number}"
+                is_new = number in PARTS_ADDED_IN_0_9 and commit not in since("0.9.0")
                 assert progress.finished(lesson, part, step_ids) != is_new, part.title
         for step_id, answer in answers.items():
             [cell] = [cell for cell in cells if answer in source_of(cell)]
