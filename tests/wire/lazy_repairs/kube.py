@@ -378,7 +378,10 @@ ACCESS = [
         "access-admission",
         Lazy(
             script=script(
-                "kubectl label namespace <app> pod-security.kubernetes.io/enforce-", WEB_RESTART
+                "kubectl label namespace <app> pod-security.kubernetes.io/enforce-",
+                # A restart could hang: a Pod of the old ReplicaSet may take the node's port first.
+                f"{K} delete replicasets --all",
+                WEB_READY,
             ),
             reason="enforces restricted",
             passed_before=False,
