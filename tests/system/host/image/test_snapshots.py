@@ -57,7 +57,7 @@ def lines(shots: Snapshotter) -> list[str]:
         ("true", []),
         ("echo x > new", ["A /new"]),
         ("echo x > etc/new", ["C /etc", "A /etc/new"]),
-        ("echo x >> etc/passwd", ["C /etc/passwd"]),
+        ("echo x >> etc/passwd", ["C /etc", "C /etc/passwd"]),
         ("rm etc/group", ["C /etc", "D /etc/group"]),
         ("mkdir -p a/b && touch a/b/c", ["A /a", "A /a/b", "A /a/b/c"]),
         ("rm -r home", ["D /home"]),
