@@ -46,7 +46,7 @@ IS_CONFINED := $(PYTHON) -B -c 'import sys; from labkit.base.uml_installation im
 .DEFAULT_GOAL := help
 .PHONY: coverage setup test-online test-readme test-rootless test-rootless-uml dist site screenshots test-platforms packages-platforms
 .PHONY: online-images test-long-tier test-every-part test-in-one-run
-.PHONY: help lab test test-long test-full test-release test-all diff-docker test-unit test-host test-browser test-vm sim check format bench lock packages packages-test packages-long packages-browser packages-vm packages-kernel modules kernel kernel-wheel clean
+.PHONY: help lab test test-release diff-docker test-unit test-host test-browser test-vm sim check format bench lock packages packages-test packages-long packages-browser packages-vm packages-kernel modules kernel kernel-wheel clean
 
 help: # list the main targets, whose comments start with two number signs
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -151,11 +151,6 @@ $(VENV)/.peers: $(VENV)/.dev
 test-in-one-run: packages-long packages-browser check # all tiers in one run, skipping what the machine lacks
 	$(PARALLEL) --ignore=tests/platforms \
 		--deselect tests/notebooks/test_learners_copy.py::test_a_learner_works_through_a_chapter
-
-# The earlier names of three targets.
-test-long: test-long-tier
-test-all: test-every-part
-test-full: test-in-one-run
 
 test-rootless: packages-long # chapters, solutions, rehearsals and drills as an ordinary user; ITEMS="chapter:03 rehearsal:07" selects
 	$(if $(filter 0,$(shell id -u)),$(PYTHON) tests/rootless/as_user.py --downloads python,$(MAKE) $(VENV)/.dev && $(BIN)/python) -m tests.rootless.course $(ITEMS)

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from labkit._compat import install
 from labkit.base.version import __version__
 
 if TYPE_CHECKING:
@@ -21,6 +20,7 @@ if TYPE_CHECKING:
     from labkit.toolbox.box import Box as Box
     from labkit.toolbox.iproute import IPRoute as IPRoute
     from labkit.toolbox.ports import free_port as free_port
+    from labkit.toolbox.samples import SAMPLES as SAMPLES
     from labkit.toolbox.samples import sample as sample
     from labkit.toolbox.scratch import scratch_directory as scratch_directory
     from labkit.toolbox.workdir import workdir as workdir
@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from labkit.views.transfer import transfer as transfer
 
 __all__ = [
+    "SAMPLES",
     "Box",
     "IPRoute",
     "__version__",
@@ -48,8 +49,6 @@ __all__ = [
     "unload_ipython_extension",
     "workdir",
 ]
-
-install()
 
 
 def load_ipython_extension(ipython: InteractiveShell) -> None:
@@ -69,6 +68,7 @@ def unload_ipython_extension(ipython: InteractiveShell) -> None:
 _LAZY_EXPORTS = {
     "Box": ("labkit.toolbox.box", "Box"),
     "IPRoute": ("labkit.toolbox.iproute", "IPRoute"),
+    "SAMPLES": ("labkit.toolbox.samples", "SAMPLES"),
     "answer": ("labkit.coursefiles.answers", "record"),
     "free_port": ("labkit.toolbox.ports", "free_port"),
     "learn": ("labkit.tutor.parts", "learn"),

@@ -3,11 +3,8 @@
 from labkit.judging.availability import expect_available, expect_no_failures
 from labkit.judging.checklist import Checklist, evaluate_all
 from labkit.judging.checks import (
-    CannotJudge,
     Check,
     CheckResult,
-    Missing,
-    NotGradableHere,
     Verdict,
     check,
     check_of,
@@ -43,10 +40,12 @@ from labkit.judging.probes import (
     trial_server,
 )
 from labkit.judging.state.commands import record_command, recording
+from labkit.judging.state.engine_view import ExecResult
+from labkit.judging.state.errors import CannotJudge, Missing, NotGradableHere
 from labkit.judging.state.leaks import fields_with, leaks_in_namespace, leaks_in_swarm
 from labkit.judging.state.permissions import Permission, permissions_of
 from labkit.judging.state.reachability import other_destinations, other_sources
-from labkit.judging.state.world import ExecResult, World
+from labkit.judging.state.world import World
 from labkit.judging.testbed import JobState, ProcessInfo, Testbed, open_testbed
 from labkit.kubeapi.label_selector import matches as selector_matches
 from labkit.kubeapi.quantity import exact as parse_quantity

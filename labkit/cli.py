@@ -12,8 +12,6 @@ from labkit.base.errors import LabkitError
 from labkit.commands.subcommands import ENTRIES, load_handler
 from labkit.exam_journal import refuse_during_exam, running_exam
 
-__all__ = ["COMMANDS", "main"]
-
 _ALLOCATIONS_PER_COLLECTION = 100_000
 _RECORDED = (
     *("docker", "compose", "kubectl", "kube", "swarm"),

@@ -16,8 +16,6 @@ from labkit.commands.grammar.tree import Command, Tree
 from labkit.commands.subcommands import HIDDEN
 from labkit.commands.terminal import TerminalSurface
 
-__all__ = ["main", "next_words"]
-
 TABLE = Command(
     "",
     "bash|zsh|fish",

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 import os
 
-__all__ = ["VARIABLE", "is_grading", "is_nbgrader_running"]
-
 VARIABLE = "LABKIT_GRADING"
 
 

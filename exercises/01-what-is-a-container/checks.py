@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from labkit.checks import Verdict, World, check, expect, expect_equal, expect_in
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 MOUNTS = 'jail.run("cat /proc/mounts")'
 

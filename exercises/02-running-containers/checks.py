@@ -13,7 +13,7 @@ from labkit.checks import (
     expect_equal,
     expect_running,
 )
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 NAMES = ("aster", "bluebell", "crocus", "daisy", "elder", "foxglove")
 

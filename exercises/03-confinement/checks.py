@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 
 from labkit.checks import Missing, Verdict, World, check, eventually, expect, expect_in, recording
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 INSTALLER_CAPABILITIES = 0b1001
 

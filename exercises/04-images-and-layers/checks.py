@@ -14,7 +14,7 @@ from labkit.checks import (
     layer_of,
     recording,
 )
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 ORIGINAL, CLEAN = "library:1", "library:clean"
 FILES = {"/srv/menu": "menu of today\n", **{f"/srv/page{n}": f"page {n}\n" for n in range(1, 7)}}

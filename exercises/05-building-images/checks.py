@@ -4,7 +4,7 @@ import hashlib
 from collections.abc import Iterator
 
 from labkit.checks import Verdict, World, check, expect, expect_base, expect_in, fields_with
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 
 def in_no_layer(world: World, image: str, secret: str) -> Verdict:

@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator
 
 from labkit.checks import ExecResult, Missing, Verdict, World, check, expect, recording
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 KEEPER = "keeper:s3same"
 MANIFESTS = (

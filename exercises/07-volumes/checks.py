@@ -3,7 +3,7 @@
 import hashlib
 
 from labkit.checks import Verdict, World, check, expect, expect_base, expect_in, recording
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 
 def amounts(world: World) -> list[int]:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from labkit.checks import Verdict, World, check, eventually, expect, expect_output
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 
 def networks(world: World, name: str) -> set[str]:

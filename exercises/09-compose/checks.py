@@ -15,7 +15,7 @@ from labkit.checks import (
     expect,
     expect_in,
 )
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 COMPOSE = "com.docker.compose"
 

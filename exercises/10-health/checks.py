@@ -18,7 +18,7 @@ from labkit.checks import (
     recording,
     trial_server,
 )
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 SECOND_NS = 10**9
 

@@ -6,7 +6,7 @@ from functools import partial
 from random import Random
 
 from labkit.checks import Verdict, World, check, eventually, expect
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 
 def partition_sides(world: World) -> list[set[str]]:

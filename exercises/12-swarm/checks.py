@@ -17,7 +17,7 @@ from labkit.checks import (
     expect_output,
     expect_tasks,
 )
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 MANAGER = "manager-1"
 FAST_NODES = ["worker-2", "worker-3"]

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from labkit.checks import Verdict, World, check, expect
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 NODES = {"ann": "east", "bob": "north", "cho": "north", "dan": "south"}
 ADDRESSES = {"ann": "10.9.0.11", "bob": "10.9.0.12", "cho": "10.9.0.13", "dan": "10.9.0.14"}

@@ -22,7 +22,7 @@ from labkit.checks import (
     expect_tasks,
     leaks_in_swarm,
 )
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 Load = dict[str, Any]
 

@@ -20,7 +20,7 @@ from labkit.checks import (
     recording,
     trial_server,
 )
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 KINDS = ("startupProbe", "readinessProbe", "livenessProbe")
 START_S = 15

@@ -17,7 +17,7 @@ from labkit.checks import (
     expect_equal,
     expect_no_failures,
 )
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 REPLICAS = 3
 LATE_REQUESTS_S = 3

@@ -17,7 +17,7 @@ from labkit.checks import (
     other_sources,
     selector_matches,
 )
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 PAYMENTS_PORT = 9000
 LABELS = {

@@ -20,7 +20,7 @@ from labkit.checks import (
     recording,
     runs_as_root,
 )
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 
 def pod_of(world: World, app: str) -> Any:

@@ -1,7 +1,7 @@
 """The checks of exercise 19."""
 
 from labkit.checks import Verdict, World, check
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 
 @check(

@@ -19,7 +19,7 @@ from labkit.checks import (
     probe_command,
     trial_server,
 )
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 MIN_REQUESTS = 50
 START_S = 30

@@ -15,7 +15,7 @@ from labkit.checks import (
     expect_output,
     permissions_of,
 )
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 ENFORCE = "pod-security.kubernetes.io/enforce"
 WGET = ("timeout", "10", "wget", "-qO-")

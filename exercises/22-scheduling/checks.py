@@ -16,7 +16,7 @@ from labkit.checks import (
     expect_pods_of,
     parse_quantity,
 )
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 
 def total(spec: Any, kind: str, resource: str) -> Fraction:

@@ -17,7 +17,7 @@ from labkit.checks import (
     expect_available,
     parse_quantity,
 )
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 
 def generated_message(world: World, container: Any) -> str:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from labkit.checks import Verdict, World, check, dig, expect
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 
 @check(

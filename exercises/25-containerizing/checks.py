@@ -25,7 +25,7 @@ from labkit.checks import (
     recording,
     trial_server,
 )
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 IMAGE = "library:1"
 # The container's own name resolves to the address that other containers use.

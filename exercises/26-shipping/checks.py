@@ -20,7 +20,7 @@ from labkit.checks import (
     expect_no_failures,
     expect_output,
 )
-from labkit.practice.drills import incident
+from labkit import incidents as incident
 
 NAMESPACE = "theater"
 LOOK = "%kubectl -n theater describe pods"

@@ -1,7 +1,7 @@
 """The checks of the exercise "Your own Raft"."""
 
 from labkit.checks import Verdict, World, check
-from labkit.practice.raft.check import expect_raft
+from labkit.exercises import expect_raft
 
 
 @check(

@@ -1,7 +1,7 @@
 """The checks of build-scheduler. `%lab judge myscheduler.py --stage N` draws the same runs."""
 
 from labkit.checks import Verdict, World, check
-from labkit.practice.scheduler.stages import expect_stage
+from labkit.exercises import expect_stage
 
 FILE = "myscheduler.py"
 

@@ -11,26 +11,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from ipaddress import IPv4Network
 
-__all__ = [
-    "BRIDGE_POOLS",
-    "FIRST_NODES",
-    "HOLLOW_PODS",
-    "LOAD_BALANCERS",
-    "MACHINE_LINKS",
-    "NODES",
-    "OVERLAY_POOL",
-    "PACKAGE_INDEX",
-    "PODS",
-    "RESERVED",
-    "SERVICES",
-    "SIMULATED_INTERNET",
-    "TUNNELS",
-    "USERSPACE_UPLINKS",
-    "least_routed",
-    "machine_link",
-    "userspace_subnet",
-]
-
 BRIDGE_POOLS = (
     *(IPv4Network(f"172.{second}.0.0/16") for second in range(17, 32)),
     *IPv4Network("192.168.0.0/16").subnets(new_prefix=20),

@@ -18,8 +18,6 @@ from pathlib import Path
 
 from labkit.base.errors import SystemFailure
 
-__all__ = ["MIRROR_ENV", "Archive", "DebianArchive", "open_archives", "run_tool"]
-
 MIRROR_ENV = "LABKIT_DEBIAN_MIRROR"
 _DEBIAN_SOURCES = Path(__file__).with_name("debian-12.sources")
 _DEBIAN_MIRRORS = ("http://deb.debian.org/debian", "http://archive.debian.org/debian")

@@ -7,8 +7,6 @@ import os
 from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 
-__all__ = ["available_bytes", "compiler_jobs"]
-
 _COMPILER_BYTES = 256 << 20
 """The memory to allow for each compiler; the largest in a build of Linux takes 171 MB."""
 _FILES = {

@@ -13,8 +13,6 @@ import sys
 from importlib.machinery import SourceFileLoader
 from pathlib import Path
 
-__all__ = ["enable_bytecode_cache"]
-
 _SOURCE = Path(__file__).parent
 
 

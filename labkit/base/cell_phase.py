@@ -16,8 +16,6 @@ from contextlib import contextmanager
 from html import escape
 from typing import Any
 
-__all__ = ["DISPLAY_PREFIX", "SERVER_VARIABLE", "Phase", "phase"]
-
 SERVER_VARIABLE = "LABKIT_JUPYTER_EXTENSION"
 """Set in the kernels of a Jupyter server that has labkit's extension."""
 DISPLAY_PREFIX = "labkit-phase-"

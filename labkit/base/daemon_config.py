@@ -13,8 +13,6 @@ from labkit.base import text_files
 from labkit.base.errors import InvalidParameter
 from labkit.base.paths import LabPaths
 
-__all__ = ["KEYS", "DaemonFile"]
-
 KEYS = frozenset(
     {
         *("log-driver", "log-opts", "default-address-pools", "labels", "userns-remap"),

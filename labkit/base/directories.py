@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import os
 
-__all__ = ["open_directory"]
-
 # Without O_PATH, some versions of gVisor follow a link despite O_NOFOLLOW. macOS has no O_PATH.
 _LOOK_UP = getattr(os, "O_PATH", os.O_RDONLY) | os.O_DIRECTORY | os.O_NOFOLLOW
 

@@ -9,8 +9,6 @@ from pathlib import Path
 
 from labkit.base.errors import SystemFailure
 
-__all__ = ["require_free_space"]
-
 WAY_OUT = (
     "`labkit status` shows what takes the space, and `labkit reset NAME` removes one lesson's lab, "
     "the cache or the trash"

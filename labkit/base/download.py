@@ -13,8 +13,6 @@ from pathlib import Path
 from labkit.base.errors import Unavailable
 from labkit.base.trust import open_url
 
-__all__ = ["download"]
-
 _CHUNK_BYTES = 1 << 18
 _TIMEOUT_S = 60
 

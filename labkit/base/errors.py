@@ -21,21 +21,6 @@ from __future__ import annotations
 
 from labkit.base.sanitize import for_terminal
 
-__all__ = [
-    "CommandError",
-    "Conflict",
-    "Forbidden",
-    "InvalidParameter",
-    "LabkitError",
-    "NotFound",
-    "NotModified",
-    "StartFailure",
-    "SystemFailure",
-    "Unauthorized",
-    "Unavailable",
-    "Unsupported",
-]
-
 
 class LabkitError(Exception):
     """The base class of all labkit errors; never raised directly."""

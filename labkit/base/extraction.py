@@ -21,7 +21,6 @@ from labkit.base.directories import open_directory
 if TYPE_CHECKING:
     from tarfile import TarFile, TarInfo
 
-__all__ = ["Extractor", "extracting_to"]
 
 _NEW_FILE = os.O_WRONLY | os.O_CREAT | os.O_EXCL
 _SAFE_MODE = 0o755  # neither set-ID nor writable by others

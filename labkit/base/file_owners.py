@@ -8,8 +8,6 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
-__all__ = ["can_set_owners"]
-
 
 def can_set_owners(directory: Path) -> bool | None:
     """Try it in a directory. Return None if that says nothing, as on a full disk."""

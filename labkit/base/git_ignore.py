@@ -6,8 +6,6 @@ from pathlib import Path
 
 from labkit.base.stored_file import replace_file
 
-__all__ = ["hide_from_git"]
-
 
 def hide_from_git(directory: Path) -> bool:
     """Give a directory a .gitignore for all that it holds. Return whether it now has such a file.

@@ -17,8 +17,6 @@ from heapq import heappop, heappush
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["PatternSet"]
-
 _STATES_MAX = 10_000
 _DEPTH_MAX = 50
 _REPEAT_MAX = 1000  # Go's limit

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import re
 
-__all__ = ["go_quote", "go_quote_rune", "go_rune", "parse_bool", "parse_int", "parse_uint"]
-
 _ESCAPES = {
     "\a": "\\a",
     "\b": "\\b",

@@ -14,8 +14,6 @@ import os
 import socket
 from typing import Any
 
-__all__ = ["HOST_SOCKET_ENV", "MachineSocket"]
-
 HOST_SOCKET_ENV = "LABKIT_MACHINE"
 _RESPONSE_BYTES = 100
 _CLOSE_TIMEOUT_S = 5.0

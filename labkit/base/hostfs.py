@@ -24,14 +24,6 @@ from labkit.base.syscalls import (
     unshare,
 )
 
-__all__ = [
-    "ensure_host_path_writable",
-    "is_on_hostfs",
-    "is_read_only_hostfs",
-    "mount_hostfs",
-    "sync_to_host",
-]
-
 _ROOT = Path("/")
 
 

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from http.client import HTTPException, HTTPResponse
 
-__all__ = ["iter_body"]
-
 
 def iter_body(response: HTTPResponse) -> Iterator[bytes]:
     """Yield the body in chunks. Raises ConnectionError if the server closes early.

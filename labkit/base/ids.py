@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 import secrets
 
-__all__ = ["SHORT_ID_LENGTH", "is_id_prefix", "new_id", "short_id"]
-
 SHORT_ID_LENGTH = 12
 _HEX = re.compile(r"[0-9a-f]{1,64}\Z")
 

@@ -11,18 +11,6 @@ from dataclasses import dataclass, replace
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = [
-    "DEFAULT_DOMAIN",
-    "DEFAULT_TAG",
-    "PATH",
-    "TAG",
-    "Reference",
-    "familiar_name",
-    "parse",
-    "split_domain",
-    "validate_digest",
-]
-
 DEFAULT_DOMAIN = "docker.io"
 DEFAULT_TAG = "latest"
 _LEGACY_DOMAIN = "index.docker.io"

@@ -16,8 +16,6 @@ from pathlib import Path
 from labkit.base.errors import Conflict
 from labkit.base.stored_file import replace_file
 
-__all__ = ["CLAIM", "HOME", "RUN", "Layout"]
-
 CLAIM = ".labkit-lab"
 """The file that marks a lab's directory. Each of its lines is a path that was there before."""
 _HEX = "[0-9a-f]"

@@ -12,20 +12,6 @@ import re
 import sys
 from pathlib import Path
 
-__all__ = [
-    "ASKED",
-    "AS_OWNER",
-    "COPIED",
-    "COPYING",
-    "DISK",
-    "LEARNERS_FILES",
-    "MOVED",
-    "REFUSAL",
-    "REPAIR_LOG",
-    "has_state",
-    "is_state",
-]
-
 DISK = "disk"
 """The disk image in the home that holds the state when the lab runs its own kernel."""
 ASKED = "disk.asked"

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-__all__ = ["abbreviate", "join_names"]
-
 
 def abbreviate(names: Sequence[str], limit: int = 3) -> str:
     """Return the first names of a list, and the number of the others."""

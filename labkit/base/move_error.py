@@ -7,8 +7,6 @@ import sys
 
 from labkit.base.errors import LabkitError, SystemFailure
 
-__all__ = ["parse_move_error", "write_move_error"]
-
 
 def write_move_error(error: LabkitError | OSError) -> None:
     """Write an error and its hint to stderr as one line of JSON."""

@@ -5,6 +5,4 @@ from __future__ import annotations
 import os
 from typing import Final
 
-__all__ = ["DEFAULT_PLATFORM"]
-
 DEFAULT_PLATFORM: Final = "linux/arm64" if os.uname().machine == "aarch64" else "linux/amd64"

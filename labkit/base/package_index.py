@@ -2,17 +2,6 @@
 
 from labkit.base.address_ranges import PACKAGE_INDEX
 
-__all__ = [
-    "ADDRESS",
-    "CACHE_PACKAGES_LABEL",
-    "DISTRIBUTION_SERVERS",
-    "KINDS",
-    "NPM_SERVERS",
-    "PUBLIC_SERVERS",
-    "PYPI_SERVERS",
-    "RELAY_VARIABLE",
-]
-
 ADDRESS = str(PACKAGE_INDEX.network_address)
 """On each lab host's loopback interface, in a range that the internet does not route (RFC 2544)."""
 

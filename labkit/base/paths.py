@@ -15,8 +15,6 @@ from pathlib import Path
 
 from labkit.base.errors import SystemFailure
 
-__all__ = ["MAX_SOCKET_PATH", "LabPaths"]
-
 MAX_SOCKET_PATH = 107  # sun_path holds 108 bytes with its final NUL (unix(7))
 WRITABLE_RUN = ".clients"
 """The directory that a sandbox adds to `run`, the rest of which is read-only for its clients."""

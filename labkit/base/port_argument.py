@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import re
 
-__all__ = ["port_in"]
-
 _PORT = re.compile(r"(?:(?:https?://)?[\w.-]*:)?(\d{1,5})(?:/(?:tcp|udp)?)?")
 
 

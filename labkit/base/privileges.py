@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import os
 
-__all__ = ["can_set_ids", "effective_capabilities", "has_no_new_privs", "is_administrator"]
-
 _CAP_SETUID = 7
 _CAP_SYS_ADMIN = 21
 

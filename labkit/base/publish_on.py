@@ -5,8 +5,6 @@ from __future__ import annotations
 import ipaddress
 import os
 
-__all__ = ["publish_addresses"]
-
 
 def publish_addresses() -> tuple[str, ...]:
     """Return the loopback addresses and those of LABKIT_PUBLISH_ON; for `none`, no address."""

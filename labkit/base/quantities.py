@@ -11,17 +11,6 @@ import re
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = [
-    "format_age",
-    "format_binary_size",
-    "format_duration",
-    "format_size",
-    "parse_bytes",
-    "parse_cpus",
-    "parse_duration_ns",
-    "time_before_ns",
-]
-
 _BYTES = r"(?i)(\d+(?:\.\d+)*) ?(?:([kmgtp])i?b?|b)?\Z"
 _BINARY = {"k": 1 << 10, "m": 1 << 20, "g": 1 << 30, "t": 1 << 40, "p": 1 << 50}
 _DURATION_PART = r"(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|μs|ms|s|m|h)"

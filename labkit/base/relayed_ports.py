@@ -9,8 +9,6 @@ import contextlib
 import socket
 from pathlib import Path
 
-__all__ = ["SOCKETS", "SPARE", "has_relays", "relayed_port"]
-
 SOCKETS = Path("/run/labkit-relays")
 """The directory with each relay's socket, which is named after its one port, or SPARE."""
 SPARE = "spare"

@@ -10,8 +10,6 @@ from __future__ import annotations
 import re
 from typing import Any
 
-__all__ = ["for_terminal", "replace_surrogates"]
-
 # Not compiled here, because every command imports this module and few need the patterns.
 _SURROGATE = "[\ud800-\udfff]"
 # C0, DEL and C1 except tab and newline, and the bidirectional overrides and isolates.

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from typing import Any
 
-__all__ = ["shape_error"]
-
 _TYPE_NAMES = {
     str: "a string",
     int: "a whole number",

@@ -9,8 +9,6 @@ from pathlib import Path
 from labkit.base.package_index import KINDS
 from labkit.base.stored_file import replace_file
 
-__all__ = ["link_shared_packages", "share_packages"]
-
 _DIRECTORY = "packages"
 
 

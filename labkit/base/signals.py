@@ -6,8 +6,6 @@ import signal
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["parse_signal"]
-
 _MAX_SIGNAL = 64
 
 

@@ -11,8 +11,6 @@ import contextlib
 import os
 import zlib
 
-__all__ = ["lab_identity", "source_identity"]
-
 _ROOT = os.path.dirname(os.path.dirname(__file__))
 # `builtin` is the course in a wheel, which the grader hides from the notebook but not from its lab.
 _SKIPPED = ("__pycache__", "node_modules", "builtin")

@@ -13,8 +13,6 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-__all__ = ["running_step"]
-
 _REDRAW_S = 1.0
 _REPEAT_S = 3.0
 """How often a log, which cannot redraw a line, gets a new one."""

@@ -12,8 +12,6 @@ import os
 import socket
 from functools import partial
 
-__all__ = ["open_stdio_connection"]
-
 _CHUNK_BYTES = 1 << 16
 
 

@@ -15,8 +15,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-__all__ = ["append_json_line", "locked", "read_json_lines", "replace_file"]
-
 
 @contextlib.contextmanager
 def locked(path: Path) -> Iterator[None]:

@@ -21,51 +21,6 @@ import struct
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-__all__ = [
-    "CLONE_FS",
-    "CLONE_NEWCGROUP",
-    "CLONE_NEWIPC",
-    "CLONE_NEWNET",
-    "CLONE_NEWNS",
-    "CLONE_NEWPID",
-    "CLONE_NEWUSER",
-    "CLONE_NEWUTS",
-    "MNT_DETACH",
-    "MS_BIND",
-    "MS_NODEV",
-    "MS_NOEXEC",
-    "MS_NOSUID",
-    "MS_PRIVATE",
-    "MS_RDONLY",
-    "MS_REC",
-    "MS_REMOUNT",
-    "MS_SHARED",
-    "MS_SLAVE",
-    "attach_mounts",
-    "clone_mount_writable",
-    "clone_mounts",
-    "copy_file_range",
-    "die_with_parent",
-    "disable_aslr",
-    "drop_all_capabilities",
-    "drop_bounding",
-    "in_chroot",
-    "install_seccomp_filter",
-    "is_in_memory",
-    "loopback_up",
-    "memfd_create",
-    "mount",
-    "pidfd_open",
-    "pidfd_send_signal",
-    "pivot_root",
-    "set_dumpable",
-    "set_no_new_privs",
-    "setns",
-    "sync_file_system",
-    "umount",
-    "unshare",
-]
-
 CLONE_FS: Final = 0x00000200
 CLONE_NEWNS: Final = 0x00020000
 CLONE_NEWCGROUP: Final = 0x02000000

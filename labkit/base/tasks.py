@@ -12,8 +12,6 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
-__all__ = ["TaskFailure", "describe_error", "failing_tasks", "run_supervised", "supervise"]
-
 _LOG = logging.getLogger("labkit.tasks")
 _BACKOFF_S = 0.2
 _BACKOFF_MAX_S = 10.0

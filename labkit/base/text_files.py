@@ -16,17 +16,6 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = [
-    "check_keys",
-    "decode",
-    "describe_bom",
-    "describe_unusual_whitespace",
-    "describe_yaml_cause",
-    "describe_yaml_error",
-    "read_settings",
-    "read_text",
-]
-
 _UNUSUAL_WHITESPACE = "[\u00a0\u1680\u2000-\u200d\u202f\u205f\u2060\u3000\ufeff]"
 _FENCE = re.compile(r"\s*(```|~~~)")
 # The UTF-32 little-endian BOM begins with the UTF-16 one, so it is tested first.

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, TypeAlias
 
-__all__ = ["Json", "JsonDict"]
-
 Json: TypeAlias = Mapping[str, Any]
 """A JSON object that the receiver must not change."""
 

@@ -26,8 +26,6 @@ from labkit.base.uml_installation import (
 from labkit.base.uml_modules import PROGRAM
 from labkit.base.unpacked_packages import UNPACKED, unpack_files
 
-__all__ = ["download_kernel_source", "provide_kernel", "unpack_from_any_archive"]
-
 _SOURCE_RECORD = "kernel-source"
 """The file in UNPACKED that names the source package of the unpacked kernel."""
 

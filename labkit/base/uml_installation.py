@@ -22,17 +22,6 @@ from labkit.base.running_kernel import is_user_mode_linux
 from labkit.base.syscalls import unshare
 from labkit.base.unpacked_packages import UNPACKED
 
-__all__ = [
-    "BUILD_PROGRESS",
-    "BUILT_KERNEL",
-    "KERNEL_PACKAGE",
-    "SUPPORT_PACKAGES",
-    "build_advice",
-    "installation_advice",
-    "installed_kernel",
-    "is_confined",
-]
-
 BUILT_KERNEL = Path(sys.prefix, "lib", "labkit", "linux")
 BUILD_PROGRESS = BUILT_KERNEL.with_suffix(".progress")
 """The file in which a running native/kernel/build stores its percentage."""

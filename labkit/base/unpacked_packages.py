@@ -16,15 +16,6 @@ from pathlib import Path
 from labkit.base.apt_archives import open_archives, run_tool
 from labkit.base.errors import SystemFailure
 
-__all__ = [
-    "LAUNCHERS",
-    "UNPACKED",
-    "find_system_program",
-    "is_unpacked",
-    "unpack_files",
-    "unpack_packages",
-]
-
 UNPACKED = Path(sys.prefix, "lib", "labkit", "packages")
 """The directory that stands for / in the packages' paths."""
 LAUNCHERS = "launchers"

@@ -5,8 +5,6 @@ from __future__ import annotations
 import contextlib
 import os
 
-__all__ = ["USER_DIRECTORIES_HEADER", "user_directories"]
-
 USER_DIRECTORIES_HEADER = "Labkit-User-Directories"
 """The request header of the lab API that holds them as a JSON list."""
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-__all__ = ["DOCKER_API_VERSION", "DOCKER_API_VERSION_MIN", "DOCKER_VERSION", "__version__"]
-
 __version__ = "0.10.0"
 
 DOCKER_VERSION = "28.2.2"

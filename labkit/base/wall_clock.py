@@ -13,8 +13,6 @@ import asyncio
 import time
 from collections.abc import Callable
 
-__all__ = ["WallTimer", "sleep_until", "wait_for_event"]
-
 _CHECK_INTERVAL_S = 5.0
 Clock = Callable[[], float]
 

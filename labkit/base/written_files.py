@@ -16,8 +16,6 @@ from pathlib import Path, PurePosixPath
 
 from labkit.base.stored_file import replace_file
 
-__all__ = ["WrittenFiles", "content_hash"]
-
 _COMPARED_DIGITS = 16  # the records of course copies and published courses hold no more
 _MAX_TEXT_BYTES = 64 << 20
 

@@ -15,15 +15,6 @@ import yaml
 from yaml.composer import Composer, ComposerError
 from yaml.constructor import ConstructorError
 
-__all__ = [
-    "Loader",
-    "is_number",
-    "json_as_yaml",
-    "load_document",
-    "load_documents",
-    "load_only_document",
-]
-
 _MAX_DEPTH = 100
 _MAX_ALIASED_NODES = 100_000
 _CHARS_PER_NODE = 100

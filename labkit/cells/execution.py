@@ -20,17 +20,6 @@ if TYPE_CHECKING:
     from labkit.client import Client, LabClient
     from labkit.views.common.jobs import Jobs
 
-__all__ = [
-    "Extension",
-    "LabConnections",
-    "Recording",
-    "evaluate",
-    "execute",
-    "extension_of",
-    "hidden",
-    "omit_traceback",
-    "record",
-]
 
 EXTENSION_ATTRIBUTE = "_labkit_notebook"
 _COLOUR = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")

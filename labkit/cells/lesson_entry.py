@@ -26,7 +26,6 @@ from labkit.lesson_labs.labs import LessonLab, current_lab, is_enabled, lab_of
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = ["LessonEntry", "current_directory", "entry_of", "is_unfinished_in_shared_lab"]
 
 _ATTRIBUTE = "_labkit_lesson_entry"
 

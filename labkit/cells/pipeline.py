@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, ClassVar, Literal, TypeVar
 
+from labkit.coursefiles.upgrade_imports import upgrade_imports
 from labkit.exam_journal import running_exam
 from labkit.grader_mode import is_grading
 
@@ -72,7 +73,8 @@ class CellRun:
         content, metadata = request_part(shell, "content"), request_part(shell, "metadata")
         source = info.raw_cell if info else content.get("code")
         cell_id = getattr(info, "cell_id", None) if info else metadata.get("cellId")
-        return cls(source or "", cell_id, metadata, content.get("store_history") is not False)
+        is_in_history = content.get("store_history") is not False
+        return cls(upgrade_imports(source or ""), cell_id, metadata, is_in_history)
 
     @property
     def error(self) -> BaseException | None:
@@ -143,6 +145,7 @@ class Pipeline:
         return stage
 
     def _transform(self, lines: list[str]) -> list[str]:
+        lines = [upgrade_imports(line) for line in lines]
         for slot in Slot:
             if stage := self._stages.get(slot):
                 lines = stage.transform(lines)

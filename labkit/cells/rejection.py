@@ -6,8 +6,6 @@ from IPython.core.error import InputRejected
 
 from labkit.base.errors import LabkitError
 
-__all__ = ["CellRejectedError", "NotRunError"]
-
 
 class CellRejectedError(InputRejected):
     """A rejection that shows its message instead of a traceback."""

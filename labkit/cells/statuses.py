@@ -12,8 +12,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from types import FrameType
 
-__all__ = ["collect_statuses", "report_status", "running_magic"]
-
 _collections: list[list[tuple[str, int]]] = []
 _held_advice: list[list[str] | None] = []
 

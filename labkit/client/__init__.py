@@ -9,19 +9,12 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from labkit.client.client import (
-        API_VERSION_MAX,
-        ApiError,
-        Client,
-        ConnectFailed,
-        HijackedStream,
-        LabClient,
-        Response,
-        StreamResponse,
-        api_error,
-    )
+    from labkit.client.client import Client, LabClient
     from labkit.client.encoding import encode_query
+    from labkit.client.engine_api import API_VERSION_MAX
+    from labkit.client.errors import ApiError, ConnectFailed, api_error
     from labkit.client.spawn import ensure_daemon, is_daemon_running
+    from labkit.client.streams import HijackedStream, Response, StreamResponse
 
 __all__ = [
     "API_VERSION_MAX",
@@ -38,17 +31,26 @@ __all__ = [
     "is_daemon_running",
 ]
 
-_MODULES = {"encode_query": "encoding", "ensure_daemon": "spawn", "is_daemon_running": "spawn"}
-_SUBMODULES = ("client", "encoding", "errors", "spawn", "streams")
-"""Earlier releases imported these with the package, so programs may use them as attributes."""
+_MODULES = {
+    "API_VERSION_MAX": "engine_api",
+    "ApiError": "errors",
+    "Client": "client",
+    "ConnectFailed": "errors",
+    "HijackedStream": "streams",
+    "LabClient": "client",
+    "Response": "streams",
+    "StreamResponse": "streams",
+    "api_error": "errors",
+    "encode_query": "encoding",
+    "ensure_daemon": "spawn",
+    "is_daemon_running": "spawn",
+}
 
 
 if not TYPE_CHECKING:
 
     def __getattr__(name: str) -> Any:
         """Import the Docker client on first use, because kubectl does not need it."""
-        if name in _SUBMODULES:
-            return import_module(f"{__name__}.{name}")
         if name not in __all__:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(import_module(f"{__name__}.{_MODULES.get(name, 'client')}"), name)
+        return getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)

@@ -12,9 +12,6 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from labkit.base.errors import LabkitError, NotFound
-from labkit.lesson_labs.labs import CHAPTER_LABEL
-
-__all__ = ["CHAPTER_LABEL", "Request", "named_volumes", "with_labels"]
 
 _VOLUME_NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]+")  # anything else is a path, or wrong
 _CREATE = ("/containers/create", "/volumes/create", "/networks/create")

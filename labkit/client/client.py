@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from labkit.client.engine_api import API_VERSION_MAX, EngineApi, LabApi
-from labkit.client.errors import ApiError, ConnectFailed, api_error, error_from
+from labkit.client.engine_api import EngineApi, LabApi
+from labkit.client.errors import error_from
 from labkit.client.ownership.actor import Actor, current
 from labkit.client.ownership.history import note_engine_request
 from labkit.client.streams import HijackedStream, Response, StreamResponse
@@ -19,17 +19,6 @@ from labkit.client.streams import HijackedStream, Response, StreamResponse
 if TYPE_CHECKING:
     from labkit.client.ownership.images import ImageRecorder
 
-__all__ = [
-    "API_VERSION_MAX",
-    "ApiError",
-    "Client",
-    "ConnectFailed",
-    "HijackedStream",
-    "LabClient",
-    "Response",
-    "StreamResponse",
-    "api_error",
-]
 
 _READS = ("GET", "HEAD")
 _Query = Mapping[str, Any] | None

@@ -18,7 +18,6 @@ if TYPE_CHECKING:
 
     from labkit.client.ssh import SshDialer
 
-__all__ = ["ConnectionPool"]
 
 _IDLE_MAX = 4
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from labkit.base.paths import LabPaths
 
-__all__ = ["last_error"]
-
 _TAIL_BYTES = 8192
 
 

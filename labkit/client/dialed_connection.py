@@ -6,8 +6,6 @@ import http.client
 import socket
 from collections.abc import Callable
 
-__all__ = ["DialedConnection"]
-
 
 class DialedConnection(http.client.HTTPConnection):
     """HTTP over the socket that `dial` returns for a timeout."""

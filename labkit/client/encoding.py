@@ -7,8 +7,6 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 from urllib.parse import quote, urlencode
 
-__all__ = ["encode_body", "encode_query", "escape_path", "is_stream"]
-
 
 def encode_query(query: Mapping[str, Any] | None) -> str:
     """Encode a query string as Go's client does: sorted keys, true as 1, mappings as JSON."""

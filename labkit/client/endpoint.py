@@ -27,18 +27,6 @@ from labkit.client.node_contexts import (
 if TYPE_CHECKING:
     import ssl
 
-__all__ = [
-    "IMPLICIT_HOST_VARIABLE",
-    "Endpoint",
-    "certificate_dir",
-    "chosen_host",
-    "current_context",
-    "docker_config_dir",
-    "load_config",
-    "read_config",
-    "read_contexts",
-    "resolve",
-]
 
 IMPLICIT_HOST_VARIABLE = "LABKIT_IMPLICIT_HOST"
 """Repeats a DOCKER_HOST that a notebook set for other programs: the user did not choose it."""

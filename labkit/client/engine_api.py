@@ -31,7 +31,6 @@ if TYPE_CHECKING:
     import socket
     import ssl
 
-__all__ = ["API_VERSION_MAX", "EngineApi", "LabApi"]
 
 API_VERSION_MAX = DOCKER_API_VERSION
 _CHUNK = 1 << 16

@@ -18,8 +18,6 @@ from labkit.base.errors import (
     Unsupported,
 )
 
-__all__ = ["ApiError", "ConnectFailed", "api_error", "error_from"]
-
 
 class ApiError(LabkitError):
     """The engine answered with an error; `status` is its HTTP status."""

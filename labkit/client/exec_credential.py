@@ -19,7 +19,6 @@ from labkit.base.shapes import shape_error
 if TYPE_CHECKING:
     import subprocess
 
-__all__ = ["Credential", "ExecPlugin"]
 
 _API_VERSIONS = ("client.authentication.k8s.io/v1", "client.authentication.k8s.io/v1beta1")
 _TIMEOUT_S = 300.0

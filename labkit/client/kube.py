@@ -6,15 +6,12 @@ import http.client
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from labkit.client.kube_api import DEFAULT_TIMEOUT_S, KubeApi, KubeError, RepeatedHeaders
-from labkit.client.kube_api import Query as Query
+from labkit.client.kube_api import KubeApi, Query
 from labkit.client.ownership.actor import current
 from labkit.client.ownership.history import note_kube_request
 
 if TYPE_CHECKING:
     from labkit.client.websocket import WebSocket
-
-__all__ = ["DEFAULT_TIMEOUT_S", "KubeClient", "KubeError", "RepeatedHeaders"]
 
 
 class KubeClient(KubeApi):

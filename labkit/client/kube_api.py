@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from labkit.client.exec_credential import Credential
     from labkit.client.websocket import WebSocket
 
-__all__ = ["DEFAULT_TIMEOUT_S", "KubeApi", "KubeError", "RepeatedHeaders"]
 
 _TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
 _URL_SYNTAX = "%/:=&?~+!$,;'@()*[]"

@@ -22,16 +22,6 @@ if TYPE_CHECKING:
 
     from labkit.client.exec_credential import ExecPlugin
 
-__all__ = [
-    "SECTIONS",
-    "KubeContext",
-    "MergedConfig",
-    "config_files",
-    "encode_host",
-    "merge_configs",
-    "read_config",
-    "read_context",
-]
 
 IMPLICIT_KUBECONFIG_VARIABLE = "LABKIT_IMPLICIT_KUBECONFIG"
 """Repeats a KUBECONFIG that a lesson set for other programs: the user did not choose it."""

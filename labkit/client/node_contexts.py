@@ -14,8 +14,6 @@ from typing import Any
 from labkit.base.errors import CommandError
 from labkit.base.paths import LabPaths
 
-__all__ = ["NODE_MARK", "node_address", "node_contexts", "select_node", "selected_node"]
-
 NODE_MARK = "lab-node"
 """The file that marks a node's context in the directory that `labkit env` prepares."""
 

@@ -6,8 +6,6 @@ from labkit.base.errors import Unavailable
 from labkit.base.package_index import CACHE_PACKAGES_LABEL
 from labkit.client.engine_api import EngineApi
 
-__all__ = ["cache_packages"]
-
 _INSTALL_TIMEOUT_S = 900.0
 
 

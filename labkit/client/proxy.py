@@ -9,8 +9,6 @@ from urllib.parse import SplitResult, unquote, urlsplit
 from labkit.base.trust import client_context
 from labkit.client.tls_tunnel import open_tls_tunnel
 
-__all__ = ["connect_through"]
-
 _DEFAULT_PORTS = {"http": 80, "https": 443, "socks5": 1080}
 _HEAD_MAX = 1 << 14
 _SOCKS, _NO_AUTHENTICATION, _PASSWORD, _CONNECT = 5, 0, 2, 1

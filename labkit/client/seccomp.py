@@ -8,8 +8,6 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from labkit.client.client import LabClient
 
-__all__ = ["query_seccomp_verdict"]
-
 
 def query_seccomp_verdict(
     client: LabClient, container: str, call: str, arguments: Sequence[str] = ()

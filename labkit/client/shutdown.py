@@ -20,8 +20,6 @@ from labkit.base.start_options import START_OPTIONS
 from labkit.client.client import LabClient
 from labkit.client.spawn import daemon_environment, ensure_daemon, is_daemon_running
 
-__all__ = ["remove_lab", "take_down"]
-
 # Each container has a grace period (10 s by default) before it is killed; they stop in parallel.
 SHUTDOWN_WAIT_S = 90.0
 

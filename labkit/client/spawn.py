@@ -24,7 +24,6 @@ from labkit.grader_mode import is_grading
 if TYPE_CHECKING:
     import subprocess
 
-__all__ = ["daemon_environment", "ensure_daemon", "is_daemon_running", "run_module"]
 
 _POLL_S = 0.01
 _LOG_LINES = 12

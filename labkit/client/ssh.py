@@ -17,8 +17,6 @@ from labkit.base.sanitize import for_terminal
 from labkit.client.errors import ConnectFailed
 from labkit.client.tls_tunnel import CAN_DETECT_CLOSE, wait_for_close
 
-__all__ = ["SshDialer", "ssh_command"]
-
 _STDERR_MAX = 2000
 
 

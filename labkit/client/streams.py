@@ -12,8 +12,6 @@ from typing import Any, Self
 
 from labkit.base.errors import SystemFailure
 
-__all__ = ["HijackedStream", "Response", "StreamResponse"]
-
 _CHUNK = 1 << 16
 
 

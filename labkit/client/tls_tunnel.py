@@ -13,8 +13,6 @@ import ssl
 import sys
 import threading
 
-__all__ = ["CAN_DETECT_CLOSE", "open_tls_tunnel", "wait_for_close"]
-
 CAN_DETECT_CLOSE = sys.platform == "linux"
 """Whether `wait_for_close` works; on macOS a half-close also reports POLLHUP."""
 _CHUNK = 1 << 16

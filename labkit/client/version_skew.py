@@ -14,8 +14,6 @@ from labkit.base.paths import LabPaths
 from labkit.base.source_identity import lab_identity
 from labkit.base.version import __version__
 
-__all__ = ["daemon_version", "warn_of_version_skew"]
-
 _UNVERSIONED_RELEASE = "0.1.0"  # its pid file has no version
 
 

@@ -9,8 +9,6 @@ import socket
 import struct
 import threading
 
-__all__ = ["WebSocket", "handshake"]
-
 _CHUNK = 1 << 16
 _BINARY, _CLOSE, _PING, _PONG = 2, 8, 9, 10
 

@@ -12,8 +12,6 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["dumps", "loads"]
-
 _LENGTH_BYTES = 4
 
 

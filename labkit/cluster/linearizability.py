@@ -10,8 +10,6 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable
 from typing import Any, NamedTuple
 
-__all__ = ["Operation", "Register", "check", "check_keys"]
-
 
 class Operation(NamedTuple):
     """One client operation in a history. `returned` is None if its outcome is unknown.

@@ -4,5 +4,3 @@ Each declares its flags in a table, which magics, the terminal, completion and t
 """
 
 from __future__ import annotations
-
-__all__ = []

@@ -13,7 +13,6 @@ if TYPE_CHECKING:
     from labkit.client import Client
     from labkit.commands.surface import Surface
 
-__all__ = ["link_containers", "link_urls"]
 
 _PORTS_MAX = 5
 """A published range must not take all spare ports."""

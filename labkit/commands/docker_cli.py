@@ -18,7 +18,6 @@ if TYPE_CHECKING:
     from labkit.commands.grammar.completion import Completion
     from labkit.commands.surface import Surface
 
-__all__ = ["complete", "main"]
 
 _COMMANDS_THAT_NAME = {
     "containers": [["logs"]],

@@ -12,8 +12,6 @@ from labkit.base.types import JsonDict
 from labkit.commands.surface import Surface, Table
 from labkit.diagnosis.load_results import as_shown
 
-__all__ = ["show_causes", "show_result"]
-
 _WIDTH = 96
 _NOTABLE_STALL_S = 1.0
 

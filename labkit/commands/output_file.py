@@ -18,8 +18,6 @@ from typing import IO
 from labkit.base.errors import CommandError
 from labkit.base.stored_file import replace_file
 
-__all__ = ["output_file", "validate_output_path", "write_output"]
-
 _KINDS = (
     (stat.S_ISDIR, "a directory"),
     (stat.S_ISLNK, "a symbolic link directly"),

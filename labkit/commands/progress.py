@@ -9,8 +9,6 @@ from labkit.base.errors import CommandError
 from labkit.base.quantities import format_size
 from labkit.base.sanitize import for_terminal
 
-__all__ = ["ProgressSink", "bar", "is_data_warning", "plain_line", "show_progress"]
-
 _BAR_CELLS = 50
 
 

@@ -11,8 +11,6 @@ from labkit.commands.grammar.tree import Tree
 from labkit.commands.surface import Surface
 from labkit.commands.terminal import TerminalSurface
 
-__all__ = ["run_subcommand"]
-
 
 def run_subcommand(
     table: Tree,

@@ -15,8 +15,6 @@ from labkit.base.errors import CommandError
 from labkit.base.sanitize import for_terminal
 from labkit.commands.progress import plain_line
 
-__all__ = ["FOREGROUND_NOTICE", "BufferSurface", "Surface", "Table"]
-
 FOREGROUND_NOTICE = (
     "This cell waits until the container exits, and no other cell can run meanwhile. "
     "To run a container in the background, stop this one and add `-d`."

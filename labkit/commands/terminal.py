@@ -18,7 +18,6 @@ from labkit.commands.surface import FOREGROUND_NOTICE, Surface
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["IN_CELL_VARIABLE", "TerminalSurface", "print_error", "run_for_lab"]
 
 IN_CELL_VARIABLE = "LABKIT_IN_CELL"
 """Set for a notebook's `!` lines. Their stdin is a terminal, but one that gets no keystrokes."""

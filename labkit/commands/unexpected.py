@@ -12,8 +12,6 @@ from labkit.base.errors import CommandError
 from labkit.base.paths import LabPaths
 from labkit.base.version import __version__
 
-__all__ = ["describe_os_error", "log_internal_error", "report_unexpected"]
-
 _LOG_NAME = "client-errors.log"
 _LOG_MAX_BYTES = 1 << 20
 

@@ -12,8 +12,6 @@ from labkit.client import LabClient
 if TYPE_CHECKING:
     from labkit.commands.surface import Surface
 
-__all__ = ["note_unpushed_images"]
-
 
 def note_unpushed_images(images: Iterable[str], cluster: str, surface: Surface) -> None:
     """Say what a real `swarm` or `kube` cluster would need. The lab names each repository once."""

@@ -23,10 +23,7 @@ from labkit.cluster.control import Update, View, WorkQueue, Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.model_checker import RESOURCE, Reconcile
-from labkit.controller.api import collection_path, define_pod_sets, definition, key_of, send_write
-
-__all__ = ["Running", "definition"]
-
+from labkit.controller.api import collection_path, define_pod_sets, key_of, send_write
 
 _RETRY_DELAY_S = 1.0
 _IDLE_S = 0.5

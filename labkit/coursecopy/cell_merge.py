@@ -13,18 +13,9 @@ import textwrap
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.writefile_cell import parse_writefile
-from labkit.outline.lesson import BLANK, source_of
-
-__all__ = [
-    "code_hashes",
-    "digest",
-    "has_work",
-    "hashes",
-    "is_work_unaffected",
-    "merge",
-    "merge_chapter",
-]
+from labkit.outline.lesson import BLANK
 
 _COURSE_METADATA = ("labkit", "jupyter", "nbgrader")
 _MAX_TEXT_AROUND_GAP = 1500

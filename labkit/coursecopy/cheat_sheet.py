@@ -14,8 +14,6 @@ from labkit.coursefiles.notebook_file import read_document
 from labkit.outline.index import chapters
 from labkit.outline.lesson import read_lesson
 
-__all__ = ["cheat_sheet"]
-
 _LINE = re.compile(r"(?:^|[%!]|&& |\| )(?:docker )?(docker|compose|kubectl) (?=(.+))", re.MULTILINE)
 _QUOTED = re.compile(r"`([^`\n]+)`")
 _SUMMARY_ROW = re.compile(r"^\| (`[^`]+`.*?) \| (.+) \|$", re.MULTILINE)

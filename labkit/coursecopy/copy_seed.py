@@ -20,11 +20,9 @@ from labkit.coursecopy.cell_merge import hashes
 from labkit.coursefiles.course_config import Course
 from labkit.coursefiles.course_copy import MARK, STATE
 from labkit.coursefiles.course_directory import SOURCE
+from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.coursefiles.seed_cell import DRAWN_SEEDS, seed_in, with_seed
-from labkit.outline.lesson import source_of
-
-__all__ = ["SEED_FILE", "ensure_seed", "seeded", "stored_seed", "was_given_unseeded"]
 
 SEED_FILE = f"{STATE}/seed"
 

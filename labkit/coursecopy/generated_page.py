@@ -9,8 +9,6 @@ from pathlib import Path
 from labkit.base.stored_file import locked, replace_file
 from labkit.coursefiles.course_copy import STATE, prepare_for_git
 
-__all__ = ["write_page"]
-
 _HEADING = "## Your notes"
 
 

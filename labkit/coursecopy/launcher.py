@@ -26,8 +26,6 @@ from labkit.coursefiles.course_directory import (
 )
 from labkit.kubeapi.programs import program_search_path
 
-__all__ = ["course_folder", "open_lab", "start_lab"]
-
 
 def course_folder() -> Path:
     """Return the course that the learner is taking: here, in LABKIT_COURSE, or in the last copy."""

@@ -43,6 +43,7 @@ from labkit.coursecopy.cell_merge import (
 from labkit.coursecopy.copy_seed import ensure_seed, seeded, stored_seed, was_given_unseeded
 from labkit.coursecopy.generated_page import write_page
 from labkit.coursecopy.start_page import start_page
+from labkit.coursecopy.upgrade import upgrade_hashes
 from labkit.coursefiles.answers_directory import answers_of_copy, prepare_copy
 from labkit.coursefiles.course_config import Course, Route, load_course, number_of
 from labkit.coursefiles.course_copy import MARK, STATE, current_copy
@@ -56,10 +57,11 @@ from labkit.coursefiles.links import (
     supporting_files,
     without_links_outside,
 )
+from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import document_text, parse_document, read_document
 from labkit.coursefiles.precedence import replacement_notices
 from labkit.coursefiles.private_content import public_document
-from labkit.outline.lesson import learners_form, source_of
+from labkit.outline.lesson import learners_form
 from labkit.outline.navigation import Navigation
 from labkit.progress.store import (
     chosen_route,
@@ -68,18 +70,6 @@ from labkit.progress.store import (
     record_route,
     steps_done,
 )
-
-__all__ = [
-    "MARK",
-    "CopyResult",
-    "choose_route",
-    "copy_course",
-    "copy_file",
-    "merge",
-    "outdated_copy",
-    "refresh_start_page",
-    "set_machine_notice",
-]
 
 _MACHINE_NOTICE = ".labkit-machine.md"
 _FORMAT = 1
@@ -177,6 +167,7 @@ def copy_course(
         with locked(folder / MARK):
             is_new = not (folder / MARK).exists()
             manifest = _read_manifest(folder / MARK)
+            _upgrade_manifest(manifest, folder, course)
             seed = ensure_seed(folder, course) if has_learner else None
             if is_new:  # only a marked copy can inherit the answers, which decide its route
                 _write_manifest(folder, manifest)
@@ -309,7 +300,7 @@ def outdated_copy(directory: Path, number: str) -> Path | None:
         return None
     given = _read_manifest(folder / MARK).notebooks.get(f"notebooks/{chapter.name}")
     cells = learners_form(public_document(read_document(chapter)))["cells"]
-    is_current = not given or code_hashes(cells).items() <= given.items()
+    is_current = not given or code_hashes(cells).items() <= upgrade_hashes(given, cells).items()
     return None if is_current else folder
 
 
@@ -401,6 +392,14 @@ def _read_manifest(path: Path) -> _Manifest:
         return _Manifest(notebooks, dict(stored.get("files", {})))
     except (OSError, ValueError, KeyError, TypeError, AttributeError):
         return _Manifest()
+
+
+def _upgrade_manifest(manifest: _Manifest, folder: Path, course: Course) -> None:
+    originals = notebooks_of(course)
+    for name, given in manifest.notebooks.items():
+        for path in (folder / name, originals.get(name)):
+            if path and path.is_file() and (document := _read_notebook(path)):
+                given.update(upgrade_hashes(given, document["cells"]))
 
 
 def _sync_files(course: Course, manifest: _Manifest, result: CopyResult) -> None:

@@ -8,8 +8,6 @@ from typing import Any
 
 from labkit.base.uml_installation import WITHOUT_CONTAINERS
 
-__all__ = ["machine_notice", "start_failure_notice"]
-
 # The doctor's findings that make cells fail, not skip, in the learner's terms.
 _EFFECTS = {
     "sub-ids": "Containers can run only as root, so images such as nginx and postgres fail",

@@ -24,15 +24,7 @@ from labkit.coursefiles.course_copy import MARK, STATE
 from labkit.coursefiles.course_directory import COURSE_FILE, SOURCE
 from labkit.coursefiles.editions import HANDOUT, edition_folder
 from labkit.coursefiles.published_list import LIST_FILE, verified_files, written_hashes
-
-__all__ = [
-    "SOURCE_LEDGER",
-    "files_in",
-    "install_source",
-    "is_own_copy",
-    "take_course",
-    "update_copy",
-]
+from labkit.coursefiles.upgrade_imports import upgrade_file
 
 _MAX_BYTES = 500 << 20
 SOURCE_LEDGER = f"{STATE}/source.log"
@@ -83,7 +75,8 @@ def _exercise_digests(folder: Path) -> dict[str, str]:
             edition = edition_folder(checks.parent, folder / "exercises" / name / f"{name}.ipynb")
             for file, path in files_in(edition).items():
                 if not file.startswith(HANDOUT) and path.suffix != ".ipynb":
-                    digest.update(os.fsencode(file) + content_hash(path.read_bytes()).encode())
+                    content = upgrade_file(path.read_bytes())
+                    digest.update(os.fsencode(file) + content_hash(content).encode())
             digests[name] = digest.hexdigest()
     return digests
 

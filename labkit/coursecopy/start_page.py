@@ -29,15 +29,6 @@ from labkit.progress.store import (
     steps_done,
 )
 
-__all__ = [
-    "ContentsLine",
-    "entries",
-    "rounded_hours",
-    "route_minutes",
-    "start_page",
-    "upcoming_milestone",
-]
-
 _LAST_LINK = f"[Leaving the lab]({LAST_PAGE})"
 _DAY_MINUTES = 8 * 60
 _PICTURE = "notebooks/diagrams/start.svg"

@@ -10,8 +10,6 @@ import shlex
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
 
-__all__ = ["action_lines", "logical_lines", "matches"]
-
 _OR = re.compile(r""" \| (?=(?:[^'"]|'[^']*'|"[^"]*")*$)""")  # outside quotes
 _PREFIX = re.compile(r"^\s*(%lab |[%!]?labkit |[%!])")
 

@@ -32,17 +32,6 @@ from labkit.coursefiles.answers_directory import answers_directory
 from labkit.coursefiles.course_copy import STATE
 from labkit.coursefiles.course_location import has_exercise
 
-__all__ = [
-    "answers_file",
-    "answers_for",
-    "parse_answers",
-    "read_all_versions",
-    "read_answers",
-    "read_versions",
-    "record",
-    "update",
-]
-
 MAX_BYTES = 1 << 20
 """The size of an answers file that the grader accepts, and that recording does not exceed."""
 _READ_MAX_BYTES = 64 << 20  # releases up to 0.2.0 wrote files of any size

@@ -19,8 +19,6 @@ from labkit.base.stored_file import locked, replace_file
 from labkit.coursefiles.course_copy import STATE, copy_around, last_copy, remember_copy
 from labkit.coursefiles.course_directory import SOURCE, builtin_course, course_files
 
-__all__ = ["answers_directory", "answers_of_copy", "prepare_copy"]
-
 _selected: ContextVar[Path | None] = ContextVar("course_copy", default=None)
 
 

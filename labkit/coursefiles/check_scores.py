@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from labkit.coursefiles.answers import answers_file, read_answers
 
-__all__ = ["MARKS", "latest_scores"]
-
 MARKS = "marks"
 """The name of the answers file."""
 

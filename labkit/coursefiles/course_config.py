@@ -25,19 +25,6 @@ from labkit.coursefiles.part_numbers import (
 )
 from labkit.coursefiles.precedence import replacements
 
-__all__ = [
-    "BUILTIN",
-    "CHAPTER_NAME",
-    "PROJECT",
-    "TOPIC_NAMES",
-    "Course",
-    "Route",
-    "Section",
-    "available",
-    "load_course",
-    "number_of",
-]
-
 BUILTIN = "labkit:"
 """The prefix of an entry that names one of labkit's own chapters or exercises."""
 CHAPTER_NAME = re.compile(r"\d\d-[a-z0-9-]+")

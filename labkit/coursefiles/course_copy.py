@@ -9,17 +9,6 @@ from pathlib import Path
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 
-__all__ = [
-    "MARK",
-    "STATE",
-    "copy_around",
-    "current_copy",
-    "hide_trash_from_git",
-    "last_copy",
-    "prepare_for_git",
-    "remember_copy",
-]
-
 MARK = ".labkit-course.json"
 """The file that makes a directory a course copy."""
 STATE = ".labkit"

@@ -9,16 +9,6 @@ from pathlib import Path
 from labkit.base.errors import CommandError
 from labkit.coursefiles.course_copy import MARK
 
-__all__ = [
-    "COURSE_FILE",
-    "SOURCE",
-    "builtin_course",
-    "course_files",
-    "course_of",
-    "course_settings",
-    "is_course",
-]
-
 COURSE_FILE = "course.toml"
 SOURCE = ".course"
 """The directory in a copy of an instructor's course with what the tutor and `%check` read."""

@@ -10,8 +10,6 @@ from labkit.coursefiles.course_config import Course, load_course
 from labkit.coursefiles.course_directory import SOURCE, builtin_course, course_files
 from labkit.coursefiles.precedence import own_first
 
-__all__ = ["course_files", "current_course", "exercise_files"]
-
 
 def current_course() -> Course:
     """Return the course that the current directory belongs to."""

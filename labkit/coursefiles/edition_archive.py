@@ -21,8 +21,6 @@ from labkit.base.errors import Conflict, InvalidParameter, LabkitError, SystemFa
 from labkit.base.stored_file import replace_file
 from labkit.base.written_files import WrittenFiles
 
-__all__ = ["ORIGIN_LINK", "pack", "packed_exercises", "read_packed", "unpacked"]
-
 ORIGIN_LINK = ".packed-in"
 """In a temporary stand-in for `exercises`: a link to the real one, with the current edition."""
 _CACHES = frozenset({"__pycache__", ".ipynb_checkpoints"})

@@ -32,16 +32,6 @@ from labkit.coursefiles.incident_files import parse_variant_lists
 from labkit.coursefiles.judged_by import EDITION_LINE, recorded_edition
 from labkit.coursefiles.notebook_file import Notebook, parse_notebook, read_notebook
 
-__all__ = [
-    "EDITIONS_DIRECTORY",
-    "EDITIONS_FILE",
-    "HANDOUT",
-    "Editions",
-    "Handout",
-    "edition_folder",
-    "read_handouts",
-]
-
 EDITIONS_DIRECTORY = "earlier-editions"
 EDITIONS_FILE = "earlier-editions.json"
 

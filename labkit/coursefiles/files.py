@@ -8,15 +8,9 @@ from typing import Any
 
 from labkit.base.errors import CommandError
 from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_location import course_files
+from labkit.coursefiles.course_directory import course_files
 from labkit.coursefiles.markup import read_marks
 from labkit.coursefiles.notebook_file import read_document
-
-__all__ = [
-    "chapter_document",
-    "chapter_path",
-    "course_files",
-]
 
 
 def chapter_path(number: str) -> Path:

@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-__all__ = ["OWN_FILES", "given_entries", "given_files", "is_leftover"]
-
 OWN_FILES = frozenset({"checks.py", "solution.ipynb", "exercise.toml", "README.md", "planted"})
 _LEFTOVER = re.compile(
     r"__pycache__|\.(git|ipynb_checkpoints|DS_Store|_.*|#.*|.*\.sw[op])"

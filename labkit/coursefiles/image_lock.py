@@ -13,16 +13,6 @@ from labkit.base.image_reference import Reference, parse
 from labkit.base.text_files import read_text
 from labkit.coursefiles.course_directory import builtin_course, course_settings
 
-__all__ = [
-    "LOCK_NAME",
-    "LockedImage",
-    "course_lock",
-    "find_locked",
-    "format_lock",
-    "lock_key",
-    "read_lock",
-]
-
 LOCK_NAME = "images.lock"
 _FIELDS = {"version": str, "digest": str, "size": int, "install": str}
 _HEADER = (

@@ -9,8 +9,6 @@ from urllib.parse import urlsplit
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["ImageSources", "parse_sources", "url_problem"]
-
 _EXAMPLES = {
     "image_mirror": '"http://images.example.edu:5000"',
     "image_bundle": '"https://example.edu/images.tar", or an absolute path',

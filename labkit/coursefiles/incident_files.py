@@ -17,16 +17,6 @@ from typing import Any
 from labkit.base.errors import InvalidParameter
 from labkit.base.text_files import read_text
 
-__all__ = [
-    "CARRIED",
-    "INCIDENTS_FILE",
-    "VARIANTS_TABLE",
-    "carried_files",
-    "parse_variant_lists",
-    "read_variant_lists",
-    "read_withdrawn",
-]
-
 INCIDENTS_FILE = "incidents.py"
 CARRIED = ".labkit-incidents"
 VARIANTS_TABLE = re.compile(r"(?ms)^(?:\r?\n)?\[variants\].*?(?=^(?:\r?\n)?\[|\Z)")

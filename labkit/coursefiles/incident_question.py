@@ -7,15 +7,6 @@ from typing import Any
 
 from labkit.coursefiles.notebook_file import Notebook, parse_notebook, serialize
 
-__all__ = [
-    "ANSWER_ID",
-    "RELEASED_QUESTION",
-    "has_question",
-    "incident_cells",
-    "incident_names",
-    "with_question",
-]
-
 ANSWER_ID = "incident-explanation"
 _QUESTION_ID = f"{ANSWER_ID}-text"
 _LINE = re.compile(r"(?m)^%lab drill incident +([\w-]+)")

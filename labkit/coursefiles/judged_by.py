@@ -15,8 +15,7 @@ changes before she is graded. Each field answers one kind of change:
   fails only that goal, the instructor is offered her mark without it. A milestone skips it for her.
 
 Work of 0.9.0 and earlier has no such record. Its edition is inferred from its texts, and its
-release from its receipt or its variants (`Submission.release`). The tables that only such work
-needs are in `labkit._compat.old_marks`.
+release from its receipt or its variants (`Submission.release`).
 """
 
 from __future__ import annotations
@@ -32,17 +31,6 @@ from labkit.coursefiles.notebook_file import (
     saved_bundles,
     serialize,
 )
-
-__all__ = [
-    "CHECK_MIME_TYPE",
-    "EDITION_LINE",
-    "JudgedBy",
-    "is_added_since",
-    "notebook_records",
-    "recorded_edition",
-    "release_numbers",
-    "with_record",
-]
 
 CHECK_MIME_TYPE = "application/vnd.labkit.check+json"
 EDITION_LINE = re.compile(r"(?m)^# Edition (\d{1,6})[ \t\r]*$")

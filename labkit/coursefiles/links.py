@@ -17,15 +17,6 @@ from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_document
 from labkit.coursefiles.private_content import public_document, public_markdown
 
-__all__ = [
-    "AGENTS",
-    "GLOSSARY",
-    "links_in",
-    "notebooks_of",
-    "supporting_files",
-    "without_links_outside",
-]
-
 AGENTS = "AGENTS.md"
 """The file in which coding assistants look for instructions."""
 GLOSSARY = "notebooks/glossary.md"

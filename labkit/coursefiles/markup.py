@@ -28,8 +28,6 @@ from typing import Any
 from labkit.base.errors import InvalidParameter
 from labkit.coursefiles.action_marks import action_lines
 
-__all__ = ["OPTIONAL", "is_on_route", "read_marks", "source_of", "without_marks"]
-
 OPTIONAL = "(optional)"
 """In the title of a part or of an exercise's check: the lesson can be finished without it."""
 

@@ -22,25 +22,7 @@ from labkit.base.sanitize import replace_surrogates
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.pictures import pasted_pictures
 from labkit.coursefiles.private_content import public_document
-
-__all__ = [
-    "MAX_NOTEBOOK_BYTES",
-    "Attachment",
-    "Cell",
-    "Notebook",
-    "clear_outputs",
-    "document_text",
-    "notebook_cell",
-    "notebook_text",
-    "output_records",
-    "parse_document",
-    "parse_notebook",
-    "read_document",
-    "read_file",
-    "read_notebook",
-    "saved_bundles",
-    "serialize",
-]
+from labkit.coursefiles.upgrade_imports import upgrade_imports
 
 MAX_NOTEBOOK_BYTES = 64 << 20
 _NO_CELLS = "the file is not a notebook: it has no list of cells"
@@ -124,8 +106,27 @@ def read_notebook(path: Path) -> Notebook:
 
 def parse_notebook(data: bytes) -> Notebook:
     """Parse a notebook file's content (format 4, or format 3 with worksheets)."""
+    return _notebook(_upgraded(_decode(data)))
+
+
+def cells_as_stored(path: Path) -> tuple[Cell, ...]:
+    """Return a notebook's code cells without upgrading them. Raises InvalidParameter."""
+    return _notebook(_decode(read_file(path))).code
+
+
+def _upgraded(document: dict[str, Any]) -> dict[str, Any]:
+    for cell in _objects(document.get("cells")):
+        source = cell.get("source")
+        if cell.get("cell_type") == "code" and isinstance(source, str):
+            cell["source"] = upgrade_imports(source)
+        elif cell.get("cell_type") == "code" and isinstance(source, list):
+            cell["source"] = [upgrade_imports(s) if isinstance(s, str) else s for s in source]
+    return document
+
+
+def _notebook(document: dict[str, Any]) -> Notebook:
     try:
-        document = replace_surrogates(_decode(data))
+        document = replace_surrogates(document)
     except RecursionError:
         raise InvalidParameter(_TOO_DEEP) from None
     raw = document.get("cells")
@@ -160,7 +161,7 @@ def read_document(path: Path) -> dict[str, Any]:
 
 def parse_document(data: bytes) -> dict[str, Any]:
     """Return a notebook of format 4 as it was saved. Raises InvalidParameter."""
-    return _checked(_decode(data))
+    return _checked(_upgraded(_decode(data)))
 
 
 def _checked(document: dict[str, Any]) -> dict[str, Any]:

@@ -10,8 +10,6 @@ import re
 
 from labkit.base.version import __version__
 
-__all__ = ["THIS_VERSION", "UNSTATED_VERSION", "Version", "current_parts", "parse_version"]
-
 Version = tuple[int, int]
 THIS_VERSION = ".".join(__version__.split(".")[:2])
 UNSTATED_VERSION = "0.8"

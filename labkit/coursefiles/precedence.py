@@ -9,8 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-__all__ = ["own_first", "replacement_notices", "replacements"]
-
 _ADDED_LATER = {"25": "25-containerizing", "26": "26-shipping", "27": "27-unknown-cluster"}
 
 

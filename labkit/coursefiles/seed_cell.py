@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import re
 
-__all__ = ["DRAWN_SEEDS", "SEED_LINE", "seed_in", "with_seed"]
-
 DRAWN_SEEDS = range(10**9, 2**31)
 """The seeds that course copies draw.
 

@@ -33,8 +33,6 @@ if TYPE_CHECKING:
 
     from labkit.daemon.common.options import Options
 
-__all__ = ["main"]
-
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run the daemon until it is stopped, and return the process's exit code.

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from labkit.base.types import Json
-from labkit.cluster.kube.apiserver.bootstrap import CLUSTER_DNS_IP
 from labkit.cluster.kube.ingress.manifests import NAMESPACE as INGRESS_NAMESPACE
 from labkit.cluster.kube.service_pods import slices_of
+from labkit.cluster.kube.system_pods import CLUSTER_DNS_IP
 from labkit.diagnosis.kube_facts import (
     WORKLOADS,
     Cluster,

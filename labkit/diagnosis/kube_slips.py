@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from labkit.base.types import Json
 from labkit.cluster.kube.ingress.annotations import annotation_of
 from labkit.cluster.kube.network_policy import KIND as POLICIES
-from labkit.cluster.kube.selectors import matches
 from labkit.diagnosis.findings import Finding, doubt
 from labkit.diagnosis.kube_facts import (
     BUDGETS,
@@ -21,6 +20,7 @@ from labkit.diagnosis.kube_facts import (
 )
 from labkit.diagnosis.model import listed
 from labkit.diagnosis.mounts import Filesystem
+from labkit.kubeapi.label_selector import matches
 
 _KEYED_VOLUMES = (("configMap", "configmaps", "name"), ("secret", "secrets", "secretName"))
 

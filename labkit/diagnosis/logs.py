@@ -7,8 +7,6 @@ from collections.abc import Iterator, Sequence
 
 from labkit.diagnosis.findings import shortened
 
-__all__ = ["LINES_READ", "last_error", "last_lines", "log_excerpt"]
-
 LINES_READ = 200
 """How much of a log's end is searched. A stack trace can put its first error far from the end."""
 _GAP = "…"

@@ -11,8 +11,6 @@ from labkit.cluster.kube.service_pods import has_managed_endpoints
 from labkit.diagnosis.kube_facts import Cluster, name_of, namespace_of
 from labkit.kubeapi.endpoint_slices import SLICES, endpoints_in, group_by_service
 
-__all__ = ["OtherBackends", "backend_pods", "other_backends", "resolve_alias"]
-
 _BUILT_IN = {
     ("default", "kubernetes"): "the API server",
     ("kube-system", "kube-dns"): "the DNS server of each node",

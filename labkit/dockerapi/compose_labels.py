@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from labkit.base.types import JsonDict
 
-__all__ = ["parse_dependencies"]
-
 _MAX_DEPENDENCIES = 64
 
 

@@ -16,8 +16,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Literal, get_args
 
-__all__ = ["STATES", "TRANSITIONS", "Action", "Change", "Status", "Transition", "successor"]
-
 Status = Literal["created", "running", "paused", "restarting", "removing", "exited", "dead"]
 Action = Literal[
     "create", "start", "start-failed", "pause", "unpause", "die", "die-restart",

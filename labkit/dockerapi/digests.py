@@ -13,8 +13,6 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
-__all__ = ["REPO_DIGEST_ANNOTATION", "canonical_json", "chain_ids", "digest_of", "hex_of"]
-
 REPO_DIGEST_ANNOTATION = "org.labkit.repo-digest"
 """The annotation with the NAME@DIGEST that a registry reported. An archive cannot list that index
 itself, because it lacks the other platforms.

@@ -13,8 +13,6 @@ import re
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["IgnoreRules", "pattern_to_regex"]
-
 
 def pattern_to_regex(pattern: str, *, deep: bool = True) -> re.Pattern[str]:
     """Compile a path pattern to a regular expression for whole paths; `deep` allows `**`.

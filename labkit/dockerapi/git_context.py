@@ -13,8 +13,6 @@ from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["checkout", "is_git_url", "split_git_url"]
-
 _HTTP_GIT = re.compile(r"https?://.*\.git(?:#.+)?\Z", re.DOTALL)
 _PREFIXES = ("git://", "github.com/", "git@", "ssh://git@")
 _TIMEOUT_S = 600.0

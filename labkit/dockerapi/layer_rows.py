@@ -11,17 +11,6 @@ from typing import Any
 
 from labkit.base.types import JsonDict
 
-__all__ = [
-    "MATCHES_MAX",
-    "change_weight",
-    "directory_totals",
-    "history_steps",
-    "instruction",
-    "kind_of",
-    "layer_row",
-    "path_matches",
-]
-
 MATCHES_MAX = 100
 
 _NOP = re.compile(r"/bin/sh -c #\(nop\)\s+")

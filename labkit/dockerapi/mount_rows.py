@@ -8,15 +8,6 @@ from collections.abc import Callable, Mapping, Sequence
 
 from labkit.base.types import Json, JsonDict
 
-__all__ = [
-    "KUBELET_FILE",
-    "POD_MOUNT_LABEL",
-    "TASK_FILES",
-    "container_title",
-    "managed_source",
-    "mount_facts",
-]
-
 POD_MOUNT_LABEL = "labkit.pod.mount:"
 """Followed by a mount point, the label in which the lab's kubelet names the Pod's volume."""
 TASK_FILES = "/var/lib/docker/swarm/files"

@@ -44,13 +44,11 @@ _UNFIT = {
     "kube-find-allocatable": "its answer depends on the machine",
     "kube-ingress-path": _NO_PROXY,
 }
-# Stored marks depend on the text of checks.py, so it names this module as it was released.
-_RELEASED_MODULE = "labkit.practice.drills.exam_assignment"
 _CHECKS = '''\
 """The check of a drill in an exam. The student's seed selects the kind and the names."""
 
 from labkit.checks import check
-from {module} import judge_task
+from labkit.exercises import judge_task
 
 
 @check(title="The requirements hold", points={points}, cell="drill-work")
@@ -125,7 +123,7 @@ def _kinds(task: str) -> list[str]:
 
 
 def _write_drill(folder: Path, kinds: list[str]) -> None:
-    build = f"from {__name__} import build_task, collect_files\n\n"
+    build = "from labkit.exercises import build_task, collect_files\n\n"
     build += f"_drill = build_task(seed, {kinds!r})"
     folder.mkdir(parents=True)
     for name, work in ((folder.name, "# the recorded work"), ("solution", "_drill.repair()")):
@@ -136,9 +134,7 @@ def _write_drill(folder: Path, kinds: list[str]) -> None:
             notebook_cell("code", "drill-files", "collect_files(_drill)"),
         ]
         (folder / f"{name}.ipynb").write_text(notebook_text(cells), encoding="utf-8")
-    (folder / "checks.py").write_text(
-        _CHECKS.format(module=_RELEASED_MODULE, points=_POINTS, kinds=kinds), encoding="utf-8"
-    )
+    (folder / "checks.py").write_text(_CHECKS.format(points=_POINTS, kinds=kinds), encoding="utf-8")
     (folder / "exercise.toml").write_text(_SETTINGS, encoding="utf-8")
 
 

@@ -23,7 +23,8 @@ from labkit.exam.supervised import checked_minutes
 from labkit.exam.task_points import earned_share
 from labkit.exam_journal import running_exam
 from labkit.judging.checklist import Checklist
-from labkit.judging.checks import CannotJudge, Check, CheckResult, Verdict
+from labkit.judging.checks import Check, CheckResult, Verdict
+from labkit.judging.state.errors import CannotJudge
 from labkit.practice.drills import session
 from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.drill import Drill
@@ -38,23 +39,6 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.commands.surface import Surface
 
-__all__ = [
-    "DOMAINS",
-    "TABLE",
-    "check",
-    "choose_tasks",
-    "earned_share",
-    "finish",
-    "remove",
-    "run",
-    "run_in_terminal",
-    "score",
-    "solution",
-    "start",
-    "status",
-    "submit",
-    "task",
-]
 
 DOMAINS = {
     "design": ("Application Design and Build", 20, 3),

@@ -7,8 +7,6 @@ from typing import NotRequired, TypedDict, cast
 from labkit.practice.drills import session
 from labkit.progress.store import load_state
 
-__all__ = ["STATE_NAME", "PracticeState", "load_practice_state"]
-
 STATE_NAME = "exam"
 
 _ADDED_LISTS = ("building", "kept")

@@ -6,8 +6,6 @@ from labkit.grading.reports.student_view import StudentView
 from labkit.judging.report import describe_points, name_cell
 from labkit.judging.report_json import Points, ReportJson
 
-__all__ = ["describe_rehearsal"]
-
 _ADVICE = (
     "The grader runs the saved cells from top to bottom in an empty lab. Save the notebook, and "
     "look for steps that you ran in a terminal, in another order, or in a cell that you have "

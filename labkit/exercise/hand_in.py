@@ -47,8 +47,6 @@ from labkit.progress.export import progress_to_send
 from labkit.progress.store import record_mark
 from labkit.recording.exercise_history import ExerciseHistory
 
-__all__ = ["TABLE", "hand_in", "main"]
-
 TABLE = Command(
     "",
     "[OPTIONS] [NOTEBOOK]",

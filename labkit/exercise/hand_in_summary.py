@@ -21,8 +21,6 @@ from labkit.judging.report import (
     unsaved_remarks,
 )
 
-__all__ = ["HandIn"]
-
 _MAX_NAMES = 30
 _MAX_LINES = 8
 _MAX_FAILED_CELLS = 3

@@ -16,8 +16,6 @@ from labkit.base.stored_file import replace_file
 from labkit.coursefiles.course_copy import STATE, copy_around
 from labkit.lesson_labs.labs import all_labs
 
-__all__ = ["EXPLAIN", "count_hint", "hint_counts"]
-
 EXPLAIN = "%explain"
 """The key of the diagnoses that a student asked for during an incident."""
 

@@ -29,7 +29,7 @@ from labkit.exercise.stuck_rollouts import with_stuck_rollouts
 from labkit.grader_mode import is_grading
 from labkit.grading.exercise_lookup import find_exercise
 from labkit.judging.checklist import Checklist
-from labkit.judging.checks import CannotJudge, Check, evaluate, hidden_points, load_checks
+from labkit.judging.checks import Check, evaluate, hidden_points, load_checks
 from labkit.judging.fingerprint import judged_by
 from labkit.judging.report import Report, run_all
 from labkit.judging.state.bounded_http import (
@@ -37,6 +37,7 @@ from labkit.judging.state.bounded_http import (
     connect_unix,
 )
 from labkit.judging.state.controller_proxy import Reconcile, missing
+from labkit.judging.state.errors import CannotJudge
 from labkit.judging.state.images import image_ids
 from labkit.judging.state.selected_api import SelectedApi
 from labkit.judging.state.waiting import SharedWaits
@@ -49,14 +50,6 @@ from labkit.views.common.style import as_code, with_style
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = [
-    "Hint",
-    "check",
-    "hints_for",
-    "local_world",
-    "next_hint",
-    "run_checks",
-]
 
 _CONNECT_TIMEOUT_S = 10.0
 _given: dict[tuple[str, str], int] = {}

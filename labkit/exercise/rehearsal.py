@@ -32,8 +32,6 @@ from labkit.judging.exercise import Exercise
 from labkit.judging.report_json import ReportJson
 from labkit.recording.exercise_history import ExerciseHistory
 
-__all__ = ["TABLE", "grade_archive", "main", "rehearse"]
-
 TABLE = Command(
     "",
     "[OPTIONS] [NOTEBOOK]",

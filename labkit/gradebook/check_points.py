@@ -5,12 +5,9 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
-from labkit.gradebook.merging import MARKED
-from labkit.grading.reports.result import Result
+from labkit.grading.reports.result import MARKED, Result
 from labkit.grading.reports.result_json import GradedCheck, GradedIncident
 from labkit.judging.report_json import Points
-
-__all__ = ["decided_checks", "incident_hints", "incident_points"]
 
 
 def decided_checks(row: Result) -> list[GradedCheck]:

@@ -32,8 +32,6 @@ from labkit.grading.reports.result import Result
 from labkit.grading.reports.student_view import describe_adjustments
 from labkit.judging.report import format_points
 
-__all__ = ["TABLE", "feedback", "fill", "gradescope", "main", "mark", "policy", "report", "review"]
-
 TABLE = Tree(
     program="labkit gradebook",
     description="Review grades and return them. GRADES is the --out directory of labkit grade",

@@ -70,12 +70,11 @@ from labkit.grading.reports.result_json import GradedIncident
 from labkit.grading.review_reason import ReasonKind, has_reason
 from labkit.grading.runner import Cancelled, Grader, open_grader
 from labkit.grading.self_check import format_duration, run_self_check
-from labkit.grading.submissions.discovery import Submission, find_submissions
+from labkit.grading.submissions.attempts import Submission
+from labkit.grading.submissions.discovery import find_submissions
 from labkit.judging.exercise import Exercise
 from labkit.practice.drills.variants import find_offer
 from labkit.sandbox.factory import offers_user_ids
-
-__all__ = ["TABLE", "Options", "main", "open_grader", "read_options"]
 
 _INTERRUPTED = 130
 _MAX_NAMED = 8

@@ -40,8 +40,6 @@ from labkit.grading.reports.result import (
 from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
 from labkit.grading.submissions.origin import Origin
 
-__all__ = ["GradeDirectory", "Publication", "RunSettings"]
-
 _OUTDATED = ReviewReason(
     ReasonKind.OUTDATED,
     "graded in an earlier run, with another version of the exercise or other options: "

@@ -16,8 +16,6 @@ from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import debrief, hint_texts
 from labkit.practice.drills.incident_solution import model_explanation
 
-__all__ = ["answer_text", "marker_notes", "quoted_share", "shown_texts", "with_answer_doubts"]
-
 _RUN_WORDS = 4
 _MOSTLY = 0.6
 _MAX_NAMED = 10

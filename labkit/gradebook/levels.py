@@ -8,8 +8,6 @@ from labkit.coursefiles.notebook_file import Notebook
 from labkit.grading.reports.result_json import AnsweredLevel
 from labkit.judging.exercise import Exercise
 
-__all__ = ["answered_levels"]
-
 _HEADING = re.compile(r"(?m)^## +(.+)")
 _LEVEL = re.compile(r"Level (\d+)\b")
 _MAX_ANSWER = 8000

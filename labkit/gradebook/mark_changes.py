@@ -18,8 +18,6 @@ from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason, k
 from labkit.grading.seen_marks import CorrectionNote
 from labkit.judging.report import format_points
 
-__all__ = ["describe_changes", "with_change_recorded", "with_fall_listed"]
-
 _CORRECTED = "the exercise was corrected"
 _NO_CAUSE = "it was run again, and nothing is known to have changed"
 

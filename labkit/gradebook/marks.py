@@ -9,21 +9,11 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from labkit._compat.old_marks import upgraded_reason
 from labkit.base.errors import InvalidParameter
 from labkit.base.text_files import decode, read_settings
 from labkit.grading.reports.result import Result, write_atomically
+from labkit.grading.reports.upgrade import upgraded_reason
 from labkit.judging.report import format_points
-
-__all__ = [
-    "Mark",
-    "decide",
-    "parse_mark",
-    "parse_points",
-    "read_entries",
-    "read_marks",
-    "write_marks",
-]
 
 _FILE = "marks.json"
 

@@ -21,8 +21,6 @@ from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.origin import Origin
 from labkit.judging.report import format_points
 
-__all__ = ["ABSENT", "DRAFT", "MARKED", "assign", "merge"]
-
 ABSENT = "nothing was handed in"
 """The reason of a student who is on the roster only."""
 DRAFT = ReviewReason(ReasonKind.DRAFT, "Moodle calls the submission a draft (not submitted)")

@@ -24,8 +24,6 @@ from labkit.gradebook.lms.roster import fold
 from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 
-__all__ = ["LateRule", "Policy", "late_doubts", "parse_policy"]
-
 _DAY_S = 86_400
 # The beginnings of Moodle's units, in the languages whose lateness the roster reads.
 _UNITS_S = (

@@ -16,8 +16,6 @@ from itertools import combinations
 from labkit.grading.reports.result import Result
 from labkit.judging.similarity import anonymous_tokens, max_unusual_holders
 
-__all__ = ["Pair", "group_pairs", "similar_pairs"]
-
 _RUN_TOKENS = 8
 _MIN_RUNS = 24
 _MIN_SHARE = 0.75

@@ -30,8 +30,6 @@ from labkit.gradebook.pages.review_page import case_key, render_review
 from labkit.gradebook.written_marks import WrittenMarks
 from labkit.grading.reports.result import Result
 
-__all__ = ["ReviewServer"]
-
 _MAX_FORM_BYTES = 1 << 20
 _HTML = "text/html; charset=utf-8"
 _FILES = {"reports": (".html", _HTML), "notebooks": (".ipynb", "application/x-ipynb+json")}

@@ -25,15 +25,6 @@ from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.judging.exercise import Exercise
 
-__all__ = [
-    "has_released_seeds",
-    "seeds_of",
-    "with_public_seed_doubts",
-    "with_seed_doubts",
-    "with_undrawn_seed_doubts",
-    "write_deliveries",
-]
-
 _SEEDS = 10**6
 _WORKED_SEED = re.compile(r"(?m)^### \S+ \(seed (\d+)\)$")
 

@@ -11,8 +11,6 @@ import re
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
-__all__ = ["spreadsheet"]
-
 _CELL_CHARACTERS = 32_767
 _SHEET_NAME_CHARACTERS = 31
 _WIDEST = 60

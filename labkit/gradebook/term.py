@@ -11,8 +11,6 @@ from labkit.gradebook.merging import ABSENT
 from labkit.grading.reports.result import Result
 from labkit.judging.report import format_points
 
-__all__ = ["GradedExercise", "grades_by_student", "term_table"]
-
 
 @dataclass(frozen=True)
 class GradedExercise:

@@ -13,8 +13,6 @@ from labkit.gradebook.marks import read_entries
 from labkit.grading.reports.result import Result, write_atomically
 from labkit.grading.submissions.written import WrittenAnswer
 
-__all__ = ["WrittenMark", "WrittenMarks"]
-
 _FILE = "written-marks.json"
 
 

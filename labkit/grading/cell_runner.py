@@ -15,8 +15,6 @@ from typing import Any, Protocol
 from labkit.grading.replay.progress import report_progress
 from labkit.sandbox.session import CellOutcome, Ending
 
-__all__ = ["CellRunner", "ExecutionJournal", "session_engine"]
-
 
 class _Session(Protocol):
     def run(self, source: str, timeout_s: Any) -> CellOutcome: ...

@@ -26,11 +26,9 @@ from labkit.grading.reports.result import Result, private_folder, slug
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.runner import Cancelled, Grader, open_grader
 from labkit.grading.self_check import run_self_check
-from labkit.grading.submissions.discovery import Submission
+from labkit.grading.submissions.attempts import Submission
 from labkit.judging.exercise import Exercise, Limits
 from labkit.sandbox.work_directory import WorkFolder
-
-__all__ = ["DaskCluster"]
 
 _CONNECT_S = 20.0
 _POLL_S = 0.05

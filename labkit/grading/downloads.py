@@ -19,8 +19,6 @@ from labkit.commands.lab.locked_images import fetch_image
 from labkit.commands.surface import BufferSurface
 from labkit.sandbox.interface import BaseLab
 
-__all__ = ["download_images", "download_packages", "has_registry"]
-
 _USES_LISTS = re.compile(r"\b(apt|apk)\b")
 
 

@@ -12,8 +12,6 @@ from pathlib import Path
 from labkit.lesson_labs.labs import SETTING
 from labkit.sandbox.temporary_lab import TemporaryLab, wait_for_abandoned_labs
 
-__all__ = ["own_lab"]
-
 _labs: list[TemporaryLab] = []  # a lab lasts only as long as its object
 
 

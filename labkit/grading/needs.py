@@ -7,8 +7,6 @@ from labkit.kubeapi.programs import UPSTREAM_NEED, installed_programs
 from labkit.sandbox.interface import BaseLabFactory
 from labkit.sandbox.outer_index import PACKAGES_NEED
 
-__all__ = ["KNOWN_NEEDS", "LIMIT_NEEDS", "USER_IDS_NEED", "unmet_needs"]
-
 LIMIT_NEEDS = frozenset({"memory", "pids", "cpu", "blkio", "cpuset", "freezer"})
 USER_IDS_NEED = "user-ids"
 # Every sandbox can run a box; released exercises name it all the same.

@@ -30,8 +30,6 @@ from labkit.sandbox.launcher import Zygote
 from labkit.sandbox.session import ShellSession
 from labkit.sandbox.temporary_lab import temporary_lab
 
-__all__ = ["ExecutionJournal", "LabkitEngine", "register"]
-
 _DEFAULT_OUTPUT_BYTES = 4 << 20
 _zygote_lock = threading.Lock()
 _zygote: Zygote | None = None

@@ -18,6 +18,7 @@ import nbformat
 from papermill.exceptions import PapermillExecutionError
 
 from labkit.base.errors import InvalidParameter
+from labkit.coursefiles.editions import HANDOUT
 from labkit.coursefiles.notebook_file import Cell, Notebook, parse_notebook
 from labkit.grading.cell_runner import CellRunner, ExecutionJournal
 from labkit.grading.exercise_lookup import exercise_folders, find_exercise
@@ -26,15 +27,14 @@ from labkit.grading.replay.session import ReplaySession
 from labkit.grading.reports.result import Result
 from labkit.grading.runner import open_grader
 from labkit.grading.self_check import prepare_grader
-from labkit.grading.submissions.discovery import Submission, submission_of
+from labkit.grading.submissions.attempts import Submission
+from labkit.grading.submissions.discovery import submission_of
 from labkit.grading.submissions.original import original_exercise
 from labkit.grading.submissions.uploads import Upload, list_folder
-from labkit.judging.exercise import HANDOUT, Exercise
+from labkit.judging.exercise import Exercise
 from labkit.judging.report import MIME_TYPE, describe_points, score_scrap
 from labkit.judging.report_json import Points
 from labkit.sandbox.factory import NoSandbox
-
-__all__ = ["grade_notebook"]
 
 _INJECTED = "injected-parameters"
 _LOG = logging.getLogger("papermill")

@@ -6,8 +6,6 @@ from collections.abc import Iterable
 from enum import StrEnum, auto
 from typing import Self
 
-__all__ = ["ReasonKind", "ReviewReason", "has_reason", "kind_of"]
-
 
 class ReasonKind(StrEnum):
     """What a reason is about. Results store these values, so none may be renamed."""

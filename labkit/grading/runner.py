@@ -60,7 +60,7 @@ from labkit.grading.reports.result_json import FailedCell, GradedCheck, GradedRe
 from labkit.grading.reports.status import RunEvidence, Suspicions, decide
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.seen_marks import SeenMarks, compare_with_seen, seen_marks
-from labkit.grading.submissions.discovery import Submission
+from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.grading.submissions.receipt import Receipt
 from labkit.grading.submissions.variants import variant_files
@@ -78,8 +78,6 @@ from labkit.recording.recorded_ids import RecordedIds
 from labkit.sandbox.factory import open_factory
 from labkit.sandbox.interface import BaseLab, BaseLabFactory, Shell
 from labkit.sandbox.plan import STUDENT_HOME
-
-__all__ = ["Cancelled", "Grader", "default_seed", "open_grader"]
 
 _OWN_NAMES = frozenset({"check", "expect", "World", "Verdict", "run_checks", "run_all"})
 _MAX_GIVEN_BYTES = 64 << 10

@@ -33,8 +33,6 @@ from labkit.grading.replay.second_run import compare_with_saved
 from labkit.grading.reports.result import Result
 from labkit.grading.submissions.receipt import Receipt
 
-__all__ = ["CorrectionNote", "SeenMarks", "compare_with_seen", "seen_marks"]
-
 
 class CorrectionNote(str):
     """The note that the checks were corrected. The note of a regrade replaces it."""

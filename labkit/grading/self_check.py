@@ -41,8 +41,6 @@ from labkit.kubeapi.programs import (
 from labkit.lesson_labs.labs import current_lab
 from labkit.sandbox.interface import BaseLab, BaseLabFactory
 
-__all__ = ["SelfCheck", "describe_losses", "format_duration", "prepare_images", "run_self_check"]
-
 _PULL_S = 300.0
 _STORED_IMAGE = (sys.executable, "-P", "-m", "labkit.daemon.docker_host.stored_image")
 

@@ -22,8 +22,6 @@ from labkit.grading.replay.second_run import better_run, could_be_timing, is_con
 from labkit.grading.reports.result import Result
 from labkit.grading.seen_marks import SeenMarks
 
-__all__ = ["GradedRun", "SecondRun", "choose_result", "plan_second_run"]
-
 
 @dataclass(frozen=True)
 class GradedRun:

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.commands import record_command, recording
-from labkit.judging.state.world import ExecResult
+from labkit.judging.state.engine_view import ExecResult
 
 REQUESTS = 30
 """If a quarter of all requests fail at random, this many all succeed once in 5,600 times."""

@@ -8,8 +8,6 @@ from dataclasses import dataclass
 from labkit.judging.card import Card, Remark, RequirementRow, printable, rows_html
 from labkit.judging.checks import Check, CheckResult, Outcome, Verdict, evaluate
 
-__all__ = ["Checklist", "evaluate_all", "result_text", "transcript"]
-
 _MAX_COMMANDS = 3
 
 

@@ -15,7 +15,6 @@ student. A blank answer fails only its own verdict.
 from __future__ import annotations
 
 import ast
-import importlib.util
 import inspect
 import math
 import re
@@ -31,28 +30,11 @@ from types import ModuleType
 from typing import Any, Literal, TypedDict, TypeVar
 
 from labkit.base.errors import InvalidParameter, Unavailable
+from labkit.coursefiles.upgrade_imports import upgrade_file
 from labkit.judging.state.commands import RecordedCommand, noting_reads, record_command, recording
-from labkit.judging.state.errors import UNANSWERED, CannotJudge, Missing, NotGradableHere
+from labkit.judging.state.errors import UNANSWERED, Missing, NotGradableHere
 from labkit.judging.state.lab_view import obstacle_of
 from labkit.judging.state.waiting import CheckWait
-
-__all__ = [
-    "CannotJudge",
-    "Check",
-    "CheckResult",
-    "Missing",
-    "NotGradableHere",
-    "Outcome",
-    "Verdict",
-    "check",
-    "check_of",
-    "describe_exception",
-    "evaluate",
-    "eventually",
-    "expect",
-    "expect_all",
-    "load_checks",
-]
 
 State = Literal["passed", "partial", "failed", "broken", "ungradable", "skipped"]
 Outcome = Literal["met", "unmet", "not judged", "not checked"]
@@ -373,22 +355,26 @@ def hidden_points(folder: Path) -> float:
 
 
 def _load_module(path: Path) -> ModuleType:
-    name = f"labkit_checks_{path.parent.name.replace('-', '_')}"
-    spec = importlib.util.spec_from_file_location(name, path)
-    assert spec is not None
-    module = importlib.util.module_from_spec(spec)
-    # Dataclasses and postponed annotations look their module up by name while it runs.
-    sys.modules[name] = module
     try:
-        # Cached bytecode would survive a correction of the same size within the same second.
-        code = compile(path.read_bytes(), path, "exec", dont_inherit=True)
-        exec(code, vars(module))  # noqa: S102 - the author's own code
+        return run_checks_file(path)
     except Exception as error:
         raise InvalidParameter(
             f"cannot read the checks of {path.parent.name}: {type(error).__name__}: {error}"
         ) from error
+
+
+def run_checks_file(path: Path) -> ModuleType:
+    """Run an exercise's or a chapter's file of checks. Raises whatever its code raises."""
+    module = ModuleType(f"labkit_checks_{path.parent.name.replace('-', '_')}")
+    module.__file__ = str(path)
+    # Dataclasses and postponed annotations look their module up by name while it runs.
+    sys.modules[module.__name__] = module
+    try:
+        # Cached bytecode would survive a correction of the same size within the same second.
+        code = compile(upgrade_file(path.read_bytes()), path, "exec", dont_inherit=True)
+        exec(code, vars(module))  # noqa: S102 - the author's own code
     finally:
-        sys.modules.pop(name, None)
+        sys.modules.pop(module.__name__, None)
     return module
 
 

@@ -43,9 +43,9 @@ from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.quantities import parse_bytes
 from labkit.base.text_files import check_keys, decode, describe_unusual_whitespace
 from labkit.coursefiles.course_config import Course
-from labkit.coursefiles.course_directory import SOURCE
-from labkit.coursefiles.course_location import course_exercises, course_files, named_exercise
-from labkit.coursefiles.editions import EDITIONS_FILE, HANDOUT, Editions, Handout, read_handouts
+from labkit.coursefiles.course_directory import SOURCE, course_files
+from labkit.coursefiles.course_location import course_exercises, named_exercise
+from labkit.coursefiles.editions import HANDOUT, Editions, Handout, read_handouts
 from labkit.coursefiles.given_files import OWN_FILES, given_entries, given_files
 from labkit.coursefiles.incident_question import has_question, with_question
 from labkit.coursefiles.judged_by import JudgedBy
@@ -59,8 +59,6 @@ from labkit.coursefiles.notebook_file import (
 from labkit.judging.checks import Check, load_checks
 from labkit.judging.fingerprint import graded_content, hint_texts, judged_by
 from labkit.judging.similarity import is_same_code
-
-__all__ = ["EDITIONS_FILE", "HANDOUT", "PLANTED", "Exercise", "Limits", "lines_digest"]
 
 PLANTED = "planted"
 """The directory of an exercise with the wrong solutions that `labkit exercise validate` grades."""

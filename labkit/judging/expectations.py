@@ -9,23 +9,9 @@ from typing import Any
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.error_excerpt import error_excerpt
-from labkit.judging.state.world import ExecResult, World
+from labkit.judging.state.engine_view import ExecResult
+from labkit.judging.state.world import World
 from labkit.kubeapi.crash_loop import is_crash_looping
-
-__all__ = [
-    "dig",
-    "expect_command",
-    "expect_equal",
-    "expect_image",
-    "expect_in",
-    "expect_object",
-    "expect_output",
-    "expect_pod_running",
-    "expect_running",
-    "expect_service",
-    "expect_tasks",
-    "expect_template",
-]
 
 _LOG_LINES = 10
 _SLEEP = re.compile(r"\bsleep (\d+)([smhd]?)$")

@@ -19,7 +19,8 @@ from labkit.base.version import __version__
 from labkit.coursefiles.editions import Editions
 from labkit.coursefiles.incident_files import INCIDENTS_FILE, VARIANTS_TABLE, read_variant_lists
 from labkit.coursefiles.judged_by import JudgedBy
-from labkit.coursefiles.notebook_file import read_notebook
+from labkit.coursefiles.notebook_file import cells_as_stored
+from labkit.coursefiles.upgrade_imports import fingerprinted
 from labkit.judging.checks import HIDDEN_POINTS, Check
 from labkit.judging.hidden_checks import without_checks
 
@@ -28,8 +29,9 @@ def graded_content(path: Path) -> bytes:
     """Return the part of a file that can affect marks, for its exercise's digest."""
     with suppress(InvalidParameter):  # the self-check reports a damaged notebook
         if _is_own(path, "solution.ipynb", f"{path.parent.name}.ipynb"):
-            cells = read_notebook(path).code
-            return ascii([(c.source, c.grade_id, c.solution, c.tags) for c in cells]).encode()
+            cells = cells_as_stored(path)
+            facts = [(fingerprinted(c.source), c.grade_id, c.solution, c.tags) for c in cells]
+            return ascii(facts).encode()
     if _is_own(path, "exercise.toml"):
         # The lists of variants change only with the edition, which the notebook records. Leaving
         # them out keeps the marks valid that were given before exercise.toml had them.
@@ -58,7 +60,7 @@ def checks_identity(folder: Path, checks: Sequence[Check]) -> str:
         return ""
     hidden = [check.name for check in checks if check.hidden]
     visible = [check.name for check in checks if not check.hidden]
-    sources = [without_checks((folder / "checks.py").read_bytes(), hidden, visible)]
+    sources = [without_checks(_checks_source(folder / "checks.py"), hidden, visible)]
     if (folder / INCIDENTS_FILE).is_file() and read_variant_lists(folder):
         with suppress(SyntaxError, TokenError, UnicodeError):  # its checks report that
             sources.append(without_checks(read_text(folder / INCIDENTS_FILE).encode(), (), ()))
@@ -101,7 +103,11 @@ def _is_own(path: Path, *names: str) -> bool:
 
 def _parse_checks(path: Path) -> ast.Module:
     """Parse a checks.py, without its docstrings and the hints that only `%hint` shows."""
-    return _without_check_hints(ast.parse(path.read_bytes()))
+    return _without_check_hints(ast.parse(_checks_source(path)))
+
+
+def _checks_source(path: Path) -> bytes:
+    return fingerprinted(path.read_bytes().decode("latin-1")).encode("latin-1")
 
 
 def _without_check_hints(tree: ast.Module) -> ast.Module:

@@ -9,8 +9,6 @@ from collections.abc import Collection, Iterable
 from importlib.util import decode_source
 from itertools import accumulate
 
-__all__ = ["without_checks"]
-
 
 def without_checks(source: bytes, hidden: Collection[str], visible: Collection[str]) -> str:
     """Return the source without the `hidden` functions and the definitions that only they use.

@@ -17,18 +17,6 @@ from labkit.judging.state.commands import recording
 from labkit.judging.state.errors import Missing, NotGradableHere
 from labkit.judging.state.world import World
 
-__all__ = [
-    "dry_run",
-    "expect_base",
-    "expect_failing_health_check",
-    "expect_pods_of",
-    "layer_of",
-    "passes_health_check",
-    "probe_command",
-    "runs_as_root",
-    "trial_server",
-]
-
 _START_S = 20.0
 _LOG = "/dev/shm/trial.log"  # noqa: S108 - any user of any container can write there
 _START = f'("$@"; echo "it exited with $?") < /dev/null > {_LOG} 2>&1 &'

@@ -15,8 +15,6 @@ from labkit.judging.checks import Check, CheckResult, evaluate
 from labkit.judging.report_json import CheckJson, Points, ReplayedCell, ReportJson, UnsavedJson
 from labkit.judging.state.world import World
 
-__all__ = ["MIME_TYPE", "Report", "Unsaved", "format_points", "run_all"]
-
 MIME_TYPE = CHECK_MIME_TYPE
 
 TERMINAL = "this ran in a terminal; the Hand in button offers to add it"

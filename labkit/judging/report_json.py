@@ -10,8 +10,6 @@ from typing import Any, NotRequired, TypedDict
 
 from labkit.judging.checks import State
 
-__all__ = ["CheckJson", "LossJson", "Points", "ReplayedCell", "ReportJson", "UnsavedJson"]
-
 
 class Points(TypedDict):
     """The points that were earned, and those that could be."""

@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-__all__ = ["anonymous_tokens", "is_same_code"]
-
 _COMMENT = re.compile(r"(?:^|(?<=\s))#.*", re.MULTILINE)
 _TOKEN = re.compile(r"\w+|\S")
 # Cells mix Python, magics and YAML, so no parser reads them all.

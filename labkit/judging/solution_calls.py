@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import re
 
-__all__ = ["solution_call"]
+from labkit.coursefiles.upgrade_imports import FORMER_SOLUTION_PACKAGES, upgrade_imports
 
-# `notebook.drills` and its siblings are the names under which earlier releases had these packages.
-_PACKAGES = r"practice|grading|exam\.|notebook\W+(?:import\W+)?(?:drills|project|grading)"
+_PACKAGES = rf"practice|grading|exam\.|{FORMER_SOLUTION_PACKAGES}"
 _CALL = re.compile(
     rf"\blabkit\W+(?:{_PACKAGES}|gradebook\.|coursefiles/builtin)"
-    r"|\bfrom labkit import [\w, (]{0,200}?\b(?:practice|grading|gradebook|exam)\b"
+    r"|\blabkit\.(?:solutions|exercises)\b"
+    r"|\bfrom labkit import [\w, (]{0,200}?"
+    r"\b(?:practice|grading|gradebook|exam|solutions|exercises)\b"
     r"|\b(?:lab|labkit)\W{1,5}(?:drill\W{1,5}solution|project\W{1,5}(?:solution|catch-up))\b"
     r"|\blabkit\W{1,5}exercise\W{1,5}variants\b"
 )
@@ -19,8 +20,8 @@ _MAX_QUOTE = 80
 
 def solution_call(code: str, given: str = "") -> str:
     """Return a reason for review if a line of `code` that is not `given` makes such a call."""
-    given_lines = set(map(str.strip, given.splitlines()))
-    for line in map(str.strip, code.splitlines()):
+    given_lines = set(map(str.strip, upgrade_imports(given).splitlines()))
+    for line in map(str.strip, upgrade_imports(code).splitlines()):
         if line in given_lines or line.startswith("#"):
             continue
         if match := _CALL.search(" ".join(line.split())):

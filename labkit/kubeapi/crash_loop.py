@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from labkit.base.types import Json
 
-__all__ = ["RESTART_REASONS", "is_crash_looping"]
-
 RESTART_REASONS = ("CrashLoopBackOff", "RunContainerError", "PostStartHookError")
 """The reasons of a waiting container that has ended and will restart; `lastState` has its exit."""
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-__all__ = ["human_duration"]
-
 
 def human_duration(seconds: float) -> str:
     """Format a duration in one or two units, like HumanDuration: `45s`, `3m20s`, `5h`, `2d4h`."""

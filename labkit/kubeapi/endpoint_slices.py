@@ -7,16 +7,6 @@ from typing import NamedTuple
 
 from labkit.base.types import Json
 
-__all__ = [
-    "SERVICE_NAME_LABEL",
-    "SLICES",
-    "SliceEndpoint",
-    "endpoints_at_port",
-    "endpoints_in",
-    "group_by_service",
-    "service_of",
-]
-
 SLICES = "endpointslices.discovery.k8s.io"
 SERVICE_NAME_LABEL = "kubernetes.io/service-name"
 

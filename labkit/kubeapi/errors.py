@@ -7,22 +7,6 @@ from typing import Any, NamedTuple
 
 from labkit.base.errors import LabkitError
 
-__all__ = [
-    "Cause",
-    "ConcurrentUpdateError",
-    "StatusError",
-    "StoreTimeoutError",
-    "already_exists",
-    "bad_request",
-    "conflict",
-    "expired",
-    "forbidden",
-    "invalid",
-    "not_found",
-    "resource_version_too_large",
-    "status_of",
-]
-
 _CODES = {
     "BadRequest": 400,
     "Unauthorized": 401,

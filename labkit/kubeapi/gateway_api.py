@@ -2,21 +2,6 @@
 
 from __future__ import annotations
 
-__all__ = [
-    "CONTROLLER_NAME",
-    "DURATION_PATTERN",
-    "GATEWAYS",
-    "GATEWAY_CLASSES",
-    "GATEWAY_GROUP",
-    "GATEWAY_NAME_LABEL",
-    "GATEWAY_RESOURCES",
-    "HTTP_ROUTES",
-    "INSTALL_HINT",
-    "NEEDS_PORT",
-    "REDIRECT_WITH_BACKEND",
-    "REFERENCE_GRANTS",
-]
-
 INSTALL_HINT = "this cluster lacks the Gateway API; in the lab, `labkit kube gateway` installs it"
 GATEWAY_GROUP = "gateway.networking.k8s.io"
 GATEWAY_CLASSES = f"gatewayclasses.{GATEWAY_GROUP}"

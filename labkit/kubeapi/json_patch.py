@@ -8,8 +8,6 @@ from typing import Any
 
 from labkit.kubeapi.errors import StatusError, bad_request
 
-__all__ = ["patched"]
-
 
 def patched(value: Any, operations: Any) -> Any:
     """Return a copy of a value with the operations applied. Raises BadRequest and Invalid."""

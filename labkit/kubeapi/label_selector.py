@@ -9,8 +9,6 @@ from typing import Any
 from labkit.base.types import Json
 from labkit.kubeapi.errors import bad_request
 
-__all__ = ["matches", "matches_expressions", "parse_label_selector"]
-
 _REQUIREMENT = re.compile(
     r"\s*(?:(?P<absent>!)\s*(?P<gone>[^\s=!,()<>]+)"
     r"|(?P<key>[^\s=!,()<>]+)\s*"

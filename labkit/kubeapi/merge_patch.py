@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = ["merge_patched"]
-
 
 def merge_patched(value: Any, changes: Mapping[str, Any]) -> dict[str, Any]:
     """Return a copy of a value with a merge patch applied. Unchanged subtrees are shared."""

@@ -8,8 +8,6 @@ from fractions import Fraction
 from labkit.base.types import Json
 from labkit.kubeapi.quantity import canonical, exact
 
-__all__ = ["amounts_of", "container_totals", "format_amount", "pod_totals"]
-
 
 def amounts_of(owner: Json, field: str) -> dict[str, Fraction]:
     """Return the `requests` or `limits` that a container or a pod spec sets itself."""

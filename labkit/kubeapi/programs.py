@@ -6,18 +6,6 @@ import os
 import shutil
 from pathlib import Path
 
-__all__ = [
-    "DIRECTORY_VARIABLE",
-    "PROGRAMS",
-    "TERMINAL_SCRIPTS",
-    "UPSTREAM_NEED",
-    "find_program",
-    "installed_programs",
-    "locate_programs",
-    "program_search_path",
-    "tools_directory",
-]
-
 PROGRAMS = ("etcd", "etcdctl", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _OPTIONAL_PROGRAMS = ("etcdutl",)
 """etcdutl restores snapshots from etcd 3.5 on. conda-forge's etcd 3.4 does not have it."""

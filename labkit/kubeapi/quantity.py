@@ -8,8 +8,6 @@ from functools import lru_cache
 from math import ceil
 from typing import Any
 
-__all__ = ["InvalidQuantity", "amount", "canonical", "exact", "format_quantity", "millis"]
-
 _FORM = re.compile(r"([+-]?)([0-9]+(?:\.[0-9]*)?|\.[0-9]+)(.*)\Z", re.DOTALL)
 _ALLOWED = re.compile(r"([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)\Z")
 _BINARY = {"Ki": 1, "Mi": 2, "Gi": 3, "Ti": 4, "Pi": 5, "Ei": 6}

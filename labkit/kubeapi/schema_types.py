@@ -17,8 +17,6 @@ import orjson
 from labkit.base.errors import Unsupported
 from labkit.kubeapi.version import VERSION
 
-__all__ = ["ANY", "SchemaField", "SchemaType", "definition_name", "definitions", "type_of"]
-
 _META = "io.k8s.apimachinery.pkg.apis.meta.v1."
 
 

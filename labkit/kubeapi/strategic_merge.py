@@ -13,9 +13,6 @@ from labkit.base.types import JsonDict
 from labkit.kubeapi.errors import bad_request
 from labkit.kubeapi.schema_types import ANY, SchemaField, SchemaType
 
-__all__ = ["patched"]
-
-
 _ORDER = "$setElementOrder/"
 _REMOVE = "$deleteFromPrimitiveList/"
 _RETAIN = "$retainKeys"

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from labkit.base.types import Json, JsonDict
 
-__all__ = ["TEMPORARY_LABEL", "initial_node_spec"]
-
 TEMPORARY_LABEL = "labkit.io/temporary"
 
 

@@ -5,8 +5,6 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from functools import lru_cache
 
-__all__ = ["micro_stamp", "seconds_of", "stamp"]
-
 _ZERO_TIME = "0001-01-01T00:00:00Z"
 
 

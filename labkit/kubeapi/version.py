@@ -3,8 +3,6 @@
 CONTRIBUTING.md says how to raise it.
 """
 
-__all__ = ["MINOR", "PROBE_USER_AGENT", "VERSION"]
-
 MINOR = 36
 VERSION = f"v1.{MINOR}.0"
 PROBE_USER_AGENT = f"kube-probe/1.{MINOR}"

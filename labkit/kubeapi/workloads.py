@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-__all__ = ["WORKLOADS"]
-
 WORKLOADS = (
     "deployments.apps",
     "statefulsets.apps",

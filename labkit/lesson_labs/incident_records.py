@@ -9,17 +9,6 @@ from pathlib import Path
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 
-__all__ = [
-    "IncidentRecord",
-    "VariantRecord",
-    "built_incidents",
-    "read_incident",
-    "recorded_variants",
-    "save_incident",
-    "saved_at",
-    "unsolved_incidents",
-]
-
 
 @dataclass(frozen=True)
 class VariantRecord:

@@ -20,15 +20,6 @@ from labkit.base.listing import abbreviate
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 
-__all__ = [
-    "MAX_AGE_DAYS",
-    "MAX_BYTES",
-    "TrashDirectory",
-    "TrashItem",
-    "files_in",
-    "lab_trash_path",
-]
-
 MAX_AGE_DAYS = 90
 MAX_BYTES = 10**9
 """The size of one trash directory above which its largest files are deleted."""

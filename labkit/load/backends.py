@@ -9,8 +9,6 @@ import contextlib
 import socket
 import struct
 
-__all__ = ["BackendTracker"]
-
 # linux/netlink.h and linux/netfilter/nfnetlink_conntrack.h
 _NETLINK_NETFILTER, _GROUP_NEW, _REQUEST, _NESTED = 12, 1, 1, 0x8000
 _NEW, _DELETE = 1 << 8, 1 << 8 | 2

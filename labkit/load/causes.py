@@ -17,8 +17,6 @@ from typing import NamedTuple
 
 from labkit.load.record import Change, LoadRecord, Loss, Replica, overlaps
 
-__all__ = ["Cause", "Kind", "attribute"]
-
 _SLACK_S = 0.5
 """How much later than its effect on requests a change may be seen."""
 _REPORT_S = 3.0

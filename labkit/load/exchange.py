@@ -16,8 +16,6 @@ import h11
 
 from labkit.load.record import Stage
 
-__all__ = ["BadResponse", "Exchange", "Target", "open_socket"]
-
 _READ_BYTES = 1 << 16
 _HEAD_MAX = 300 << 10
 """curl's limit for the headers of a response."""

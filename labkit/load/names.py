@@ -6,8 +6,6 @@ from typing import Literal, NamedTuple
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["SubjectName", "parse_name"]
-
 Kind = Literal["", "deployment", "service"]
 
 

@@ -14,8 +14,6 @@ from typing import NamedTuple
 
 from labkit.load.record import LoadRecord, Replica
 
-__all__ = ["Sample", "add_period", "watch_pressure"]
-
 _INTERVAL_S = 1.0
 _LIMITS = {"cpu": ("some", 0.8), "memory": ("full", 0.3), "io": ("full", 0.5)}
 """The share of the time for which some or all processes may wait for a resource."""

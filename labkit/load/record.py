@@ -11,8 +11,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
-__all__ = ["Change", "Interval", "LoadRecord", "Loss", "Replica", "Stage", "overlaps"]
-
 Stage = Literal["connect", "connect-timeout", "interrupted", "timeout", "not-http", "status"]
 """Where a request failed. In this order: its connection was refused, was never accepted, or broke;
 the response did not end in time, was not HTTP, or was a server error."""

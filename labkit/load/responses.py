@@ -11,8 +11,6 @@ from typing import NamedTuple
 
 from labkit.load.record import LoadRecord
 
-__all__ = ["Untested", "why_untested"]
-
 
 class Untested(NamedTuple):
     """Why a run has not reached a working page so far."""

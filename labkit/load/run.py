@@ -19,17 +19,15 @@ from labkit.base.ids import new_id
 from labkit.base.running_kernel import is_user_mode_linux
 from labkit.base.tasks import supervise
 from labkit.base.types import JsonDict
+from labkit.load.exchange import Target
 from labkit.load.pressure import watch_pressure
 from labkit.load.record import LoadRecord, Loss, Replica
 from labkit.load.responses import why_untested
-from labkit.load.sender import BUCKET_S, STALL_S, LateRequests, Target
+from labkit.load.sender import BUCKET_S, STALL_S, LateRequests
 from labkit.load.settling import Unsettled, unsettled_replicas
 from labkit.load.subject import LoadSubject, Observation
 from labkit.load.verdict import LoadDisturbance, judge, overall_verdict
 from labkit.load.wording import explain_losses
-
-__all__ = ["LOADS_MAX", "LabNodes", "Load", "start_load"]
-
 
 _POLL_INTERVAL_S = 0.2
 _ORIGIN_POLL_S = 0.05

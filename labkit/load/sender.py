@@ -22,8 +22,6 @@ from labkit.load.backends import BackendTracker
 from labkit.load.exchange import BadResponse, Exchange, Target, open_socket
 from labkit.load.record import Interval, Loss, Stage
 
-__all__ = ["BUCKET_S", "STALL_S", "Bucket", "LateRequests", "Target", "count", "send_request"]
-
 BUCKET_S = 0.25
 STALL_S = 0.5
 """A process that runs this much too late was held up by the machine."""

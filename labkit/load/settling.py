@@ -6,8 +6,6 @@ from typing import NamedTuple
 
 from labkit.load.record import LoadRecord
 
-__all__ = ["Unsettled", "unsettled_replicas"]
-
 _DETECTION_S = 90.0
 """Kubernetes notices a failed node after 40 to 50 seconds, and Swarm after 15 to 30."""
 _REMOVAL_S = 15.0

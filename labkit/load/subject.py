@@ -16,14 +16,6 @@ from labkit.load.exchange import Target
 from labkit.load.names import SubjectName
 from labkit.load.record import Replica
 
-__all__ = [
-    "DeploymentSubject",
-    "LoadSubject",
-    "Observation",
-    "RolloutSample",
-    "ServiceSubject",
-]
-
 _ENDED_STATES = ("complete", "shutdown", "failed", "rejected", "orphaned", "remove")
 _SWARM_GRACE_NS = 10**10
 

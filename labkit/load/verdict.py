@@ -17,8 +17,6 @@ from labkit.load.causes import Kind
 from labkit.load.record import LoadRecord, overlaps
 from labkit.load.wording import explain_losses
 
-__all__ = ["LoadDisturbance", "judge", "overall_verdict"]
-
 _BLIND_S = 1.0
 """If labkit sends nothing for this long, it can miss every loss of a replica's start or stop."""
 

@@ -10,8 +10,6 @@ from labkit.base.types import JsonDict
 from labkit.load.causes import Cause, Kind, attribute
 from labkit.load.record import LoadRecord, Loss
 
-__all__ = ["UNAVOIDABLE", "WORDINGS", "explain_losses"]
-
 _SPAN_GAP_S = 1.5
 UNAVOIDABLE = (Kind.CRASH, Kind.NODE)
 """The causes that no manifest prevents."""

@@ -5,5 +5,3 @@ too belongs in that lower package.
 """
 
 from __future__ import annotations
-
-__all__ = []

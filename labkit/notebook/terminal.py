@@ -18,7 +18,6 @@ from labkit.views import VIEWS, render_page, render_static, view_help
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["TABLE", "lab", "main", "view"]
 
 TABLE = Tree(
     program="labkit",

@@ -14,15 +14,6 @@ from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_document
 from labkit.outline.lesson import Lesson, read_lesson
 
-__all__ = [
-    "ChapterInfo",
-    "chapters",
-    "chapters_of",
-    "exercise_minutes",
-    "exercise_title",
-    "lesson_of",
-]
-
 
 @dataclass(frozen=True, slots=True)
 class ChapterInfo:

@@ -37,23 +37,6 @@ from labkit.outline.why import WHY, Why, parse_why, shuffled
 if TYPE_CHECKING:
     from labkit.judging.checks import Check
 
-__all__ = [
-    "BLANK",
-    "Gap",
-    "Lesson",
-    "Part",
-    "Premise",
-    "Step",
-    "Wait",
-    "WrongAnswer",
-    "learners_form",
-    "other_engines_note",
-    "own_lab_chapter",
-    "part_places",
-    "read_lesson",
-    "source_of",
-    "without_task_label",
-]
 
 BLANK = "____"
 _PART = re.compile(r"""labkit\.(?:part|learn)\(["'](\d\d)\.(\d+)["']\)""")

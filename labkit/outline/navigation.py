@@ -16,8 +16,6 @@ from labkit.outline.index import ChapterInfo, chapters_of, exercise_title, lesso
 from labkit.outline.lesson import Lesson, Part, Step
 from labkit.outline.project import MilestoneStep, milestone_steps
 
-__all__ = ["LAST_PAGE", "Navigation", "part_link"]
-
 LAST_PAGE = "notebooks/leaving-the-lab.md"
 """Every route of whole chapters ends there, in a course that lists it."""
 

@@ -8,8 +8,6 @@ from dataclasses import dataclass
 from labkit.base.text_files import read_text
 from labkit.coursefiles.course_config import PROJECT, Course
 
-__all__ = ["MilestoneStep", "milestone_steps"]
-
 _OPENING = re.compile(
     r"^## (\d+)\. (.+)\n\n\*After \[chapter (\d\d)\].* About (\d+) minutes\.\*", re.MULTILINE
 )

@@ -19,8 +19,6 @@ from dataclasses import dataclass, field
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["WHY", "Why", "parse_why", "shuffled"]
-
 WHY = "%%why"
 _CHOICE = re.compile(r"- +(?:\[([ xX])\] +)?(.+)")
 _USAGE = (

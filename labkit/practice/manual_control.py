@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from labkit.client import Client, LabClient
     from labkit.commands.surface import Surface
 
-__all__ = ["OFF", "TABLE", "run", "run_in_terminal", "switch_off"]
 
 _NAMESPACE = "-n, --namespace string | Namespace of the objects; by default, that of your context"
 TABLE = Tree(

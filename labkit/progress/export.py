@@ -21,8 +21,6 @@ from labkit.progress.export_file import (
 from labkit.progress.released import chosen_among
 from labkit.progress.store import counted_predictions, failed_attempts, finished, steps_done
 
-__all__ = ["progress_to_send"]
-
 
 def progress_to_send(directory: Path) -> tuple[bytes, str] | None:
     """Return the progress file and its description, if the course around `directory` asks."""

@@ -9,8 +9,6 @@ from typing import Any
 from labkit.base.errors import InvalidParameter
 from labkit.base.sanitize import replace_surrogates
 
-__all__ = ["ChapterProgress", "Prediction", "Progress", "Requirement", "parse_progress"]
-
 _VERSION = 1
 _MAX_BYTES = 1 << 20
 _MAX_CHAPTERS = 200

@@ -24,16 +24,6 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-__all__ = [
-    "chosen_among",
-    "current_choice",
-    "current_key",
-    "earlier_steps",
-    "finished_parts",
-    "released_ids",
-    "was_expected",
-]
-
 _FINISHED_SHARE = 0.8
 
 

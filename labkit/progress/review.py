@@ -11,25 +11,13 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.files import course_files
+from labkit.coursefiles.course_directory import course_files
 from labkit.outline.index import chapters, lesson_of
 from labkit.outline.lesson import Step
 from labkit.outline.question import question_before
 from labkit.outline.why import Why
 from labkit.progress.released import chosen_among, current_key, was_expected
 from labkit.progress.store import TOPICS, counted_predictions, stored_cards, update_card
-
-__all__ = [
-    "DAY_S",
-    "DRILL_KEY",
-    "INTERVALS_DAYS",
-    "ReviewCard",
-    "cards",
-    "due_cards",
-    "record_result",
-    "strengths",
-    "topic_results",
-]
 
 DAY_S = 86400
 DRILL_KEY = "drill:"

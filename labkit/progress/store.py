@@ -43,23 +43,6 @@ from labkit.progress.released import current_choice, current_key, finished_parts
 if TYPE_CHECKING:
     from labkit.judging.checklist import Checklist
 
-__all__ = [
-    "TOPICS",
-    "chosen_route",
-    "complete_step",
-    "failed_attempts",
-    "finished",
-    "milestones_done",
-    "part_progress",
-    "parts_done",
-    "progress_snapshot",
-    "record_attempt",
-    "record_milestone",
-    "record_part",
-    "record_route",
-    "record_step",
-    "steps_done",
-]
 
 _COURSE, _PLACES, _PREDICTIONS = "course", "places", "notebook"
 PRACTICE = "practice"

@@ -35,7 +35,7 @@ HEADING_LINE = re.compile(
     r"(?P<failure>, where it ended with exit code)?.*"
 )
 MAX_SHOWN_BYTES = 64 << 10
-_IMPORT = "from labkit.commands.recording import repeat"
+_IMPORT = "from labkit import repeat"
 _INPUT_FILE = ".typed-input"
 _UNKNOWN_DURATION_S = 10.0
 _DIFFERS_BY_LAB = re.compile(r"(\S+:)?\d{4,5}|\d+(\.\d+){3}|sha256:\w+|/\S+/\S+")

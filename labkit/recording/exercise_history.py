@@ -38,6 +38,7 @@ from labkit.coursefiles.course_panel import PANEL_CELL
 from labkit.coursefiles.editions import edition_folder
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import Attachment, parse_document, serialize
+from labkit.coursefiles.upgrade_imports import fingerprinted
 from labkit.exam_journal import running_exam
 from labkit.judging.state.inventory import Inventory, Item, selected_inventory
 from labkit.recording.exported_manifests import portable_file, portable_text
@@ -53,7 +54,6 @@ if TYPE_CHECKING:
     from labkit.recording.terminal_cells import TerminalWork
     from labkit.recording.unsaved_work import SavedNotebook
 
-__all__ = ["ExerciseHistory", "notebook_file"]
 
 _MAX_ENTRIES = 4000
 
@@ -69,7 +69,7 @@ def notebook_file(exercise: str, shell: InteractiveShell | None = None) -> str:
 
 def _digest(source: str) -> str:
     """Return a digest that tells a notebook's cells apart, and is too short to confirm a secret."""
-    return hashlib.sha256(source.strip().encode(errors="replace")).hexdigest()[:5]
+    return hashlib.sha256(fingerprinted(source).strip().encode(errors="replace")).hexdigest()[:5]
 
 
 def _code_cell(source: str, cell_id: str) -> dict[str, Any]:

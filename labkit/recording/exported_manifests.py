@@ -13,8 +13,6 @@ from dataclasses import replace
 
 from labkit.coursefiles.notebook_file import Attachment
 
-__all__ = ["portable_data", "portable_file", "portable_text"]
-
 _YAML_IDENTITY = re.compile(
     r"""(?m)^ +resourceVersion: ["']\d+["']\r?\n( +uid: \S+\r?\n)?|^  uid: [0-9a-f-]{36}\r?\n"""
 )

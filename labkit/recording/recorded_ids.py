@@ -23,8 +23,6 @@ from typing import Any
 from labkit.judging.state.inventory import LAB_HOST, UNUSED, Item
 from labkit.recording.incident_restarts import starts_again
 
-__all__ = ["RecordedIds", "describe_pasted", "without_replaced"]
-
 _WORD = re.compile(r"\w(?:[\w-]*\w)?")
 _TAKES_IDS = re.compile(r"\bdocker\b(?!.* (?:run|create|build) )")
 # The text before an operand that can only be a container, however short or numeric it is.

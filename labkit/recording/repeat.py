@@ -1,7 +1,6 @@
 """The functions that generated cells call to repeat a typed command.
 
-`cell_source` writes those cells. Handed-in notebooks call `as_typed`, `absolute`, `command` and
-`finish`, so those must keep working.
+`cell_source` writes those cells. Those of a hand-in reach these functions through `labkit.repeat`.
 """
 
 from __future__ import annotations

@@ -26,8 +26,6 @@ from labkit.coursefiles.markup import is_work
 from labkit.judging.report import TERMINAL, Unsaved
 from labkit.recording import incident_restarts
 
-__all__ = ["SavedNotebook", "current_cells", "find_unsaved"]
-
 _EDITED = "this code is no longer in the notebook"
 _TYPED = "what you typed in this terminal is in no cell"
 

@@ -25,8 +25,6 @@ from labkit.host.isolation.cgroups.directories import has_processes
 from labkit.host.isolation.cgroups.driver import vacate
 from labkit.judging.exercise import Limits
 
-__all__ = ["CgroupHierarchies", "SubmissionCgroup"]
-
 _ROOT = Path("/sys/fs/cgroup")
 _V1_CONTROLLERS = ("memory", "pids", "cpu", "freezer", "cpuacct", "cpuset", "devices", "blkio")
 _LAB_SHARE_BYTES = 512 << 20

@@ -33,8 +33,6 @@ from labkit.sandbox.shell import (
 )
 from labkit.sandbox.tripwire import watch
 
-__all__ = ["main"]
-
 _OUTPUTS = {
     "stream": "stream",
     "display_data": "display",

@@ -43,8 +43,6 @@ from labkit.sandbox.plan import LAB_HOME, LAB_RUN, STUDENT_HOME, Plan
 from labkit.sandbox.session import ShellSession
 from labkit.sandbox.work_directory import WorkFolder
 
-__all__ = ["ID_BASE", "Lab", "LabFactory", "refuse_without_namespaces"]
-
 ID_BASE = 1_700_000_000
 """The first ID of the range that sandboxes map when root grades. It owns no host files."""
 

@@ -17,8 +17,6 @@ from labkit.base.errors import SystemFailure
 from labkit.sandbox.plan import Plan
 from labkit.sandbox.session import ShellSession
 
-__all__ = ["Child", "Zygote"]
-
 _START_S = 300.0
 """Sized for User-Mode Linux on a busy machine; a process that cannot start ends at once."""
 _LAB_PACKAGES = (

@@ -11,8 +11,6 @@ from pathlib import Path
 
 from labkit.judging.exercise import Exercise
 
-__all__ = ["PACKAGES_NEED", "OuterIndex"]
-
 PACKAGES_NEED = "packages"
 """The entry of `needs` in exercise.toml that lets a submission install any public package."""
 INDEX_SOCKET = "packages.sock"

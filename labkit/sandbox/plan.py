@@ -5,8 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-__all__ = ["HOSTNAME", "LAB_HOME", "LAB_IMAGES", "LAB_RUN", "STUDENT_HOME", "Plan"]
-
 HOSTNAME = "lab"
 LAB_HOME = "/var/lib/labkit"
 LAB_RUN = "/run/labkit"

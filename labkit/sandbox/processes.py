@@ -38,7 +38,6 @@ from labkit.sandbox.rootfs import build_root, locked_flags
 if TYPE_CHECKING:
     from labkit.sandbox.shell import LabShell
 
-__all__ = ["run_sandbox"]
 
 _READ_LIMIT = 1 << 20
 _CLIENT_STATE = f"{LAB_RUN}/{WRITABLE_RUN}"

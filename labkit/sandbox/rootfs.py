@@ -9,8 +9,6 @@ from pathlib import Path
 from labkit.base import syscalls as sc
 from labkit.sandbox.plan import LAB_HOME, LAB_IMAGES, STUDENT_HOME, Plan
 
-__all__ = ["build_root", "locked_flags"]
-
 _NODES = ("null", "zero", "full", "random", "urandom", "tty")
 
 

@@ -18,8 +18,6 @@ from labkit.base.sanitize import replace_surrogates
 from labkit.judging.state.errors import Missing
 from labkit.sandbox.outputs import CellOutputs
 
-__all__ = ["CellOutcome", "Ending", "ShellSession"]
-
 Ending = Literal["", "timeout", "died", "left", "garbage", "cancelled"]
 _MAX_LINE = 16 << 20
 _READ = 1 << 16

@@ -40,17 +40,6 @@ from traitlets.config import Config
 
 from labkit.sandbox.tripwire import watch
 
-__all__ = [
-    "Alarm",
-    "LabShell",
-    "await_check",
-    "call_controller",
-    "channel",
-    "prepare",
-    "report_trip",
-    "serve",
-]
-
 _FLUSH_AT = 8192
 
 

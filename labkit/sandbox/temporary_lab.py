@@ -21,15 +21,6 @@ from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client import inherited
 
-__all__ = [
-    "TemporaryLab",
-    "lab_environment",
-    "remove_abandoned_labs",
-    "run_labkit",
-    "temporary_lab",
-    "wait_for_abandoned_labs",
-]
-
 _PREFIX = "labkit-nb-"
 _CLEANUP_TIMEOUT_S = 20.0
 

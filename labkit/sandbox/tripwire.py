@@ -11,8 +11,6 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-__all__ = ["watch"]
-
 _ORDINARY = (
     "/usr/",
     "/lib",

@@ -9,8 +9,6 @@ import shutil
 import tempfile
 from pathlib import Path
 
-__all__ = ["WorkFolder"]
-
 _PREFIX = "labkit-grade-"
 
 

@@ -33,8 +33,6 @@ from labkit.sandbox.plan import Plan
 from labkit.sandbox.processes import run_sandbox
 from labkit.sandbox.shell import LabShell, prepare, serve
 
-__all__ = ["main"]
-
 _MAX_REQUEST = 1 << 20
 _MAX_DESCRIPTORS = 8
 

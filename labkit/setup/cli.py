@@ -19,8 +19,6 @@ from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface
 from labkit.setup.os_packages import missing_packages
 
-__all__ = ["TABLE", "main"]
-
 TABLE = Command(
     "",
     "[OPTIONS]",

@@ -20,8 +20,6 @@ from labkit.host.isolation.idmap import granted_ranges
 from labkit.host.isolation.shim_file import built_program, installed_userns_path
 from labkit.setup.os_packages import missing_packages, read_package_list
 
-__all__ = ["MachineSetup", "SetupStep", "free_range", "package_steps", "shell_script"]
-
 _CLONE = Path(__file__).resolve().parents[2]
 _RUNTIME_PACKAGES = ("busybox-static", "iproute2", "procps", "slirp4netns", "uidmap")
 # The defaults of SUB_UID_MIN and SUB_UID_COUNT in login.defs(5).

@@ -12,8 +12,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-__all__ = ["MissingPackages", "missing_packages", "read_package_list"]
-
 # Each manager's installation command, its flag against prompts, and a query that succeeds if a
 # package is installed.
 _MANAGERS = {

@@ -16,8 +16,6 @@ from labkit.dockerapi.container_states import STATES, TRANSITIONS
 from labkit.kubeapi.timestamps import seconds_of
 from labkit.targets.source import Query
 
-__all__ = ["compose", "disk", "lifecycle", "recent_events"]
-
 _EVENTS_BACK_S = 3600
 _COMPOSE = "com.docker.compose."
 _STATE_AFTER = {

@@ -17,8 +17,6 @@ from typing import IO, NamedTuple, cast
 from labkit.base.errors import Unsupported
 from labkit.base.types import JsonDict
 
-__all__ = ["FileEntry", "LayerIndex", "SavedImage", "absolute_path", "read_saved_image"]
-
 _ENTRIES_MAX = 1_000_000
 _JSON_BYTES_MAX = 8 << 20
 _TYPES = {

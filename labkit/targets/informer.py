@@ -13,8 +13,6 @@ from labkit.base.errors import LabkitError
 from labkit.base.types import JsonDict
 from labkit.client.kube import KubeClient
 
-__all__ = ["Informer", "WatchEvent", "revision_of"]
-
 _WATCH_S = 30
 """The length of one watch, and so the time for which a thread outlives its view."""
 _REPLAY_TIMEOUT_S = 5.0

@@ -9,8 +9,6 @@ from labkit.base.errors import NotFound
 from labkit.client import Client, LabClient
 from labkit.targets.selection import EngineTarget
 
-__all__ = ["choose_layers", "newest_name"]
-
 _IMAGES_MAX = 50
 
 

@@ -17,8 +17,6 @@ from labkit.dockerapi.layer_rows import (
 )
 from labkit.targets.image_archive import FileEntry, LayerIndex, absolute_path
 
-__all__ = ["WHITEOUT", "LayerStack"]
-
 WHITEOUT = ".wh."
 _OPAQUE = ".wh..wh..opq"
 _CHANGES_MAX, _ENTRIES_MAX = 400, 600

@@ -28,8 +28,6 @@ from labkit.targets.layer_choice import newest_name
 from labkit.targets.layer_stack import WHITEOUT, LayerStack
 from labkit.targets.source import Query
 
-__all__ = ["LayerReader"]
-
 _IMAGE_BYTES_MAX = 2 * 10**9
 _CHANGES_MAX = 200
 _DELETED = 2

@@ -22,9 +22,9 @@ from labkit.base.stored_file import locked, replace_file
 from labkit.base.types import JsonDict
 from labkit.client import Client
 from labkit.client.kube import KubeClient
+from labkit.load.exchange import Target
 from labkit.load.names import parse_name
 from labkit.load.run import LOADS_MAX, Load, start_load
-from labkit.load.sender import Target
 from labkit.load.subject import (
     DeploymentSubject,
     LoadSubject,
@@ -33,8 +33,6 @@ from labkit.load.subject import (
 from labkit.targets.selection import ClusterTarget, EngineTarget
 from labkit.targets.source import Handler, Query
 from labkit.targets.workload_history import collection_path
-
-__all__ = ["load_routes"]
 
 _T = TypeVar("_T")
 

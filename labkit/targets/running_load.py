@@ -9,8 +9,6 @@ from labkit.base.types import JsonDict
 from labkit.client import LabClient
 from labkit.load.names import parse_name
 
-__all__ = ["RunningLoad", "subject_name"]
-
 _POLL_S = 0.2
 _SAMPLE_S = 1.5
 """How long the first responses are collected, so that they come from several replicas."""

@@ -14,18 +14,6 @@ from labkit.client.endpoint import chosen_host
 if TYPE_CHECKING:
     from labkit.client.kube import KubeClient
 
-__all__ = [
-    "DEFAULT_NODE",
-    "ClusterTarget",
-    "EngineTarget",
-    "NeedsLab",
-    "current_namespace",
-    "is_lab_server",
-    "other_cluster",
-    "require_lab_engine",
-    "selected_cluster",
-    "selected_engine",
-]
 
 DEFAULT_NODE = "default"
 _LAB_CLUSTER = "labkit"

@@ -11,8 +11,6 @@ from labkit.base.errors import SystemFailure, Unavailable
 from labkit.client import LabClient
 from labkit.targets.selection import ClusterTarget, EngineTarget, NeedsLab
 
-__all__ = ["TIMEOUT_S", "Handler", "PublicApiSource", "Query"]
-
 TIMEOUT_S = 60.0
 Query = Mapping[str, Any]
 Handler = Callable[[Query], Any]

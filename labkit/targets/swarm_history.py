@@ -11,8 +11,6 @@ from labkit.cluster.swarm.task_templates import template_image, template_version
 from labkit.kubeapi.timestamps import seconds_of
 from labkit.targets.source import Query
 
-__all__ = ["SwarmPoller"]
-
 _OVER = ("complete", "shutdown", "failed", "rejected", "remove", "orphaned")
 
 

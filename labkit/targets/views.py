@@ -17,8 +17,6 @@ from labkit.targets.selection import (
 )
 from labkit.targets.source import TIMEOUT_S, Handler, PublicApiSource, Query
 
-__all__ = ["ViewSource", "cluster_source", "engine_source", "load_source", "view_source"]
-
 _ENGINE_VIEWS = {
     "lifecycle": "histories go back as far as the engine's recent events",
     "events": "",

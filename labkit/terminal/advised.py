@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from labkit.client import Client
     from labkit.recording.command_line import CommandLine
 
-__all__ = ["run_docker", "run_kubectl"]
 
 _NETWORK_TOOLS = frozenset({"curl", "wget", "nc", "ping", "nslookup"})
 """These are no interactive session even with a TTY, which `compose exec` allocates by default."""

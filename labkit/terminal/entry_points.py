@@ -7,8 +7,6 @@ from pathlib import Path
 
 from labkit.terminal.advised import run_docker, run_kubectl
 
-__all__ = ["docker", "kubectl", "swarm"]
-
 
 def docker(argv: Sequence[str]) -> int:
     """Run `labkit docker …`, starting the lab unless a flag or variable selects another engine."""

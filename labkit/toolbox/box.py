@@ -28,7 +28,6 @@ from labkit.client import ownership
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["Box", "BoxError", "Output", "connect"]
 
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _MIN_MEMORY_BYTES = 1 << 20

@@ -18,7 +18,6 @@ from labkit.toolbox.box import BoxError, connect
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["IPRoute", "NetlinkReply"]
 
 _COLUMNS = (
     "index", "ifname", "kind", "vxlan_id", "vxlan_local", "vxlan_port", "mtu", "lladdr", "address",

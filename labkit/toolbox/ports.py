@@ -9,8 +9,6 @@ from labkit.base.errors import Conflict, LabkitError
 from labkit.base.paths import LabPaths
 from labkit.client import Client
 
-__all__ = ["free_port"]
-
 # Above the ports of common servers and those that browsers block; below Kubernetes' node ports
 # and the kernel's ephemeral ports.
 _RANGE = range(11000, 30000)

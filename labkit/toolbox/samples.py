@@ -11,8 +11,6 @@ from pathlib import Path
 from labkit.base.errors import NotFound, SystemFailure
 from labkit.base.written_files import WrittenFiles
 
-__all__ = ["SAMPLES", "sample"]
-
 SAMPLES = Path(__file__).with_name("sample-apps")
 
 

@@ -5,8 +5,6 @@ from __future__ import annotations
 import html
 from collections.abc import Mapping
 
-__all__ = ["MEANINGS", "tiles"]
-
 MEANINGS = {
     "uts": "host name",
     "pid": "process ids",

@@ -9,8 +9,6 @@ from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.cells.execution import omit_traceback
 from labkit.client.ownership import current, files
 
-__all__ = ["workdir"]
-
 
 def workdir() -> Path:
     """Change into the chapter's scratch directory and return it. The first call creates it.

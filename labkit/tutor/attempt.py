@@ -12,17 +12,18 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from labkit.cells.execution import evaluate, extension_of, hidden
-from labkit.judging.checks import CannotJudge, Missing, Verdict, eventually, expect
+from labkit.judging.checks import Verdict, eventually, expect
 from labkit.judging.state.bounded_http import BoundedHttpClient
 from labkit.judging.state.commands import record_command
+from labkit.judging.state.engine_view import ExecResult
+from labkit.judging.state.errors import CannotJudge, Missing
 from labkit.judging.state.selected_api import SelectedApi
-from labkit.judging.state.world import ExecResult, World
+from labkit.judging.state.world import World
 from labkit.targets.selection import selected_engine
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = ["Attempt"]
 
 _MAGICS = ("docker", "compose", "kubectl", "host", "lab", "swarm")
 # These lines name objects and states, but are no evidence of what a command printed.

@@ -14,8 +14,6 @@ from labkit.progress.store import chosen_route, finished, part_progress, steps_d
 from labkit.tutor.cards import note_card
 from labkit.views.common.style import OKABE_ITO, as_code, with_style
 
-__all__ = ["Note", "answer_note", "notice", "open_task", "part_banner", "reset_note"]
-
 
 class Note:
     """A message with a plain-text and an HTML form."""

@@ -6,8 +6,6 @@ from typing import Literal
 
 from labkit.views.common.style import CARDS_CSS, with_style
 
-__all__ = ["note_card", "verdict_card"]
-
 
 def note_card(html: str) -> str:
     """Return a card with a remark of labkit's."""

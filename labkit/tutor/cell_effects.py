@@ -12,7 +12,6 @@ from labkit.outline.lesson import Step
 if TYPE_CHECKING:
     from labkit.recording.command_line import CommandLine
 
-__all__ = ["command_only_looks", "only_looks", "waits_for_lab", "without_views"]
 
 _VIEW = re.compile(r"^%lab view .*", re.MULTILINE)
 _MAY_WRITE = re.compile(r"[>;&]|\|(?! *(grep|head|tail|wc|sort|cut)\b)")

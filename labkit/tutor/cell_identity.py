@@ -17,8 +17,6 @@ from typing import Any, Literal
 from labkit.coursefiles.markup import without_marks
 from labkit.outline.lesson import Lesson, Step
 
-__all__ = ["CellMatcher", "ChapterCell"]
-
 
 @dataclass(frozen=True, slots=True)
 class ChapterCell:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import runpy
 import textwrap
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -14,12 +13,10 @@ from labkit.base.errors import InvalidParameter
 from labkit.coursefiles.files import chapter_path
 from labkit.coursefiles.notebook_file import read_document
 from labkit.coursefiles.private_content import public_document
-from labkit.judging.checks import Check, CheckOptions, Verdict, check, check_of
+from labkit.judging.checks import Check, CheckOptions, Verdict, check, check_of, run_checks_file
 from labkit.judging.expectations import expect_command, expect_image, expect_running
 from labkit.outline.lesson import Lesson, Premise, Step, Wait, WrongAnswer, read_lesson
 from labkit.tutor.attempt import Attempt
-
-__all__ = ["Chapter", "StepChecks", "load_lesson"]
 
 _Requirement = TypeVar("_Requirement", bound=Callable[[Attempt], Any])
 _Outcome = Callable[[Attempt], str | None]
@@ -184,7 +181,7 @@ def load_lesson(number: str, notebook: Path | None = None) -> Lesson:
 def _run_file(path: Path, _modified_ns: int) -> Chapter:
     """Run each version of a file once, so that the parts of a chapter get equal lessons."""
     try:
-        chapter = runpy.run_path(str(path)).get("chapter")
+        chapter = getattr(run_checks_file(path), "chapter", None)
     except Exception as error:
         reason = f"{type(error).__name__}: {error}"
         raise InvalidParameter(

@@ -44,7 +44,6 @@ from labkit.views.common.style import note_html
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = ["ChapterState", "describe_failure"]
 
 _CLIENT_PREFIXES = ("DOCKER_", "COMPOSE_", "KUBECONFIG")
 _COMMAND_WIDTH = 60

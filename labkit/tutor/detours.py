@@ -25,15 +25,14 @@ from enum import Enum
 
 from labkit.base.listing import join_names
 from labkit.judging.card import Card, Remark
-from labkit.judging.checks import Missing, describe_exception
+from labkit.judging.checks import describe_exception
+from labkit.judging.state.errors import Missing
 from labkit.outline.lesson import Premise, Step
 from labkit.recording.terminal_record import TerminalRecord
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.cell_effects import only_looks, waits_for_lab
 from labkit.tutor.chapter_state import ChapterState
 from labkit.views.common.actions import Effect
-
-__all__ = ["Detours", "Repair"]
 
 _NAMED_MAX = 3
 _ANYWAY = Remark("To try it in the lab as it is, run this cell again.")

@@ -29,8 +29,6 @@ from labkit.views.common.style import note_html
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = ["start_if_earlier"]
-
 
 def start_if_earlier(number: str, *, is_kept: bool) -> bool:
     """Return whether the notebook is of an earlier version. If so, load the magics and say so."""

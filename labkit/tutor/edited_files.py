@@ -13,8 +13,6 @@ from labkit.coursefiles.writefile_cell import parse_writefile
 from labkit.diagnosis.findings import Finding
 from labkit.outline.lesson import BLANK, Step
 
-__all__ = ["answer_from_file", "appended_by", "edits_file", "keeping_file", "remove_appended"]
-
 _EDITS = re.compile(r"# Task \S+: edit (\w[\w./-]*\w)")
 _MAGIC = re.compile(r"^%(\w.*)", re.MULTILINE)
 

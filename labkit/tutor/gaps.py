@@ -22,8 +22,6 @@ from labkit.tutor.cell_effects import command_only_looks
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = ["judge_gap", "undo_gap"]
-
 
 def judge_gap(gap: Gap, world: Attempt, *, wait: bool = True) -> Checklist:
     """Judge the requirements in order, up to the first that is not met.

@@ -47,13 +47,6 @@ from labkit.views.common.display import has_frontend
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = [
-    "Guide",
-    "UnfilledGap",
-    "guide_of",
-    "load_guide",
-    "track_progress",
-]
 
 _ATTRIBUTE = "_labkit_guide"
 _UNFILLED = f"Replace {BLANK} with your answer, then run the cell again."

@@ -16,8 +16,6 @@ from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 from labkit.outline.lesson import Lesson, Step
 
-__all__ = ["ChapterJournal", "is_between_parts", "journal_path"]
-
 
 def journal_path(owner: str, paths: LabPaths | None = None) -> Path:
     """Return the file of a chapter's journal, by default in the selected lab."""

@@ -12,7 +12,6 @@ if TYPE_CHECKING:
     from labkit.cells.execution import LabConnections
     from labkit.client import LabClient
 
-__all__ = ["describe_need", "missing_need", "single_id_warning"]
 
 _DOCTOR = "`%lab doctor` shows how to get"
 _OWN_KERNEL = "in the kernel, which this machine lacks; `labkit up --kernel own` provides it"

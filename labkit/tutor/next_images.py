@@ -19,8 +19,6 @@ from labkit.targets.selection import selected_engine
 from labkit.tutor.chapter_state import ChapterState
 from labkit.views.common.output import in_vs_code
 
-__all__ = ["next_images", "prepare_next_images"]
-
 
 def next_images(navigation: Navigation, lesson: Lesson, number: int) -> list[str]:
     """Return the new images of the first part after `number` that has any, on the learner's route.

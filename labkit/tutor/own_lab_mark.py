@@ -21,8 +21,6 @@ from labkit.outline.lesson import own_lab_chapter
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = ["chapter_of_cell", "has_own_lab"]
-
 
 def has_own_lab(shell: InteractiveShell, number: str) -> bool:
     """Return whether the running cell, which starts a part, or its notebook has the mark."""

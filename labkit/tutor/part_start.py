@@ -18,8 +18,6 @@ from labkit.tutor.needs import missing_need, single_id_warning
 from labkit.tutor.next_images import prepare_next_images
 from labkit.tutor.own_lab_mark import has_own_lab
 
-__all__ = ["enter_chapter", "start_part"]
-
 
 def enter_chapter(place: str, *, earlier: bool = False) -> None:
     """Return to the chapter of `place`. The directory also decides which course that is in."""

@@ -7,8 +7,6 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = ["learn", "part", "resume"]
-
 
 def part(place: str) -> None:
     """Start a part of a chapter that includes its answers, restoring the state it needs."""

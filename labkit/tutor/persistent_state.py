@@ -35,7 +35,6 @@ from labkit.tutor.shared_ports import lend_ports, return_ports
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = ["PersistentState"]
 
 _ASSIGNED = re.compile(r"^(\w[\w, ]*?) *=(?!=)", re.MULTILINE)
 _SETS_ENVIRONMENT = re.compile(r"^(?:%env |os\.environ)[^#\n]*", re.MULTILINE)

@@ -10,13 +10,6 @@ from labkit.progress.store import expected_for, record_choice
 from labkit.tutor.cards import verdict_card
 from labkit.views.common.style import as_code
 
-__all__ = [
-    "Outcome",
-    "Question",
-    "outcome",
-    "predict",
-]
-
 _Displayable = TypeVar("_Displayable")
 _OUTCOME_CLASSES = "lk-outcome lk-spoken"
 

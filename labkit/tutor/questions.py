@@ -25,15 +25,6 @@ from labkit.tutor.why_question import WhyQuestion
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = [
-    "ask",
-    "ask_why",
-    "evaluate",
-    "outcome_of",
-    "question_of",
-    "read_question",
-    "run_outcome",
-]
 
 _last: list[Question] = []
 

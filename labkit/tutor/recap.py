@@ -19,8 +19,6 @@ from labkit.tutor.banner import Note
 from labkit.tutor.cards import verdict_card
 from labkit.views.common.style import as_code, read_css
 
-__all__ = ["DEEDS", "recap"]
-
 _CSS = read_css(Path(__file__).with_suffix(".css"))
 
 DEEDS = (

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 
 from labkit.client import ownership
-from labkit.judging.state.world import Container
+from labkit.judging.state.engine_view import Container
 from labkit.outline.lesson import Lesson, Step
 from labkit.targets.selection import selected_engine
 from labkit.tutor.attempt import Attempt

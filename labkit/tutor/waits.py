@@ -15,7 +15,6 @@ from labkit.tutor.attempt import Attempt
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = ["WAIT_CALL", "WaitTimeoutError", "run_wait", "run_waits", "with_waits"]
 
 WAIT_CALL = "get_ipython()._labkit_guide.wait_in_cell"
 _SHOWN_LINES = 15

@@ -22,8 +22,6 @@ from labkit.tutor.edited_files import keeping_file
 from labkit.tutor.part_change import enter_part
 from labkit.views.common.actions import run_command, terminal_environment
 
-__all__ = ["return_to"]
-
 
 def return_to(checker: Checker, cell_id: str) -> Step:
     """Prepare the lab for the step with this ID, and return the step. Raises LabkitError."""

@@ -9,8 +9,6 @@ from labkit.progress.store import store_judged_choice
 from labkit.tutor.predictions import Question
 from labkit.views.common.style import as_code
 
-__all__ = ["WhyQuestion", "why_html"]
-
 
 def why_html(why: Why) -> str:
     """Return the question for a page without a kernel, where each choice unfolds its feedback."""

@@ -33,8 +33,6 @@ from labkit.views.subjects import (
     service_behind,
 )
 
-__all__ = ["ViewChoice", "choose_view"]
-
 _KUBE_VIEWS = ("apply", "objects", "scheduler", "request")
 _PATH_VIEWS = ("overlay", "packets", "request")
 _NODE_VIEWS = ("namespaces", "layers", "mounts", "overlay", "packets")

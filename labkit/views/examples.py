@@ -9,7 +9,6 @@ from labkit.base.errors import Conflict
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["EXAMPLES", "example_text", "lacks_subject"]
 
 _SERVER = "busybox sh -c 'hostname > /tmp/index.html; exec httpd -f -h /tmp'"
 _CONTAINERS = (

@@ -24,14 +24,6 @@ from labkit.kubeapi.workloads import WORKLOADS
 if TYPE_CHECKING:
     from labkit.diagnosis.kube_facts import Cluster
 
-__all__ = [
-    "ROUTE_KINDS",
-    "WORKLOAD_KINDS",
-    "Subject",
-    "docker_subjects",
-    "kube_subjects",
-    "service_behind",
-]
 
 ROUTE_KINDS = ("Ingress", "HTTPRoute", "Gateway")
 WORKLOAD_KINDS = tuple(map(Kinds().kind_of, WORKLOADS))

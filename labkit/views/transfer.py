@@ -19,8 +19,6 @@ from labkit.base.quantities import format_size
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Drawing, fit
 
-__all__ = ["Blob", "blobs_of", "draw", "transfer"]
-
 _STATUS_LINE = re.compile(r"^([0-9a-f]{12}): (.+?)\s*$", re.MULTILINE)
 _WIDTH = 720
 _ROW = 34

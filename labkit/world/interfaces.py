@@ -8,8 +8,6 @@ from __future__ import annotations
 from collections.abc import MutableSequence, Sequence
 from typing import Any, Protocol, TypeVar
 
-__all__ = ["Cipher", "Disk", "Rng"]
-
 T = TypeVar("T")
 
 

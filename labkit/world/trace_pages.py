@@ -14,8 +14,6 @@ from typing import Any
 
 from labkit.world.sim.trace import Event, Trace
 
-__all__ = ["RollingTrace", "recorded", "trace_page"]
-
 State = dict[str, Any]
 
 

@@ -26,7 +26,7 @@ from aiohttp import ClientSession, TCPConnector, web
 
 from labkit.base.paths import LabPaths
 from labkit.daemon.controlplane.supervisor import ControlProcesses
-from labkit.daemon.http.certificates import KeyPair, tls_context
+from labkit.daemon.http.tls import KeyPair, tls_context
 from labkit.daemon.kube.apiserver.credentials import ADMIN, Credentials, kubeconfig
 
 

@@ -20,7 +20,8 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
-from labkit.host.isolation.runtime import Runtime, Shim
+from labkit.host.isolation.runtime import Runtime
+from labkit.host.isolation.shim import Shim
 from labkit.host.isolation.spec import IoSpec
 from tests.system.host.isolation.isolation_kit import Host, make_rootfs
 

@@ -357,7 +357,10 @@ def libraries(rounds: int) -> None:
     _dns_compared(2000)
     base = _memory_of("import asyncio, sqlite3")
     for name, statement in (
-        ("labkit.host.network", "from labkit.host.network import links, rules, dns"),
+        (
+            "labkit.host.network",
+            "import labkit.host.network.firewall.rules, labkit.host.network.dns",
+        ),
         ("pyroute2", "import pyroute2"),
         ("dnspython", "import dns.message, dns.rrset"),
     ):

@@ -20,8 +20,8 @@ from labkit.base.paths import LabPaths
 from labkit.client.shutdown import take_down
 from labkit.commands.lab.reset import reset_labs, stop_labs
 from labkit.coursecopy.learner_copy import copy_course
+from labkit.coursefiles.markup import source_of
 from labkit.lesson_labs.labs import all_labs
-from labkit.outline.lesson import source_of
 from tests.notebooks.imperfect_learner import LABKIT, fill_in, open_notebook, short_route
 from tests.notebooks.learner import Learner
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from labkit.base.paths import LabPaths
 from labkit.commands.lab.reset import reset_labs, stop_labs
 from labkit.coursecopy.learner_copy import copy_course
-from labkit.outline.lesson import source_of
+from labkit.coursefiles.markup import source_of
 from tests.notebooks.conftest import ROOT
 from tests.notebooks.imperfect_learner import fill_in, open_notebook
 

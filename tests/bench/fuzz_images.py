@@ -31,12 +31,12 @@ from pathlib import Path
 from types import CodeType, FrameType
 from typing import Any, cast
 
+from labkit.base.directories import open_directory
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
 from labkit.base.image_reference import parse as parse_reference
 from labkit.dockerapi.dockerignore import IgnoreRules
 from labkit.host.image.builder.dockerfile.parser import parse
 from labkit.host.image.builder.source_trees import SpooledTree
-from labkit.host.image.confined_fs import open_directory
 from labkit.host.image.layers.apply import LayerApplier
 from labkit.host.image.registry.client import Manifest, RegistryClient
 from labkit.host.image.registry.manifests import (

@@ -5,7 +5,8 @@ import json
 import pytest
 
 from labkit.coursefiles.files import chapter_document
-from labkit.outline.lesson import BLANK, learners_form, read_lesson, source_of
+from labkit.coursefiles.markup import source_of
+from labkit.outline.lesson import BLANK, learners_form, read_lesson
 
 REPLACE_CONTAINER = "cea00c6d"
 

@@ -7,8 +7,10 @@ from pathlib import Path
 import pytest
 
 from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.files import chapter_document, course_files
-from labkit.outline.lesson import read_lesson, source_of
+from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.files import chapter_document
+from labkit.coursefiles.markup import source_of
+from labkit.outline.lesson import read_lesson
 
 SCREENSHOTS = Path(__file__).parents[2] / "artifacts" / "chapters"
 CHAPTERS = sorted(path.stem for path in (course_files() / "notebooks").glob("[0-9]*.ipynb"))

@@ -20,8 +20,8 @@ import pytest
 from labkit.base.syscalls import pidfd_open
 from labkit.host.isolation import defaults, spec_encoding
 from labkit.host.isolation.capabilities import ALL_CAPABILITIES
+from labkit.host.isolation.exit_status import ExitStatus
 from labkit.host.isolation.native import syscall_number
-from labkit.host.isolation.runtime import ExitStatus
 from labkit.host.isolation.spec import (
     CapabilitySets,
     IdMapping,

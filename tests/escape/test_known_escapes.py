@@ -18,7 +18,8 @@ import pytest
 from labkit.base.errors import InvalidParameter
 from labkit.host.isolation import defaults
 from labkit.host.isolation.capabilities import ALL_CAPABILITIES
-from labkit.host.isolation.native import shim_path, syscall_number
+from labkit.host.isolation.native import syscall_number
+from labkit.host.isolation.shim_file import shim_path
 from labkit.host.isolation.spec import CapabilitySets, Mount, NamespaceChoice
 from labkit.host.isolation.start_errors import ContainerStartFailure
 from tests.system.host.isolation.isolation_kit import ALL_NEW, Host, process_state

@@ -27,9 +27,9 @@ from labkit.client.lesson_labs import discard
 from labkit.coursecopy.learner_copy import copy_course
 from labkit.coursefiles.action_marks import matches
 from labkit.coursefiles.course_panel import PANEL_CELL
+from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_document
 from labkit.lesson_labs.labs import lab_of
-from labkit.outline.lesson import source_of
 from labkit.tutor.chapter_checks import load_lesson
 
 from .conftest import ROOT, temporary_lab

@@ -27,8 +27,9 @@ from labkit.authoring.course.walkthrough import CORRECT, SKIPPED
 from labkit.client import ensure_daemon
 from labkit.coursecopy.learner_copy import choose_route, copy_course
 from labkit.coursefiles.course_config import load_course
+from labkit.coursefiles.markup import source_of
 from labkit.judging.report import MIME_TYPE
-from labkit.outline.lesson import BLANK, source_of, without_task_label
+from labkit.outline.lesson import BLANK, without_task_label
 from labkit.practice.drills.drill import choose_drill
 from labkit.progress.store import parts_done
 from tests.support.seed import with_copy_seed

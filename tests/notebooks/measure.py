@@ -19,8 +19,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.files import chapter_document, course_files
-from labkit.outline.lesson import source_of
+from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.files import chapter_document
+from labkit.coursefiles.markup import source_of
 
 from .conftest import temporary_lab
 from .learner import Learner

@@ -15,7 +15,8 @@ from collections import defaultdict
 from dataclasses import dataclass
 
 from labkit.coursefiles.course_config import PROJECT, load_course
-from labkit.coursefiles.files import chapter_document, chapter_path, course_files
+from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.files import chapter_document, chapter_path
 from labkit.coursefiles.markup import OPTIONAL, is_on_route, source_of
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.outline.index import exercise_minutes

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.files import course_files
-from labkit.outline.lesson import source_of
+from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.markup import source_of
 from tests.support.seed import SEED
 
 from .conftest import need_images, with_tiers

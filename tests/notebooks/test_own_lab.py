@@ -8,9 +8,10 @@ from contextlib import closing
 import pytest
 
 from labkit.coursecopy.learner_copy import copy_course
+from labkit.coursefiles.markup import source_of
 from labkit.lesson_labs.labs import all_labs
 from labkit.notebook.jupyter.workloads import lesson_workloads
-from labkit.outline.lesson import BLANK, source_of
+from labkit.outline.lesson import BLANK
 from labkit.tutor.chapter_checks import load_lesson
 from tests.support.releases import RELEASES
 

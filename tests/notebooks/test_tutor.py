@@ -4,7 +4,8 @@ import json
 
 import pytest
 
-from labkit.outline.lesson import BLANK, learners_form, source_of
+from labkit.coursefiles.markup import source_of
+from labkit.outline.lesson import BLANK, learners_form
 
 from .conftest import clients
 from .kernel import Kernel

@@ -14,8 +14,10 @@ from nbclient import NotebookClient
 from labkit.client import ownership
 from labkit.coursecopy.learner_copy import copy_course
 from labkit.coursefiles.answers import answers_for
-from labkit.coursefiles.files import chapter_document, course_files
-from labkit.outline.lesson import learners_form, read_lesson, source_of
+from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.files import chapter_document
+from labkit.coursefiles.markup import source_of
+from labkit.outline.lesson import learners_form, read_lesson
 from labkit.practice.project.files import catch_up
 from labkit.progress import store as progress
 from labkit.progress.released import earlier_steps

@@ -23,8 +23,9 @@ from labkit.authoring.course.walkthrough import Walkthrough
 from labkit.base.polling import wait_until
 from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_document
-from labkit.outline.lesson import read_lesson, source_of
+from labkit.outline.lesson import read_lesson
 from labkit.progress.store import chosen_route, parts_done, steps_done
 from labkit.sandbox.temporary_lab import temporary_lab
 from labkit.tutor.chapter_checks import load_lesson

@@ -8,7 +8,8 @@ import threading
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 
-from labkit.daemon.http.certificates import Authority, Subject, tls_context
+from labkit.daemon.http.certificates import Authority
+from labkit.daemon.http.tls import Subject, tls_context
 from tests.online.internet import GATEWAY
 from tests.online.servers import HOSTS, SERVER_ADDRESS
 

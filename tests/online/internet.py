@@ -23,8 +23,7 @@ from pathlib import Path
 
 from labkit.base.syscalls import CLONE_NEWNET, setns
 from labkit.coursefiles.image_lock import LOCK_NAME, format_lock, read_lock
-from labkit.daemon.http.certificates import Subject
-from labkit.daemon.http.tls import tls_context
+from labkit.daemon.http.tls import Subject, tls_context
 from tests.online.cache import Cache
 from tests.online.control import SOCKET_VARIABLE
 from tests.online.images import LOCK, PUBLISHED, ROOT, build_image

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from labkit.authoring.course.kernel import Kernel
 from labkit.authoring.course.machine_test import ModelAnswers
+from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_notebook
-from labkit.outline.lesson import source_of
 from labkit.tutor.chapter_checks import load_lesson
 from tests.readme.reader import CLONE, EXERCISE, blocks
 

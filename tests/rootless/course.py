@@ -30,12 +30,12 @@ from pathlib import Path
 from labkit.client import ensure_daemon
 from labkit.coursecopy.learner_copy import choose_route, copy_course
 from labkit.coursefiles.course_config import load_course
+from labkit.coursefiles.markup import source_of
+from labkit.dockerapi.labels import STAND_IN_LABEL
 from labkit.host.isolation.cgroups import find_layout
-from labkit.host.offline.catalog import STAND_IN_LABEL
 from labkit.judging.report import MIME_TYPE
 from labkit.kubeapi.programs import UPSTREAM_NEED, installed_programs
 from labkit.lesson_labs.labs import all_labs
-from labkit.outline.lesson import source_of
 from labkit.practice.project.files import catch_up
 from labkit.practice.project.milestones import MILESTONES
 from tests.notebooks.conftest import ROOT, clients, remove_everything, temporary_lab

@@ -40,7 +40,7 @@ from labkit.cluster.raft import (
     Snapshot,
     journal,
 )
-from labkit.cluster.raft.reads import UNCONFIRMED
+from labkit.cluster.raft.state import UNCONFIRMED
 from labkit.cluster.raft.types import (
     Append,
     AppendReply,

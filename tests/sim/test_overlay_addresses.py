@@ -2,10 +2,10 @@
 
 import pytest
 
-from labkit._compat.cluster_names import overlays_of
 from labkit.base.errors import LabkitError
 from labkit.cluster.control import View
 from labkit.cluster.control.simulation import Faults
+from labkit.cluster.swarm.overlay_config import OverlaySets
 from labkit.cluster.swarm.overlays import attach_container, create_network, remove_network
 from labkit.cluster.swarm.states import TaskState
 from tests.sim.swarm_kit import begin, respec, run_seed, running, service
@@ -54,7 +54,7 @@ def test_overlay_addresses_are_allocated_and_released_with_tasks(seed):
         f"tasks/{task.id}" for task in tasks
     }
     for node in {task.node_id for task in tasks}:
-        overlay = overlays_of(truth, node)["id-shop"]
+        overlay = OverlaySets(truth).of(node, 0.0)["id-shop"]
         local_addresses = {
             address(task).partition("/")[0] for task in tasks if task.node_id == node
         }
@@ -84,7 +84,7 @@ def test_task_allocation_reserves_an_overlay_address_for_each_node(seed):
                 if deployment.value.networks and deployment.value.node_id]  # fmt: skip
     assert assigned
     for task in assigned:
-        assert "id-shop" in overlays_of(truth, task.node_id), task.name
+        assert "id-shop" in OverlaySets(truth).of(task.node_id, 0.0), task.name
 
 
 def test_networks_do_not_overlap_and_stay_while_they_are_used():
@@ -126,4 +126,4 @@ def test_a_user_s_container_keeps_its_address_whatever_services_do(seed):
     truth = run_seed(events, seed, checks=(no_address_twice,)).truth
     task = truth.value("tasks/t-mine")
     assert task.desired == TaskState.RUNNING
-    assert "mine" in overlays_of(truth, "n1")["id-shop"]["names"]
+    assert "mine" in OverlaySets(truth).of("n1", 0.0)["id-shop"]["names"]

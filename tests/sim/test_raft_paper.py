@@ -20,7 +20,7 @@ from labkit.cluster.raft import (
     TransferInProgress,
 )
 from labkit.cluster.raft.progress import Flow
-from labkit.cluster.raft.reads import UNCONFIRMED
+from labkit.cluster.raft.state import UNCONFIRMED
 from labkit.cluster.raft.types import (
     Append,
     AppendReply,

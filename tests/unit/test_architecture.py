@@ -22,8 +22,6 @@ PACKAGE = Path(__file__).resolve().parents[2] / "labkit"
 SHARED = ("labkit.dockerapi", "labkit.kubeapi")
 # The records of teaching that clients and daemons read too, lowest first. None talks to a lab.
 RECORDS = ("labkit.grader_mode", "labkit.coursefiles", "labkit.exam_journal", "labkit.lesson_labs")
-# The tables and formats that earlier releases' marks depend on. It imports nothing from labkit.
-OLD_MARKS = "labkit._compat.old_marks"
 
 WITHOUT_TEACHING = ("labkit.base", "labkit.cluster", "labkit.load", "labkit.world", *SHARED)
 
@@ -62,9 +60,8 @@ LEARNERS_CODE = ("labkit.practice.learner_module", "labkit.practice.watchdog")
 
 # What each layer may import besides itself, labkit.base and SHARED. The longest prefix applies.
 ALLOWED: dict[str, tuple[str, ...]] = {
-    "labkit": (*TEACHING, "labkit._compat"),
+    "labkit": (*TEACHING, *CLIENT_SIDE),
     "labkit.base": (),
-    "labkit._compat": ("labkit",),
     "labkit.world": (),
     "labkit.dockerapi": (),
     "labkit.kubeapi": (),
@@ -192,6 +189,7 @@ ALLOWED: dict[str, tuple[str, ...]] = {
         "labkit.outline.lesson",
     ),
     "labkit.checks": TEACHING,
+    "labkit.exercises": (*TEACHING, "labkit.cluster"),
     "labkit.reference": (*TEACHING, "labkit.cli"),
     "labkit.completion": ("labkit.cli", "labkit.client", "labkit.commands", "labkit.views"),
     "labkit.cli": (*TEACHING, "labkit.client", "labkit.commands"),
@@ -279,7 +277,7 @@ def sibling_graph(graph: dict[str, set[str]]) -> dict[str, set[str]]:
     """Lift each import to the two direct children of the innermost package that has both ends."""
     siblings = defaultdict(set)
     for module, targets in graph.items():
-        for target in targets - {OLD_MARKS}:  # a leaf, unlike the adapters beside it
+        for target in targets:
             source_parts, target_parts = module.split("."), target.split(".")
             for depth in range(1, min(len(source_parts), len(target_parts)) + 1):
                 if source_parts[:depth] != target_parts[:depth]:
@@ -305,7 +303,7 @@ def test_imports_follow_the_layers() -> None:
         if layer not in ("labkit.base", *SHARED):
             allowed += SHARED
         if not any(is_within(layer, other) for other in (*WITHOUT_TEACHING, *RECORDS)):
-            allowed += (*RECORDS, OLD_MARKS)
+            allowed += RECORDS
         for line, name in imports(module):
             # Any module may import the top-level package, which holds the version.
             if name.startswith("labkit.") and not any(is_within(name, other) for other in allowed):
@@ -418,18 +416,6 @@ def test_endless_tasks_are_supervised() -> None:
                 ) if name in endless:
                     bare.append(f"{module}:{node.lineno} starts {name} without base.tasks")
     assert not bare, "\n".join(bare)
-
-
-def test_no_current_module_imports_an_adapter() -> None:
-    importers = {
-        (module, name)
-        for module in modules()
-        for _, name in imports(module)
-        if is_within(name, "labkit._compat") and not is_within(module, "labkit._compat")
-        if not is_within(name, OLD_MARKS)
-    }
-    assert importers == {("labkit", "labkit._compat")}, "only the import hook may be imported"
-    assert not [name for _, name in imports(OLD_MARKS) if is_within(name, "labkit")]
 
 
 def test_the_top_level_has_only_the_documented_entries() -> None:

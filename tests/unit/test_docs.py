@@ -13,6 +13,7 @@ from labkit.judging.state.world import World
 from labkit.notebook.magics.lab import SUBCOMMANDS
 from labkit.reference import magics_page, tutorial_page, with_hours, with_signatures
 from labkit.views import VIEWS
+from tests.support.public_names import PUBLIC_MODULES
 
 ROOT = Path(__file__).resolve().parents[2]
 RECORDING = ROOT / "docs/img/workbench.gif"
@@ -112,9 +113,7 @@ def test_the_commands_that_the_manual_names_exist() -> None:
         assert not named - set(names), prefix
 
 
-@pytest.mark.parametrize(
-    "module", ["labkit", "labkit.isolation", "labkit.controller", "labkit.checks"]
-)
+@pytest.mark.parametrize("module", PUBLIC_MODULES)
 def test_every_exported_name_is_on_the_api_page(module: str) -> None:
     page = (ROOT / "docs/python-api.md").read_text(encoding="utf-8")
     [section] = [

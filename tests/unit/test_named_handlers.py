@@ -1,7 +1,6 @@
 """Code that is named by a string and imported on demand must exist under its current name.
 
-Neither mypy nor an import of the package checks these names. Lookups here bypass labkit._compat,
-which would hide a stale name.
+Neither mypy nor an import of the package checks these names.
 """
 
 from __future__ import annotations
@@ -68,7 +67,7 @@ def assert_all_resolve(targets: list[str]) -> None:
     assert [target for target in targets if not resolves(target)] == []
 
 
-def test_missing_and_released_names_do_not_resolve() -> None:
+def test_missing_names_do_not_resolve() -> None:
     assert resolves("labkit.daemon.swarm.cache:Swarm")
     assert not resolves("labkit.daemon.swarm.cache:missing")
     assert not resolves("labkit.daemon.swarm_cluster.swarm:Swarm")

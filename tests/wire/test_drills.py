@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.polling import wait_until
-from labkit.coursefiles.files import course_files
+from labkit.coursefiles.course_directory import course_files
 from labkit.exam.cli import DOMAINS, choose_tasks
 from labkit.host.isolation.idmap import has_subordinate_ids
 from labkit.judging.checklist import result_text
@@ -29,7 +29,7 @@ from labkit.practice.drills.catalog import FAULTS, SCENARIOS
 from labkit.practice.drills.catalog.kube_requirements import ROLLED_OUT
 from labkit.practice.drills.catalog.shop import COMPANIONS_RUN, PAGE
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
-from labkit.practice.drills.model import Goal
+from labkit.practice.drills.model import Fault, Goal
 from labkit.practice.drills.runner import Runner
 from labkit.progress.review import cards
 from labkit.progress.store import TOPICS
@@ -93,7 +93,7 @@ def inventory(runner: Runner) -> list[str]:
 @contextlib.contextmanager
 def built(drill: Drill, parent: Path, *, broken: bool = True) -> Iterator[Runner]:
     with contextlib.closing(Runner(drill, parent)) as runner:
-        needs_limit = any(fault.needs_memory_limit for fault in drill.faults)
+        needs_limit = any("memory" in fault.needs for fault in drill.faults)
         if needs_limit and runner.run("docker info -f {{.MemoryLimit}}").strip() != "true":
             pytest.skip("the lab does not enforce memory limits")
         if drill.faults[0].repair.startswith("helm ") and not find_program("helm"):
@@ -162,15 +162,16 @@ def assert_shows_its_fault(runner: Runner) -> None:
     [fault] = drill.faults
     verdict = drill.judge(fault.breaks, runner.world)
     assert not verdict.passed
-    assert not fault.http_status or f" {fault.http_status} " in verdict.found
-    assert fault.is_task or runner.diagnose(fault)
+    if isinstance(fault, Fault):
+        assert not fault.http_status or f" {fault.http_status} " in verdict.found
+        assert runner.diagnose(fault)
     if seconds := settling_time_s(drill):  # it is not merely still starting
         assert not passes_within(runner, seconds)
     if drill.scenario.url:
         assert kind_of(runner.observation) == kind_of(drill.judge(PAGE, runner.world).found)
     if fault.name in CONNECTION_FAULTS:
         assert_is_diagnosed(runner)
-    if fault.in_state:
+    if isinstance(fault, Fault) and fault.in_state:
         given = {path.name: path.read_text() for path in runner.directory.iterdir()}
         assert given == drill.given_files(broken=False)
         assert "deploy.sh" not in given
@@ -243,7 +244,7 @@ def goals_to_refuse(name: str) -> list[Goal]:
         for goal in (*standing, fault.breaks, *fault.keeps):
             if goal not in kinds or goal.title.startswith(REFUSED_IN.get(kind, ())):
                 kinds[goal] = kind
-    broken = {fault.breaks for _, fault in FAULTS.values() if not fault.is_task}
+    broken = {fault.breaks for _, fault in FAULTS.values() if isinstance(fault, Fault)}
     return [goal for goal, kind in kinds.items() if kind == name and goal not in broken]
 
 
@@ -251,7 +252,10 @@ def replaces_everything(drill: Drill, repair: str | tuple[str, ...]) -> bool:
     """Return whether an attempt has the same effect whatever was tried before it."""
     [fault] = drill.faults
     redeploys = isinstance(repair, tuple) and drill.scenario.name == "docker"
-    return redeploys and not fault.after and fault.name != "stale-tag"  # the right tag would stay
+    has_later_step = isinstance(fault, Fault) and fault.after
+    return (
+        redeploys and not has_later_step and fault.name != "stale-tag"
+    )  # the right tag would stay
 
 
 @pytest.mark.parametrize("name", cases(FAULTS))
@@ -321,7 +325,9 @@ def test_another_right_repair_passes(name: str, tmp_path: Path) -> None:
     "name",
     # For the other kinds, the healthy system is the shop's, or what the repair deploys.
     cases(
-        n for n, (_, f) in FAULTS.items() if (f.extra or f.healthy) and f.repair and not f.is_task
+        n
+        for n, (_, f) in FAULTS.items()
+        if (f.extra or f.healthy) and f.repair and isinstance(f, Fault)
     ),
 )
 def test_the_healthy_system_passes(name: str, tmp_path: Path) -> None:

@@ -20,7 +20,7 @@ from .test_lesson_labs import cut_power, own, run
 __all__ = ["own"]
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.id_range, pytest.mark.slow]
-RELAPSING = [name for name, (_, fault) in FAULTS.items() if fault.relapse]
+RELAPSING = [name for name, (_, fault) in FAULTS.items() if getattr(fault, "relapse", None)]
 
 
 def batches():

@@ -30,6 +30,7 @@ from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.catalog.kube_requirements import ROLLED_OUT
 from labkit.practice.drills.catalog.shop import PAGE
 from labkit.practice.drills.drill import Drill
+from labkit.practice.drills.model import Fault
 from labkit.practice.drills.runner import Runner
 from labkit.views.connection.findings import findings_text
 from tests.differential import recording
@@ -232,7 +233,9 @@ def test_a_sample_of_the_drills(lab: Lab, tmp_path: Path) -> None:
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("scenario", ["starter", "docker", "compose", "swarm", "kubernetes"])
 def test_every_drill(lab: Lab, tmp_path: Path, scenario: str) -> None:
-    names = [n for n, (s, fault) in FAULTS.items() if s.name == scenario and not fault.is_task]
+    names = [
+        n for n, (s, fault) in FAULTS.items() if s.name == scenario and isinstance(fault, Fault)
+    ]
     if scenario == "kubernetes":  # what all drills share is set up once, not by six at a time
         assert lab.request("POST", "/v1/kube", {"nodes": 0, "hollow": 0}, lab=True)[0] == 200
         gateway.enable(str(lab.paths.kubeconfig))

@@ -14,7 +14,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 import yaml
 
-from labkit.daemon.http.certificates import Authority, Subject
+from labkit.daemon.http.certificates import Authority
+from labkit.daemon.http.tls import Subject
 
 pytestmark = pytest.mark.root
 

@@ -15,7 +15,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from labkit.daemon.http.certificates import Authority, Subject
+from labkit.daemon.http.certificates import Authority
+from labkit.daemon.http.tls import Subject
 
 pytestmark = [
     pytest.mark.root,

@@ -11,7 +11,8 @@ import pytest
 
 from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
-from labkit.daemon.http.certificates import Authority, Subject
+from labkit.daemon.http.certificates import Authority
+from labkit.daemon.http.tls import Subject
 from labkit.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
 
 from .conftest import private_lab

@@ -387,7 +387,8 @@ def test_a_custom_resource_is_validated_applied_listed_and_deleted(kubectl):
 
 
 def test_an_approved_request_gets_its_certificate(kubectl):
-    from labkit.daemon.http.certificates import Subject, new_request, read_certificate
+    from labkit.daemon.http.certificates import new_request, read_certificate
+    from labkit.daemon.http.tls import Subject
 
     request = base64.b64encode(new_request(Subject("eve", ("dev",))).certificate).decode()
     spec = {"signerName": "kubernetes.io/kube-apiserver-client", "usages": ["client auth"]}

@@ -12,7 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from labkit._compat.cell_rerun import begin_step
 from labkit.base.errors import Forbidden, Unavailable
 from labkit.base.polling import wait_until
 from labkit.client import LabClient, ownership
@@ -153,14 +152,6 @@ def test_a_step_is_removed_alone_and_what_the_learner_uses_is_kept() -> None:
     learner("docker create --name mine --network back busybox")
     assert ownership.remove(CHAPTER).kept == ["kept network back: it holds container mine"]
     learner("docker rm mine")
-    remove_cleanly()
-
-
-def test_begin_step_makes_room_for_a_cell_that_runs_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("LABKIT_CHAPTER", "07")
-    for step, renews, status in (("a", True, 0), ("a", True, 0), ("a", False, 1), ("b", True, 1)):
-        begin_step(step, renews=renews)
-        assert min(run("docker create --name web busybox")[0], 1) == status
     remove_cleanly()
 
 

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import csv
 import shutil
-import socket
 import subprocess
 import sys
 from collections.abc import Iterator
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -16,7 +14,7 @@ import pytest
 from labkit.kubeapi.programs import find_program
 from labkit.practice.project.check import check_project
 from labkit.practice.project.files import catch_up
-from labkit.practice.project.milestones import MILESTONES, Requirement
+from labkit.practice.project.milestones import MILESTONES
 
 from .conftest import Lab, private_lab
 from .project_answers import RIGHT, WRONG, Answer
@@ -107,37 +105,6 @@ def test_an_answer_is_judged_and_the_lab_stays_as_it_was(
     assert all(part in title for part, title in zip(answer.unmet, findings.unmet, strict=True))
     assert answer.shows in "\n".join(lines)
     assert (sorted(tmp_path.rglob("*")), inventory(lab)) == (files, before)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("number", [4, 7])
-def test_a_milestone_written_for_release_3_runs_beside_the_learners_lab(
-    lab: Lab, tmp_path: Path, number: int
-) -> None:
-    from labkit.practice.project.check import check_milestone
-
-    homes = []
-
-    def count_votes(trial):
-        homes.append(trial.paths.home)
-        assert given.requirements[1].judge(trial) == ""
-        trial.deploy()
-        with trial.traffic():
-            return f"{sum(trial.vote().values())} votes"
-
-    given = MILESTONES[number - 1]
-    gates = [requirement for requirement in given.requirements if requirement.is_gate]
-    own = replace(given, requirements=(*gates, Requirement("Mine", "A hint.", count_votes)))
-    catch_up(tmp_path, number)
-    before = inventory(lab)
-    with socket.create_server(("127.0.0.1", 0)) as busy:
-        compose = tmp_path / "compose.yaml"
-        compose.write_text(compose.read_text().replace("8000", str(busy.getsockname()[1])))
-        unmet = check_milestone(own, tmp_path, print).first_unmet
-    assert (unmet.title, unmet.symptom) == ("Mine", "A hint.")
-    assert "2 votes" in unmet.problem
-    assert inventory(lab) == before
-    assert not homes[0].parent.exists()
 
 
 @pytest.mark.slow

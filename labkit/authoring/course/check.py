@@ -24,18 +24,16 @@ from labkit.coursefiles.course_config import Course, available, load_course
 from labkit.coursefiles.course_directory import COURSE_FILE, builtin_course
 from labkit.coursefiles.image_lock import find_locked, lock_key
 from labkit.coursefiles.links import links_in, notebooks_of, replaced_notebooks, supporting_files
-from labkit.coursefiles.markup import without_marks
+from labkit.coursefiles.markup import source_of, without_marks
 from labkit.coursefiles.notebook_file import read_document, read_notebook
 from labkit.coursefiles.precedence import replacement_notices
 from labkit.coursefiles.private_content import check_private_marks, public_document
 from labkit.grading.submissions.written import written_questions, written_solutions
 from labkit.judging.exercise import Exercise
-from labkit.outline.lesson import Lesson, Step, part_places, source_of
+from labkit.outline.lesson import Lesson, Step, part_places
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.needs import describe_need
 from labkit.tutor.questions import read_question
-
-__all__ = ["CourseProblem", "check_course", "describe_step"]
 
 _WARNING = "warning: "
 _TAGS = ("explanation", "keep", "parameters", "raises-exception", "resume", "try-in-lab")

@@ -41,21 +41,6 @@ from labkit.coursefiles.schedule import course_time, week_dates
 from labkit.judging.exercise import Exercise
 from labkit.outline.index import exercise_title
 
-__all__ = [
-    "TABLE",
-    "add",
-    "check",
-    "copy",
-    "edit",
-    "ls",
-    "main",
-    "new",
-    "preview",
-    "publish",
-    "route",
-    "site",
-]
-
 TABLE = Tree(
     program="labkit course",
     description="Take a course, or write and publish your own",

@@ -13,8 +13,6 @@ from labkit.commands.grammar.flags import parse_flags
 from labkit.coursefiles.image_lock import lock_key
 from labkit.outline.lesson import Lesson, Step
 
-__all__ = ["undeclared_images"]
-
 _RUN = re.compile(r"[%!]docker (?:container )?(run|create|service create) (.+)")
 _USED = re.compile(r"""(?:^FROM +|\bimage: +|--image[= ])["']?([^\s"',}]+)""", re.MULTILINE)
 _PROVIDED = re.compile(

@@ -14,8 +14,6 @@ from typing import Any
 
 from labkit.base.cell_phase import DISPLAY_PREFIX
 
-__all__ = ["Kernel", "Shown"]
-
 _CELL_TIMEOUT_S = 400
 _COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 

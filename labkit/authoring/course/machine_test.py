@@ -46,8 +46,6 @@ from labkit.sandbox.temporary_lab import (
 )
 from labkit.tutor.chapter_checks import load_lesson
 
-__all__ = ["run"]
-
 PASSED, FAILED, IMPOSSIBLE = "passed", "FAILED", "not possible"
 _ROUTE = "workshop"
 _EXERCISE = "02-running-containers"

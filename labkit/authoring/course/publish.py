@@ -31,7 +31,7 @@ from labkit.coursecopy.origin import files_in, install_source
 from labkit.coursefiles.course_config import UPGRADE_NOTICE, Course, load_course
 from labkit.coursefiles.course_copy import MARK, STATE
 from labkit.coursefiles.course_directory import COURSE_FILE, SOURCE, builtin_course
-from labkit.coursefiles.editions import EDITIONS_DIRECTORY
+from labkit.coursefiles.editions import EDITIONS_DIRECTORY, EDITIONS_FILE, HANDOUT
 from labkit.coursefiles.image_lock import LOCK_NAME, LockedImage, format_lock, read_lock
 from labkit.coursefiles.incident_files import INCIDENTS_FILE
 from labkit.coursefiles.links import (
@@ -49,10 +49,8 @@ from labkit.coursefiles.private_content import (
     public_markdown,
 )
 from labkit.coursefiles.published_list import LIST_FILE, PUBLISHED_RECORD, list_text, written_hashes
-from labkit.judging.exercise import EDITIONS_FILE, HANDOUT, Exercise
+from labkit.judging.exercise import Exercise
 from labkit.judging.hidden_checks import without_checks
-
-__all__ = ["last_release", "locked_images", "publish", "released_until", "write_preview"]
 
 _PAGE = ".page.md"
 _ATTRIBUTES = ".gitattributes"

@@ -10,8 +10,6 @@ from labkit.coursefiles.notebook_file import read_document
 from labkit.coursefiles.private_content import public_document
 from labkit.outline.lesson import Lesson, read_lesson
 
-__all__ = ["lost_ids", "record_ids"]
-
 
 def _ids(lesson: Lesson) -> dict[str, set[str]]:
     return {

@@ -27,15 +27,6 @@ from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
 from labkit.coursefiles.part_numbers import THIS_VERSION
 from labkit.judging.exercise import Exercise
 
-__all__ = [
-    "add_chapter",
-    "add_exercise",
-    "create_course",
-    "main_platform",
-    "take_over",
-    "write_course",
-]
-
 _AGENTS_FILE = "for-assistants.md"
 _DATE = re.compile(
     r"""((?:^|[{,])\s*["']?(?:date|due)["']?\s*=\s*)(\d{4}-\d\d-\d\d)""", re.MULTILINE

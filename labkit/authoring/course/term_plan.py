@@ -10,8 +10,6 @@ from labkit.outline.index import exercise_minutes, lesson_of
 from labkit.outline.navigation import Navigation
 from labkit.outline.project import MilestoneStep
 
-__all__ = ["SHORT_TERM_PLAN", "TERM_PLAN", "Week", "week_minutes"]
-
 
 @dataclass(frozen=True, slots=True)
 class Week:

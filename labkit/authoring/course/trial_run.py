@@ -20,8 +20,6 @@ from labkit.judging.exercise import Exercise
 from labkit.sandbox.temporary_lab import temporary_lab
 from labkit.tutor.chapter_checks import load_lesson
 
-__all__ = ["run_course"]
-
 
 def run_course(
     course: Course, names: Sequence[str], say: Callable[[str], None]

@@ -8,11 +8,10 @@ from pathlib import Path
 
 from labkit.authoring.course.check import describe_step
 from labkit.authoring.course.kernel import Kernel, Shown
+from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_document
 from labkit.judging.card import NOT_MET
-from labkit.outline.lesson import BLANK, Gap, Lesson, Part, Step, WrongAnswer, source_of
-
-__all__ = ["CORRECT", "NOT_YET", "RESULT", "SKIPPED", "Walkthrough", "is_broken"]
+from labkit.outline.lesson import BLANK, Gap, Lesson, Part, Step, WrongAnswer
 
 _BROKEN = ("did not go as planned", "was not checked", "was not run", "differs from the chapter's")
 SKIPPED = "→ Skipped:"

@@ -26,8 +26,6 @@ from labkit.gradebook.lms.roster import read_roster
 from labkit.grading.runner import open_grader
 from labkit.judging.exercise import Exercise
 
-__all__ = ["TABLE", "edition", "main", "new", "release", "validate"]
-
 TABLE = Tree(
     program="labkit exercise",
     description="Write, validate and release an exercise",

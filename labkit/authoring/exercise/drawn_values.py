@@ -9,8 +9,6 @@ from labkit.judging.exercise import Exercise
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.variants import Offer
 
-__all__ = ["drawn_values", "moved_values"]
-
 _SAMPLE_SEEDS = range(1, 21)
 
 

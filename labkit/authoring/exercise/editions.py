@@ -11,20 +11,12 @@ from labkit.authoring.exercise.drawn_values import drawn_values
 from labkit.authoring.exercise.incident_mistakes import offers_of
 from labkit.base.stored_file import locked, replace_file
 from labkit.base.text_files import read_settings
-from labkit.coursefiles.editions import Editions, read_handouts
+from labkit.coursefiles.editions import EDITIONS_FILE, Editions, read_handouts
 from labkit.coursefiles.incident_files import read_variant_lists
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import parse_notebook, read_document
 from labkit.coursefiles.private_content import is_for_instructors, public_document
-from labkit.judging.exercise import EDITIONS_FILE, Exercise, lines_digest
-
-__all__ = [
-    "editions_text",
-    "handed_out_editions",
-    "label_handouts",
-    "public_editions",
-    "record_edition",
-]
+from labkit.judging.exercise import Exercise, lines_digest
 
 
 def record_edition(exercise: Exercise, directory: Path) -> None:

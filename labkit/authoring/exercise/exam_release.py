@@ -8,9 +8,9 @@ from pathlib import Path
 
 from labkit.authoring.exercise.release import release_exercise
 from labkit.base.errors import Conflict, InvalidParameter
+from labkit.coursefiles.editions import HANDOUT
 from labkit.coursefiles.incident_files import CARRIED, INCIDENTS_FILE, carried_files
 from labkit.exam.definition import EXAM_FILE, UNOPENED, Exam
-from labkit.judging.exercise import HANDOUT
 
 
 def release_exam(exam: Exam, out: Path) -> Path:

@@ -23,8 +23,6 @@ from labkit.practice.drills.scene import Incident
 from labkit.practice.drills.scripts import command_lines
 from labkit.practice.drills.variants import Offer, find_offer
 
-__all__ = ["NAME", "incident_mistakes", "offers_of"]
-
 NAME = re.compile(r"[a-z0-9][a-z0-9-]{0,59}")
 """The name of an incident or of a variant."""
 _PLACEHOLDER = re.compile(r"<(?!node>)[a-z_]+>")

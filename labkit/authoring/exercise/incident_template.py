@@ -16,8 +16,6 @@ from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.incident import evidence_key
 from labkit.practice.drills.variants import find_offer
 
-__all__ = ["borrowed_incident_files", "own_incident_files"]
-
 _EXAMPLES = {
     "compose": ("example_incidents.py", ["wrong-port", "renamed-file"]),
     "kubernetes": ("example_kubernetes_incidents.py", ["wrong-port", "forgotten-selector"]),
@@ -53,7 +51,7 @@ def incident_evidence(world):
     return judge_evidence(world, "{incident}")
 '''
 _FIND = """\
-from labkit.practice.drills.incident_solution import find_evidence, repair
+from labkit.solutions import find_evidence, repair
 
 answer("{key}", find_evidence("{incident}", seed))"""
 _BLANK = "# YOUR CODE HERE"

@@ -28,8 +28,6 @@ from labkit.judging.exercise import Exercise
 from labkit.practice.drills.incident_solution import worked_variants
 from labkit.recording.incident_restarts import INCIDENT_LINE
 
-__all__ = ["begin_edition", "variants_table", "with_worked_variants"]
-
 _WORKED = (
     "The two cells above run the commands for this notebook's seed. "
     "These are the commands of each variant, with the names and values of one seed."

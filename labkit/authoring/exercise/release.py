@@ -16,6 +16,7 @@ from labkit.authoring.toml_text import toml_lines
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.git_ignore import hide_from_git
 from labkit.base.text_files import read_text
+from labkit.coursefiles.editions import HANDOUT
 from labkit.coursefiles.given_files import given_entries, is_leftover
 from labkit.coursefiles.incident_files import INCIDENTS_FILE, read_variant_lists
 from labkit.coursefiles.links import links_in
@@ -33,10 +34,8 @@ from labkit.gradebook.seeds import seeds_of, write_deliveries
 from labkit.grading.reports.result import slug
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.judging.checks import HIDDEN_POINTS, load_checks
-from labkit.judging.exercise import HANDOUT, Exercise
+from labkit.judging.exercise import Exercise
 from labkit.judging.hidden_checks import without_checks
-
-__all__ = ["release_exercise"]
 
 _PICTURES = (".gif", ".jpeg", ".jpg", ".png", ".svg", ".webp")
 

@@ -9,11 +9,6 @@ from labkit.authoring.exercise.incident_template import borrowed_incident_files,
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
 
-__all__ = [
-    "TEMPLATE_FLAGS",
-    "create_exercise",
-]
-
 TEMPLATE_FLAGS = """
 --borrow string   | Give the exercise the incident of this name from labkit's course
 --incident string | Give the exercise a new incident of this name, with two variants

@@ -14,8 +14,6 @@ from pathlib import Path
 from labkit.judging.state.bounded_http import BoundedHttpClient
 from labkit.judging.state.world import World
 
-__all__ = ["undefined_names"]
-
 
 def undefined_names(path: Path) -> Iterator[str]:
     """Yield a sentence on each misspelt name, such as `expcet(…)` or `world.contaner(…)`."""

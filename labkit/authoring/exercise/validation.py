@@ -29,8 +29,6 @@ from labkit.judging.report import format_points
 from labkit.practice.drills.incident_trial import PROBLEM, prove
 from labkit.practice.drills.variants import Offer
 
-__all__ = ["Finding", "structural_mistakes", "validate_exercise"]
-
 _TOLERANCE = 0.005  # points are printed, and copied by authors, with two decimals
 _TRIAL_S = 120  # a variant that fails is waited for
 _SEED_OFFSET = DRAWN_SEEDS.start + 4711  # an exercise must cope with a seed of that size

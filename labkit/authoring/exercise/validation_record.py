@@ -16,8 +16,6 @@ from labkit.coursefiles.course_directory import builtin_course
 from labkit.coursefiles.incident_files import read_variant_lists
 from labkit.judging.exercise import Exercise
 
-__all__ = ["record_validation", "validation_warning"]
-
 
 def record_validation(exercise: Exercise, failure: str, *, can_run: bool) -> None:
     """Store the first `failure`, or "". The exercise cannot run if its solution has failed."""

@@ -26,8 +26,6 @@ from labkit.practice.drills.session import say
 from labkit.practice.drills.solution import difference
 from labkit.practice.drills.variants import Offer
 
-__all__ = ["variants"]
-
 
 def variants(call: Call) -> None:
     """Run `labkit exercise variants`."""

@@ -11,9 +11,12 @@ from collections.abc import Mapping
 from typing import Any
 
 from labkit.base.gotemplate.eval import Evaluator, TemplateError
-from labkit.base.gotemplate.functions import (
+from labkit.base.gotemplate.functions import CallError
+from labkit.base.gotemplate.lex import TemplateSyntaxError
+from labkit.base.gotemplate.nodes import Template
+from labkit.base.gotemplate.parse import parse
+from labkit.base.gotemplate.values import (
     GO_NIL,
-    CallError,
     GoMap,
     GoNil,
     GoNilMap,
@@ -21,9 +24,6 @@ from labkit.base.gotemplate.functions import (
     go_format,
     go_json,
 )
-from labkit.base.gotemplate.lex import TemplateSyntaxError
-from labkit.base.gotemplate.nodes import Template
-from labkit.base.gotemplate.parse import parse
 
 __all__ = [
     "GO_NIL",

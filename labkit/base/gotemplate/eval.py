@@ -9,21 +9,14 @@ from typing import Any
 from labkit.base.go_strconv import go_quote
 from labkit.base.gotemplate.functions import (
     FUNCTIONS,
-    GO_NIL,
-    NO_VALUE,
     SIGNATURES,
     CallError,
-    GoMap,
-    GoStruct,
-    go_format,
     is_true,
     kind_of,
     type_name,
 )
 from labkit.base.gotemplate.nodes import Node, Template
-
-__all__ = ["Evaluator", "TemplateError"]
-
+from labkit.base.gotemplate.values import GO_NIL, NO_VALUE, GoMap, GoStruct, go_format
 
 # Go stops a template that includes itself at 100000 levels; Python's stack is not as deep.
 _DEPTH_MAX = 100

@@ -13,28 +13,9 @@ from labkit.base.gotemplate.values import (
     NO_VALUE,
     GoMap,
     GoNil,
-    GoNilMap,
-    GoStruct,
     go_format,
     go_json,
 )
-
-__all__ = [
-    "FUNCTIONS",
-    "GO_NIL",
-    "NO_VALUE",
-    "SIGNATURES",
-    "CallError",
-    "GoMap",
-    "GoNil",
-    "GoNilMap",
-    "GoStruct",
-    "go_format",
-    "go_json",
-    "is_true",
-    "kind_of",
-    "type_name",
-]
 
 
 class CallError(Exception):

@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-__all__ = ["KEYWORDS", "Lexer", "TemplateSyntaxError", "Token", "unquote"]
-
 
 class TemplateSyntaxError(Exception):
     """A template cannot be parsed; the message is Go's, `template: :1: …`."""

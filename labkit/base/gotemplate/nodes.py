@@ -5,8 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-__all__ = ["Node", "Template"]
-
 
 @dataclass(slots=True)
 class Node:

@@ -10,8 +10,6 @@ from labkit.base.go_strconv import go_quote
 from labkit.base.gotemplate.lex import Lexer, TemplateSyntaxError, Token, unquote
 from labkit.base.gotemplate.nodes import Node, Template
 
-__all__ = ["FUNCTION_NAMES", "parse"]
-
 FUNCTION_NAMES = frozenset(
     (
         *("and", "call", "html", "index", "slice", "js", "len", "not", "or", "print", "printf"),

@@ -9,8 +9,6 @@ from typing import Any
 from labkit.base.go_strconv import go_quote, go_quote_rune, go_rune
 from labkit.base.gotemplate.values import GoBytes, go_format
 
-__all__ = ["sprintf"]
-
 _VERB = re.compile(r"%([-+# 0]*)(\*|\d+)?(?:\.(\*|\d+)?)?(\[\d+\])?(.)", re.DOTALL)
 _NUMBER_MAX = 1_000_000  # fmt's tooLarge: a width or precision beyond it is a mistake
 

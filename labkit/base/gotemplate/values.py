@@ -8,18 +8,6 @@ import math
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = [
-    "GO_NIL",
-    "NO_VALUE",
-    "GoBytes",
-    "GoMap",
-    "GoNil",
-    "GoNilMap",
-    "GoStruct",
-    "go_format",
-    "go_json",
-]
-
 
 class GoBytes(str):
     """A []byte, given as the base64 that it is in JSON. It prints as a list of numbers."""

@@ -10,8 +10,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import NamedTuple
 
-__all__ = ["CHAPTER_VARIABLE", "OWNER_VARIABLE", "Actor", "act_for", "acting_for", "current"]
-
 CHAPTER_VARIABLE = "LABKIT_CHAPTER"
 OWNER_VARIABLE = "LABKIT_OWNER"
 """`OWNER/STEP`, or empty for nobody. Without it, a process acts for the current chapter."""

@@ -15,8 +15,6 @@ from labkit.client.ownership.engine_objects import Engine
 from labkit.client.ownership.lab_objects import Lab, node_engine
 from labkit.client.spawn import ensure_daemon
 
-__all__ = ["mounts_in"]
-
 
 def mounts_in(directory: Path) -> dict[Path, str]:
     """Return the mounted paths at or below `directory`, each with the name of a container.

@@ -20,8 +20,6 @@ from labkit.lesson_labs.trash import TrashItem
 if TYPE_CHECKING:
     from labkit.client.ownership.kube_objects import Cluster, Object
 
-__all__ = ["claims_of", "saving", "saving_cluster", "saving_volumes", "send_deletion", "uses_trash"]
-
 
 def uses_trash(owner: str) -> bool:
     """Return whether an owner's data is worth saving. A check's or a drill's is generated."""

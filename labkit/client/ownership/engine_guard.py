@@ -10,7 +10,7 @@ from copy import deepcopy
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError, SystemFailure
-from labkit.client.chapter_scope import CHAPTER_LABEL, Request, named_volumes, with_labels
+from labkit.client.chapter_scope import Request, named_volumes, with_labels
 from labkit.client.engine_api import EngineApi
 from labkit.client.ownership import record
 from labkit.client.ownership.actor import Actor
@@ -25,11 +25,11 @@ from labkit.client.ownership.engine_objects import (
 from labkit.client.ownership.guard import Guard, interrupt_deferred
 from labkit.client.ownership.record import OwnershipEntry
 from labkit.client.streams import Response
+from labkit.lesson_labs.labs import CHAPTER_LABEL
 
 if TYPE_CHECKING:
     from labkit.client.ownership.images import ImageRecorder
 
-__all__ = ["EngineGuard", "full_tag"]
 
 _HARMLESS = re.compile(r"/auth|/exec/[^/]+/\w+|/containers/.+/wait")
 _PRUNE = re.compile(r"/(container|image|network|volume)s/prune")

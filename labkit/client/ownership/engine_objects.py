@@ -10,16 +10,6 @@ from labkit.base.errors import NotFound
 from labkit.client.engine_api import EngineApi
 from labkit.client.ownership.record import OwnershipEntry
 
-__all__ = [
-    "POD_LABEL",
-    "SERVICE_LABEL",
-    "VOLUME_LABEL",
-    "Engine",
-    "identity",
-    "is_anonymous",
-    "labels_of",
-]
-
 VOLUME_LABEL = "labkit.id"
 """A named volume has no ID, so it gets a random one. Nothing inherits a volume's labels."""
 SERVICE_LABEL = "com.docker.swarm.service.id"

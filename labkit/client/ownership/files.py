@@ -18,20 +18,6 @@ from labkit.client.trash import notice
 from labkit.client.trash.files import FileTrash, move
 from labkit.client.trash.snapshot import Snapshot
 
-__all__ = [
-    "changed_files",
-    "clear_directory",
-    "create_directory",
-    "directories",
-    "follow_move",
-    "is_in_workdir",
-    "outside_work_directories",
-    "record_written",
-    "stamp",
-    "watch",
-    "workdir_name",
-]
-
 _MARKER = ".labkit-id"
 """The file that holds a work directory's ID. Inode numbers are reused, and change in a copy."""
 _FOLDER = "folder"

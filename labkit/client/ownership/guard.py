@@ -18,8 +18,6 @@ from labkit.client.ownership.actor import Actor
 from labkit.client.ownership.record import OwnershipEntry
 from labkit.lesson_labs.labs import current_lab
 
-__all__ = ["Guard", "interrupt_deferred", "is_shared"]
-
 
 def is_shared(place: str = "") -> bool:
     """Return whether a place may hold the user's objects. In a lesson's lab, none does."""

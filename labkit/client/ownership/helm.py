@@ -22,8 +22,6 @@ from labkit.client.ownership.kube_guard import KubeGuard
 from labkit.client.ownership.kube_objects import Object
 from labkit.kubeapi.programs import find_program
 
-__all__ = ["main"]
-
 _CHANGES = ("install", "upgrade", "rollback", "uninstall", "delete", "del", "un")
 
 

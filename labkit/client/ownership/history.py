@@ -18,15 +18,6 @@ from labkit.base.errors import SystemFailure
 from labkit.base.paths import LabPaths
 from labkit.lesson_labs.labs import current_lab
 
-__all__ = [
-    "RUN_VARIABLE",
-    "note_engine_request",
-    "note_kube_request",
-    "open_exercise",
-    "owner_of",
-    "set_command",
-]
-
 RUN_VARIABLE = "LABKIT_CELL_RUN"
 """`OWNER/RUN` while a cell or a typed command of an exercise runs. Child processes inherit it."""
 _OPEN_S = 6 * 3600

@@ -12,8 +12,6 @@ from labkit.client.ownership.engine_objects import Engine
 from labkit.client.ownership.guard import Guard
 from labkit.client.ownership.record import OwnershipEntry
 
-__all__ = ["ImageRecorder"]
-
 _ID = re.compile(rb"(?:sha256:|-(?:>|\\u003e) |Running in )([0-9a-f]{12})")
 _NEW_STEP = re.compile(rb'"state": ?"DONE", ?"image": ?"(sha256:[0-9a-f]{64})"')
 _LOADED = re.compile(rb"Loaded image: ([\w.:/@-]+)")

@@ -25,8 +25,6 @@ from labkit.client.ownership.kube_objects import (
 from labkit.client.ownership.lab_objects import Lab
 from labkit.client.ownership.record import OwnershipEntry
 
-__all__ = ["KubeGuard"]
-
 _PATH = re.compile(
     r"(?P<collection>/(?:api|apis/[^/]+)/[^/]+(?:/namespaces/[^/]+(?=/(?!status$|finalize$)))?"
     r"/[^/]+)(?:/(?P<name>[^/]+)(?:/(?P<subresource>.+))?)?"

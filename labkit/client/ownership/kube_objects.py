@@ -13,8 +13,6 @@ from labkit.client.kube_api import KubeApi, KubeError
 from labkit.client.kubeconfig import read_context
 from labkit.client.ownership.record import OwnershipEntry
 
-__all__ = ["LAB", "Cluster", "Object", "is_system", "lab_cluster", "place_of", "title"]
-
 LAB = "lab"
 Object = Mapping[str, Any]
 _SYSTEM_NAMESPACES = ("kube-system", "kube-public", "kube-node-lease")

@@ -8,8 +8,6 @@ from labkit.client.ownership import data
 from labkit.client.ownership.kube_objects import LAB, Cluster, Object
 from labkit.client.ownership.record import OwnershipEntry
 
-__all__ = ["remove_objects"]
-
 _GONE_TIMEOUT_S = 60.0
 _POLL_S = 0.05
 _DEPENDENTS = (

@@ -15,8 +15,6 @@ from labkit.client.ownership.guard import Guard
 from labkit.client.ownership.lab_objects import Lab
 from labkit.client.streams import Response
 
-__all__ = ["LabGuard", "finish_creations"]
-
 _GUARDED = re.compile(r"/v1/(boxes(/[^/]+)?|nodes(/.+)?|swarm(/clock)?|kube(/stop)?|chaos)")
 _CREATE = ("/v1/nodes", "/v1/swarm", "/v1/kube")
 _creations: set[Future[Response]] = set()

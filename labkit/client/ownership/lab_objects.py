@@ -19,8 +19,6 @@ from labkit.client.ownership.engine_objects import (
 )
 from labkit.client.ownership.record import OwnershipEntry
 
-__all__ = ["Lab", "foreign_swarm_objects", "node_engine"]
-
 _BUILT_IN_NETWORKS = ("bridge", "host", "none", "ingress", "docker_gwbridge")
 _RECOVERY_TIMEOUT_S = 45.0
 """The time for an election after nodes were started. Docker's takes up to 20 s a round."""

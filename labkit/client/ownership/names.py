@@ -22,8 +22,6 @@ from labkit.client.ownership.lab_objects import Lab
 from labkit.client.ownership.record import OwnershipEntry
 from labkit.client.spawn import ensure_daemon
 
-__all__ = ["conflicts", "removal_commands"]
-
 _ENGINE = ("containers", "volumes", "networks", "images")
 _SWARM = ("services", "secrets", "configs", "stacks")
 _KINDS = (

@@ -14,8 +14,6 @@ from labkit.client.ownership.engine_objects import Engine, is_anonymous, labels_
 from labkit.client.ownership.record import OwnershipEntry
 from labkit.client.streams import Response
 
-__all__ = ["prune"]
-
 _FILTERS = {"image": ("dangling",), "volume": ("all",)}
 
 

@@ -19,8 +19,6 @@ from urllib.parse import quote, unquote
 from labkit.base.errors import SystemFailure
 from labkit.base.paths import LabPaths
 
-__all__ = ["OwnershipEntry", "add", "course_entries", "damage", "entries", "forget", "owners"]
-
 _SUFFIX = ".jsonl"
 
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from labkit.base.errors import Conflict, Forbidden, LabkitError, NotFound, Unavailable
+from labkit.base.listing import abbreviate
 from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client.engine_api import EngineApi
@@ -31,7 +32,6 @@ from labkit.client.trash import notice
 if TYPE_CHECKING:
     from labkit.client.ownership.kube_objects import Cluster
 
-__all__ = ["Removal", "describe", "existing", "fingerprint", "missing", "remove"]
 
 _ENGINE_KINDS = ("service", "container", "secret", "config", "network", "volume", "tag", "image")
 """In the order of removal: an object comes before those that it uses."""
@@ -348,7 +348,7 @@ class _Remover:
 
     def _require_empty(self, foreign: list[str]) -> None:
         if foreign:
-            raise Conflict(f"it holds {notice.abbreviate(foreign)}")
+            raise Conflict(f"it holds {abbreviate(foreign)}")
 
     def _remove(self, entry: OwnershipEntry, details: Mapping[str, Any]) -> None:
         lab, kind = self._targets.lab, entry.kind

@@ -9,8 +9,6 @@ from labkit.base.written_files import WrittenFiles
 from labkit.client.trash.files import FileTrash, move
 from labkit.lesson_labs.trash import TrashItem
 
-__all__ = ["trash_files", "trash_unrecorded"]
-
 
 def trash_files(
     directory: Path, names: Iterable[str], trash: FileTrash, title: str, owner: str = ""

@@ -14,9 +14,7 @@ from labkit.base.lab_state import AS_OWNER
 from labkit.base.paths import LabPaths
 from labkit.client.trash import notice
 from labkit.coursefiles.course_copy import STATE, copy_around, hide_trash_from_git
-from labkit.lesson_labs.trash import MAX_AGE_DAYS, TrashDirectory, TrashItem, files_in
-
-__all__ = ["FileTrash", "files_in", "move"]
+from labkit.lesson_labs.trash import MAX_AGE_DAYS, TrashDirectory, TrashItem
 
 
 class FileTrash(TrashDirectory):

@@ -13,8 +13,6 @@ from labkit.base.listing import abbreviate
 from labkit.base.sanitize import for_terminal
 from labkit.lesson_labs.trash import TrashItem
 
-__all__ = ["abbreviate", "add", "add_dropped", "flush"]
-
 _pending: list[TrashItem] = []
 _dropped: list[str] = []
 

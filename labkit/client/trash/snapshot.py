@@ -16,11 +16,11 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
+from labkit.base.listing import abbreviate
 from labkit.base.stored_file import locked, replace_file
 from labkit.client.trash import notice
-from labkit.client.trash.files import FileTrash, files_in
-
-__all__ = ["Snapshot"]
+from labkit.client.trash.files import FileTrash
+from labkit.lesson_labs.trash import files_in
 
 _OUTPUT_BYTES_MAX = 1 << 19
 """A larger file, such as an image archive, is copied only if it was changed between two cells."""
@@ -131,7 +131,7 @@ class Snapshot:
 
     def _move_to_trash(self, names: list[str], index: _Index) -> None:
         edited = [name for name in names if index.edited.get(name) == index.copied[name]]
-        paths = notice.abbreviate([f"{self._directory.name}/{name}" for name in edited or names])
+        paths = abbreviate([f"{self._directory.name}/{name}" for name in edited or names])
         title = f"your version of {paths}" if edited else f"an earlier version of {paths}"
         item = self._trash.create_for(self._directory, title, self._owner)
         for name in names:

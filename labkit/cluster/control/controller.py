@@ -13,8 +13,6 @@ from typing import Any, NamedTuple, Protocol, TypeAlias
 from labkit.cluster.control.view import IndexOf, Update, View
 from labkit.kubeapi.merge_patch import merge_patched
 
-__all__ = ["ANY", "NEW", "Controller", "Event", "Outcome", "Reconciled", "Write", "merged"]
-
 NEW = 0
 """The value of `based_on` for a create: the object must not exist yet."""
 ANY = None

@@ -16,23 +16,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple, Protocol, TypeVar
 
-__all__ = [
-    "Assigned",
-    "CancelActions",
-    "Done",
-    "Due",
-    "Failed",
-    "Lifecycle",
-    "Logs",
-    "ObservedContainer",
-    "Request",
-    "RuntimeEvent",
-    "SetTimer",
-    "SetVersion",
-    "Stream",
-    "Unassigned",
-]
-
 R = TypeVar("R", covariant=True)
 
 

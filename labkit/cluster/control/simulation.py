@@ -17,8 +17,6 @@ from labkit.cluster.control.workqueue import Decision, WorkQueue
 from labkit.world.interfaces import Rng
 from labkit.world.sim.rng import seeded
 
-__all__ = ["Faults", "History", "Moment", "Simulation", "simulate"]
-
 Make: TypeAlias = Callable[[], Mapping[str, Controller]]
 Check: TypeAlias = Callable[[View], None]
 Admit: TypeAlias = Callable[[Any, Object | None, int, float], Any]

@@ -9,8 +9,6 @@ from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, NamedTuple, TypeAlias
 
-__all__ = ["IndexOf", "Object", "Update", "View", "kind_of"]
-
 _END = "\U0010ffff"
 """The highest code point: it sorts after every key with the same prefix."""
 IndexOf: TypeAlias = Callable[[Any], Iterable[str]]

@@ -17,8 +17,6 @@ from typing import NamedTuple, cast
 from labkit.cluster.control.controller import Controller, Event, Outcome, Write
 from labkit.cluster.control.view import Update, View, kind_of
 
-__all__ = ["Decision", "Failure", "WorkQueue"]
-
 _BACKOFF_S = 0.05
 _BACKOFF_MAX_S = 30.0
 

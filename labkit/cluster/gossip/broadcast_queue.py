@@ -9,8 +9,6 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Generic, TypeVar
 
-__all__ = ["BroadcastQueue", "retransmit_limit"]
-
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
 

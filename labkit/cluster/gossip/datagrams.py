@@ -20,8 +20,6 @@ from labkit.cluster.gossip.types import (
     Sync,
 )
 
-__all__ = ["pack", "unpack"]
-
 _KINDS: dict[str, type[Any]] = {
     kind.__name__: kind for kind in (Ping, Ack, PingRequest, Sync, Records)
 }

@@ -28,8 +28,6 @@ from labkit.cluster.gossip.types import (
 )
 from labkit.world.interfaces import Rng
 
-__all__ = ["Gossip", "GossipOptions"]
-
 
 @dataclass(frozen=True, slots=True)
 class GossipOptions:

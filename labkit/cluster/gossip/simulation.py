@@ -12,8 +12,6 @@ from labkit.world.sim.loop import Loop
 from labkit.world.sim.network import Link, Network
 from labkit.world.sim.rng import seeded
 
-__all__ = ["Convergence", "Group", "measure"]
-
 MS = 1_000_000
 SECOND = 1000 * MS
 

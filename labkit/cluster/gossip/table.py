@@ -12,8 +12,6 @@ from typing import Any, NamedTuple
 
 from labkit.base.errors import Conflict
 
-__all__ = ["GossipRecord", "Table"]
-
 
 class GossipRecord(NamedTuple):
     """One table record. `value` is None in a tombstone. An empty `scope` means all nodes."""

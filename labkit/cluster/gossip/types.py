@@ -11,19 +11,6 @@ from typing import NamedTuple, TypeAlias
 
 from labkit.cluster.gossip.table import GossipRecord
 
-__all__ = [
-    "Ack",
-    "Change",
-    "Member",
-    "Message",
-    "NodeId",
-    "Ping",
-    "PingRequest",
-    "Records",
-    "Status",
-    "Sync",
-]
-
 NodeId: TypeAlias = int
 
 

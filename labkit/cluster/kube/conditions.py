@@ -8,8 +8,6 @@ from typing import Any
 from labkit.base.types import Json
 from labkit.kubeapi.timestamps import stamp
 
-__all__ = ["condition", "is_condition_true", "with_condition", "without_condition"]
-
 
 def condition(status: Json | None, type_: str) -> Json | None:
     """Return the condition of the given type, or None."""

@@ -39,8 +39,6 @@ from labkit.cluster.kube.kubelet.hollow import HollowKubelets
 from labkit.cluster.kube.manual_control import LeaseExpiry, Switchable
 from labkit.cluster.kube.scheduler.controller import Scheduler
 
-__all__ = ["UNWATCHED_RESOURCES", "controllers"]
-
 UNWATCHED_RESOURCES = ("events",)
 """The resources whose changes need not reach the work queue until their objects are deleted."""
 

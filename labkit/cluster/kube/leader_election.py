@@ -13,8 +13,6 @@ from labkit.cluster.control import Object, Write
 from labkit.cluster.control.controller import NEW
 from labkit.kubeapi.timestamps import micro_stamp
 
-__all__ = ["RENEW_S", "RETRY_S", "LeaderElector", "lease_key"]
-
 DURATION_S = 1
 """The lease duration. Kubernetes uses 15 s; here a lost leader is replaced within two seconds."""
 RETRY_S = 0.2

@@ -15,8 +15,6 @@ from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.leader_election import lease_key
 from labkit.kubeapi.timestamps import seconds_of
 
-__all__ = ["DURATION_S", "LEASE", "LeaseExpiry", "Switchable"]
-
 LEASE = lease_key("labkit-manual-control")
 DURATION_S = 10
 

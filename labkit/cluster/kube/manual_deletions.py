@@ -13,8 +13,6 @@ from labkit.cluster.kube.manual_control import LEASE
 from labkit.cluster.kube.manual_moves import Judgement, indexed_view, judge_delete
 from labkit.cluster.kube.pods import is_terminating
 
-__all__ = ["add_judgements"]
-
 _REPLICA_SETS = "replicasets.apps"
 
 

@@ -16,8 +16,6 @@ from labkit.cluster.kube.controllers.replicaset import ReplicaSetController
 from labkit.cluster.kube.pods import is_active, is_terminating, node_of
 from labkit.cluster.kube.scheduler.controller import Scheduler, explain_scheduling
 
-__all__ = ["Judgement", "indexed_view", "judge_bind", "judge_create", "judge_delete"]
-
 
 class Judgement(NamedTuple):
     """Whether the control plane could have made a move, and why."""

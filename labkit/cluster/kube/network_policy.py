@@ -15,21 +15,9 @@ from labkit.base.types import Json
 from labkit.cluster.control import Object, Update, View
 from labkit.cluster.control.controller import Event
 from labkit.cluster.control.view import kind_of
-from labkit.cluster.kube.apiserver.bootstrap import CLUSTER_DNS_IP
 from labkit.cluster.kube.pods import has_ended, node_of
-from labkit.cluster.kube.selectors import matches
-
-__all__ = [
-    "KIND",
-    "NetworkPolicyRule",
-    "PodPolicyGroup",
-    "PolicyPortRange",
-    "affects_policies",
-    "from_json",
-    "policy_groups_of",
-    "to_json",
-]
-
+from labkit.cluster.kube.system_pods import CLUSTER_DNS_IP
+from labkit.kubeapi.label_selector import matches
 
 KIND = "networkpolicies.networking.k8s.io"
 _DNS_PEER = ("kube-system", {"k8s-app": "kube-dns"}, CLUSTER_DNS_IP)

@@ -6,23 +6,6 @@ from labkit.base.types import Json, JsonDict
 from labkit.cluster.kube.conditions import condition, is_condition_true, with_condition
 from labkit.kubeapi.timestamps import seconds_of
 
-__all__ = [
-    "BUILT_IN_ANNOTATION",
-    "available_at",
-    "grace_s",
-    "has_ended",
-    "is_active",
-    "is_available",
-    "is_built_in",
-    "is_ready",
-    "is_terminating",
-    "node_of",
-    "phase",
-    "restarts",
-    "with_disruption",
-]
-
-
 BUILT_IN_ANNOTATION = "labkit.io/built-in"
 
 

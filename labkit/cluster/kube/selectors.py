@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from labkit.base.types import Json
-from labkit.kubeapi.label_selector import matches, matches_expressions
-
-__all__ = ["matches", "matches_expressions", "matches_node_terms", "selector_of"]
+from labkit.kubeapi.label_selector import matches_expressions
 
 
 def selector_of(workload: Json) -> Json | None:

@@ -10,18 +10,6 @@ from labkit.cluster.control import Object, Update, View
 from labkit.cluster.kube.pods import has_ended, is_ready, is_terminating
 from labkit.kubeapi.endpoint_slices import SLICES, service_of
 
-__all__ = [
-    "endpoint_identity",
-    "endpoint_labels",
-    "endpoint_ports",
-    "has_managed_endpoints",
-    "is_ready_endpoint",
-    "selected_pods",
-    "services_affected_by",
-    "slice_objects_of",
-    "slices_of",
-]
-
 _HEADLESS_LABEL = "service.kubernetes.io/headless"
 
 

@@ -11,8 +11,6 @@ from typing import Any
 from labkit.cluster.control import Object
 from labkit.kubeapi.timestamps import stamp
 
-__all__ = ["admitted"]
-
 
 def admitted(value: Any, known: Object | None, revision: int, now: float) -> Any:
     """Return the object with its uid, creationTimestamp and generation, which counts spec changes.

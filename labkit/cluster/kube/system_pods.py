@@ -11,17 +11,6 @@ from collections.abc import Iterator
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.kube.pods import BUILT_IN_ANNOTATION
 
-__all__ = [
-    "CLUSTER_DNS_IP",
-    "COMPONENTS",
-    "COREFILE",
-    "COREFILE_KEY",
-    "DNS_LABELS",
-    "ignored_plugins",
-    "logs_queries",
-    "system_pod",
-]
-
 CLUSTER_DNS_IP = "10.96.0.10"
 """The address of the cluster's DNS Service, at which every node's own server listens."""
 DNS_LABELS = {"k8s-app": "kube-dns"}

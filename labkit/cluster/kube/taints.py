@@ -6,8 +6,6 @@ from collections.abc import Sequence
 
 from labkit.base.types import Json
 
-__all__ = ["tolerates"]
-
 
 def tolerates(tolerations: Sequence[Json], taint: Json) -> bool:
     """Return whether any of the tolerations matches a taint."""

@@ -7,33 +7,8 @@ from collections.abc import Iterable
 
 from labkit.base.types import Json
 from labkit.cluster.control import View
-from labkit.cluster.kube.selectors import matches
+from labkit.kubeapi.label_selector import matches
 from labkit.kubeapi.quantity import amount
-
-__all__ = [
-    "CLAIMS",
-    "CLASSES",
-    "NO_PROVISIONER",
-    "PROVISIONER",
-    "PVC_PROTECTION",
-    "PV_PROTECTION",
-    "UNSUPPORTED_SOURCES",
-    "VOLUMES",
-    "VOLUME_ROOT",
-    "claim_name_of",
-    "claim_names_of",
-    "class_of",
-    "default_class",
-    "foreign_claim_error",
-    "is_candidate",
-    "is_reserved_for",
-    "mismatch",
-    "node_terms",
-    "provisioned_directory",
-    "storage_class",
-    "waits_for_first_consumer",
-]
-
 
 CLAIMS, VOLUMES = "persistentvolumeclaims", "persistentvolumes"
 CLASSES = "storageclasses.storage.k8s.io"

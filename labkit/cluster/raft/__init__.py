@@ -9,7 +9,8 @@ from labkit.cluster.raft.errors import (
     RestoredDisk,
     TransferInProgress,
 )
-from labkit.cluster.raft.node import Node, Options
+from labkit.cluster.raft.node import Node
+from labkit.cluster.raft.state import Options
 from labkit.cluster.raft.types import (
     NO_NODE,
     Config,

@@ -10,8 +10,6 @@ from labkit.cluster.raft.send import broadcast
 from labkit.cluster.raft.state import State, adopt_config, become_follower
 from labkit.cluster.raft.types import NO_NODE, Config, Entry, EntryKind, Role
 
-__all__ = ["append", "maybe_commit"]
-
 
 def append(node: State, kind: EntryKind, data: Any) -> Entry:
     """Append an entry of the current term to the leader's log (a leader never overwrites, 3.6)."""

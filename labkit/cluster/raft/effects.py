@@ -14,8 +14,6 @@ from collections.abc import Iterator
 
 from labkit.cluster.raft.types import Entry, HardState, Message, NodeId, ReadReady, Snapshot
 
-__all__ = ["Effects"]
-
 
 class Effects:
     """One batch of Raft output. Several steps may share a batch, and so one disk write."""

@@ -22,17 +22,6 @@ from labkit.cluster.raft.types import (
     VoteReply,
 )
 
-__all__ = [
-    "become_follower",
-    "campaign",
-    "on_timeout_now",
-    "on_vote",
-    "on_vote_reply",
-    "resend_vote_requests",
-    "settle_term",
-    "transfer",
-]
-
 
 def settle_term(node: State, message: Message) -> bool:
     """Handle a message of another term (figure 3.1, "all servers"). Return False to drop it."""

@@ -27,19 +27,6 @@ from labkit.cluster.raft.types import (
     VoteReply,
 )
 
-__all__ = [
-    "decode",
-    "encode_body",
-    "encode_numbered",
-    "pack",
-    "pack_config",
-    "pack_entry",
-    "summarize_message",
-    "unpack",
-    "unpack_config",
-    "unpack_entry",
-]
-
 KINDS: dict[str, type[Any]] = {
     kind.__name__: kind
     for kind in (

@@ -7,15 +7,6 @@ from __future__ import annotations
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, Unavailable
 from labkit.cluster.raft.types import NO_NODE, NodeId
 
-__all__ = [
-    "BadMessage",
-    "ChangeInProgress",
-    "InvariantViolated",
-    "NotLeader",
-    "RestoredDisk",
-    "TransferInProgress",
-]
-
 
 class NotLeader(Unavailable):
     """This server is not the leader; `leader` is the last known leader."""

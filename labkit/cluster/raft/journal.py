@@ -29,16 +29,6 @@ from labkit.world.interfaces import Cipher, Disk
 if TYPE_CHECKING:
     from labkit.cluster.raft.node import Node
 
-__all__ = [
-    "SNAPSHOT",
-    "CodedDisk",
-    "Recovered",
-    "SnapshotStore",
-    "compact",
-    "independent",
-    "recover",
-    "write",
-]
 
 SNAPSHOT = "snapshot-"
 """The name prefix of snapshots stored in separate files; base64 never contains "-"."""

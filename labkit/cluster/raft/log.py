@@ -9,8 +9,6 @@ from collections.abc import Sequence
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.raft.types import Entry
 
-__all__ = ["Log"]
-
 
 class Log:
     """Entries `first_index` … `last_index`, after a snapshot that ends at `first_index - 1`."""

@@ -13,8 +13,6 @@ from labkit.cluster.raft.errors import ChangeInProgress
 from labkit.cluster.raft.state import State
 from labkit.cluster.raft.types import NO_NODE, Config, EntryKind, NodeId
 
-__all__ = ["can_campaign", "change"]
-
 
 def can_campaign(node: State) -> bool:
     """Return whether this server may campaign: as a voter, or as a voter that is being removed.

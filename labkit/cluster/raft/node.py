@@ -13,7 +13,7 @@ from labkit.cluster.raft import election, membership, reads, replication, send
 from labkit.cluster.raft.commit import append
 from labkit.cluster.raft.effects import Effects
 from labkit.cluster.raft.errors import BadMessage
-from labkit.cluster.raft.state import Options, State
+from labkit.cluster.raft.state import State
 from labkit.cluster.raft.types import (
     NO_NODE,
     Append,
@@ -32,9 +32,6 @@ from labkit.cluster.raft.types import (
     Vote,
     VoteReply,
 )
-
-__all__ = ["Node", "Options"]
-
 
 _VOTE_RESEND_TICKS = 2
 

@@ -12,8 +12,6 @@ from __future__ import annotations
 from collections import deque
 from enum import IntEnum
 
-__all__ = ["Flow", "Progress"]
-
 
 class Flow(IntEnum):
     PROBE = 0

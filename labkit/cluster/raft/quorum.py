@@ -11,8 +11,6 @@ from collections.abc import Set as AbstractSet
 
 from labkit.cluster.raft.types import Config, NodeId
 
-__all__ = ["agreed_index", "has_quorum", "is_lost", "majority"]
-
 
 def majority(count: int) -> int:
     """Return the size of a majority of `count` servers: 1, 2, 2, 3, 3, …"""

@@ -10,16 +10,6 @@ from labkit.cluster.raft.quorum import agreed_index
 from labkit.cluster.raft.state import UNCONFIRMED, PendingRead, State, answer_read
 from labkit.cluster.raft.types import NO_NODE, NodeId, ReadReady, ReadRequest, ReadResponse, Role
 
-__all__ = [
-    "UNCONFIRMED",
-    "PendingRead",
-    "committed",
-    "on_request",
-    "on_response",
-    "request",
-    "round_answered",
-]
-
 
 def request(node: State, context: Any) -> None:
     """Begin a read on this server."""

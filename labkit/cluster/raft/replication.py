@@ -20,17 +20,6 @@ from labkit.cluster.raft.types import (
     SnapshotReply,
 )
 
-__all__ = [
-    "check_entries",
-    "compact",
-    "leader_tick",
-    "on_append",
-    "on_append_reply",
-    "on_install_snapshot",
-    "on_snapshot_reply",
-]
-
-
 # -- the leader's side ---------------------------------------------------------------------------
 
 

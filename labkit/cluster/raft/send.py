@@ -6,16 +6,6 @@ from labkit.cluster.raft.progress import Flow, Progress
 from labkit.cluster.raft.state import State
 from labkit.cluster.raft.types import Append, Entry, InstallSnapshot, NodeId, TimeoutNow
 
-__all__ = [
-    "broadcast",
-    "broadcast_commit",
-    "hand_over",
-    "heartbeat",
-    "lost",
-    "send_append",
-    "send_chunk",
-]
-
 
 def heartbeat(node: State) -> None:
     """Start a heartbeat round: send to every peer, regardless of messages in flight."""

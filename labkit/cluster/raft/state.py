@@ -26,22 +26,6 @@ from labkit.cluster.raft.types import (
     Vote,
 )
 
-__all__ = [
-    "UNCONFIRMED",
-    "Incoming",
-    "Options",
-    "PendingRead",
-    "RandomSource",
-    "State",
-    "abandon_reads",
-    "adopt_config",
-    "answer_read",
-    "become_follower",
-    "compact_configs",
-    "replay_configs",
-    "truncate_configs",
-]
-
 UNCONFIRMED = -1
 """The index of a read that failed because leadership was lost; the caller should retry."""
 

@@ -8,8 +8,6 @@ from labkit.cluster.raft.encoding import pack_config
 from labkit.cluster.raft.node import Node
 from labkit.cluster.raft.types import Role
 
-__all__ = ["picture"]
-
 
 def picture(
     node: Node, *, up: bool, paused: bool, applied: int, unsynced: int, entries_max: int = 0

@@ -11,29 +11,6 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import Any, NamedTuple, Protocol, TypeAlias
 
-__all__ = [
-    "NO_NODE",
-    "Append",
-    "AppendReply",
-    "Config",
-    "Entry",
-    "EntryKind",
-    "HardState",
-    "InstallSnapshot",
-    "Message",
-    "NodeId",
-    "ReadReady",
-    "ReadRequest",
-    "ReadResponse",
-    "Role",
-    "Snapshot",
-    "SnapshotData",
-    "SnapshotReply",
-    "TimeoutNow",
-    "Vote",
-    "VoteReply",
-]
-
 NodeId: TypeAlias = int
 NO_NODE: NodeId = 0
 """The ID that stands for no leader or no vote. Node IDs start at 1."""

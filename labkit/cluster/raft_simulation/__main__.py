@@ -24,8 +24,6 @@ from pathlib import Path
 from labkit.cluster.raft_simulation.explore import PROFILES, Outcome, explore, record
 from labkit.world.real.clock import MonotonicClock
 
-__all__ = ["main"]
-
 CHUNK = 4
 
 

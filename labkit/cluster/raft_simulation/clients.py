@@ -7,8 +7,6 @@ from typing import Any
 from labkit.cluster.linearizability import Operation
 from labkit.cluster.raft_simulation.cluster import Cluster
 
-__all__ = ["Clients"]
-
 MS = 1_000_000
 
 

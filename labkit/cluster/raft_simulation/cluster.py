@@ -8,16 +8,14 @@ from typing import Any
 
 from labkit.base.errors import LabkitError
 from labkit.cluster.raft.journal import Recovered
-from labkit.cluster.raft.node import Node, Options
-from labkit.cluster.raft.reads import UNCONFIRMED
+from labkit.cluster.raft.node import Node
+from labkit.cluster.raft.state import UNCONFIRMED, Options
 from labkit.cluster.raft.types import Config, Entry, Message, NodeId, ReadReady, Role
 from labkit.cluster.raft_simulation.safety import Judge
 from labkit.cluster.raft_simulation.server import Server
 from labkit.world.interfaces import Rng
 from labkit.world.sim.loop import Loop
 from labkit.world.sim.network import Link, Network
-
-__all__ = ["Cluster", "Settings"]
 
 MS = 1_000_000
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from labkit.cluster.linearizability import check_keys
 from labkit.cluster.raft.errors import InvariantViolated
-from labkit.cluster.raft.node import Options
+from labkit.cluster.raft.state import Options
 from labkit.cluster.raft_simulation.clients import Clients
 from labkit.cluster.raft_simulation.cluster import Cluster, Settings
 from labkit.cluster.raft_simulation.faults import ALL_KINDS, Faults
@@ -19,8 +19,6 @@ from labkit.world.interfaces import Rng
 from labkit.world.sim.network import Link
 from labkit.world.sim.rng import seeded
 from labkit.world.sim.trace import Trace
-
-__all__ = ["PROFILES", "Outcome", "Profile", "explore", "random_settings", "record"]
 
 SECOND = 1_000_000_000
 

@@ -9,8 +9,6 @@ from labkit.base.errors import LabkitError
 from labkit.cluster.raft.errors import InvariantViolated
 from labkit.cluster.raft_simulation.cluster import Cluster
 
-__all__ = ["ALL_KINDS", "Faults"]
-
 MS = 1_000_000
 
 ALL_KINDS = (

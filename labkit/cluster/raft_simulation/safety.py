@@ -22,8 +22,6 @@ from labkit.cluster.raft.node import Node
 from labkit.cluster.raft.types import Entry, EntryKind, NodeId, Role, Snapshot
 from labkit.world.sim.disk import SimDisk
 
-__all__ = ["CheckedServer", "Judge", "SafetyViolation", "Violation"]
-
 
 class CheckedServer(Protocol):
     """The parts of a server that the safety checker inspects."""

@@ -10,15 +10,13 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from labkit.base.errors import InvalidParameter
-from labkit.cluster.raft.node import Options
+from labkit.cluster.raft.state import Options
 from labkit.cluster.raft_simulation.cluster import Settings
 from labkit.cluster.raft_simulation.server import Server
 from labkit.cluster.raft_simulation.tracing import TracedCluster
 from labkit.world.sim.network import Link
 from labkit.world.sim.rng import seeded
 from labkit.world.sim.trace import Trace
-
-__all__ = ["SCENARIOS", "Scenario", "play"]
 
 MS = 1_000_000
 SIZES = range(3, 10)

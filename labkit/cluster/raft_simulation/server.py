@@ -26,8 +26,6 @@ from labkit.world.sim.disk import SimDisk
 from labkit.world.sim.loop import Loop
 from labkit.world.sim.network import Network
 
-__all__ = ["Server", "ServerEnvironment", "ServerSettings"]
-
 
 class ServerSettings(Protocol):
     """The settings for log compaction and the frequency of safety checks."""

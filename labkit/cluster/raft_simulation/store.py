@@ -24,16 +24,6 @@ from labkit.cluster.store.replica import Replica
 from labkit.world.interfaces import Rng
 from labkit.world.sim.rng import seeded
 
-__all__ = [
-    "Counters",
-    "StoreClients",
-    "StoreCluster",
-    "StoreServer",
-    "explore_store",
-    "put",
-    "store_outcome",
-]
-
 MS = 1_000_000
 Answer = Written | Page | LabkitError
 

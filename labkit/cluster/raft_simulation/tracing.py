@@ -24,8 +24,6 @@ from labkit.world.interfaces import Rng
 from labkit.world.sim.network import Link, Network
 from labkit.world.sim.trace import Trace
 
-__all__ = ["TracedCluster", "visible"]
-
 
 def visible(server: Server) -> dict[str, Any]:
     """Return a server's status for the Raft view. `log` lists terms from `first` on."""

@@ -15,8 +15,6 @@ from typing import Any, Generic, NamedTuple, TypeVar
 
 from labkit.cluster.scheduler.policy import Filter, Policy
 
-__all__ = ["FitError", "NodeEvaluation", "Placed", "evaluate_nodes", "place"]
-
 W = TypeVar("W")
 N = TypeVar("N")
 

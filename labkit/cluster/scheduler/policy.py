@@ -10,8 +10,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Generic, NamedTuple, TypeVar
 
-__all__ = ["Filter", "Policy", "Score", "weighted"]
-
 W = TypeVar("W")
 N = TypeVar("N")
 

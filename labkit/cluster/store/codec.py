@@ -9,8 +9,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.cluster.blobs import dumps, loads
 from labkit.cluster.store.interface import Batch, Op, Stored
 
-__all__ = ["Group", "pack_group", "pack_items", "unpack_group", "unpack_items"]
-
 _PIECE_BYTES = 500_000
 _ITEM_BYTES = 100
 """The estimated size of a key in a chunk, excluding its value."""

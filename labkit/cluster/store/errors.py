@@ -8,15 +8,6 @@ from __future__ import annotations
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, Unavailable
 
-__all__ = [
-    "Compacted",
-    "FutureRevision",
-    "OutcomeUnknown",
-    "ProposalDropped",
-    "SessionExpired",
-    "is_definite",
-]
-
 
 class Compacted(Conflict):
     """The revision has been compacted; list again and watch from the revision of the list."""

@@ -10,19 +10,6 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator
 from typing import NamedTuple, Protocol
 
-__all__ = [
-    "BATCH_BYTES_MAX",
-    "VALUE_BYTES_MAX",
-    "Batch",
-    "Change",
-    "Changes",
-    "Op",
-    "Page",
-    "Store",
-    "Stored",
-    "Written",
-]
-
 VALUE_BYTES_MAX = 1_500_000
 BATCH_BYTES_MAX = 4_000_000
 

@@ -23,8 +23,6 @@ from labkit.cluster.store.interface import (
     Written,
 )
 
-__all__ = ["HISTORY_BYTES", "HISTORY_LEAST", "Keyspace", "check", "span_contains"]
-
 HISTORY_BYTES = 64_000_000
 HISTORY_LEAST = 1_000
 """The minimum number of changes retained, regardless of their size."""

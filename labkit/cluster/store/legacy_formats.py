@@ -9,8 +9,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.cluster.store.codec import Group
 from labkit.cluster.store.interface import Batch, Op, Stored
 
-__all__ = ["old_group", "old_snapshot"]
-
 
 def old_group(packed: Any) -> Group:
     """Convert a legacy command, such as `["once", client, number, ["put", key, value, lease]]`.

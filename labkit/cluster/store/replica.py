@@ -12,15 +12,13 @@ from typing import Any, NamedTuple
 from labkit.base.errors import LabkitError
 from labkit.cluster.raft.effects import Effects
 from labkit.cluster.raft.node import Node
-from labkit.cluster.raft.reads import UNCONFIRMED
+from labkit.cluster.raft.state import UNCONFIRMED
 from labkit.cluster.raft.types import Entry, EntryKind, Message, Snapshot, SnapshotData
 from labkit.cluster.store.errors import OutcomeUnknown, ProposalDropped
 from labkit.cluster.store.interface import Change
 from labkit.cluster.store.keyspace import Keyspace
 from labkit.cluster.store.sessions import Answer
 from labkit.cluster.store.state_machine import Capture, Machine
-
-__all__ = ["PendingSnapshot", "Replica", "Reply"]
 
 _ENTRY_BYTES = 200
 """The estimated size of an entry, excluding its data."""

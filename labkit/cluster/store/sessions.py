@@ -13,8 +13,6 @@ from labkit.cluster.store.codec import Group
 from labkit.cluster.store.errors import SessionExpired
 from labkit.cluster.store.interface import Written
 
-__all__ = ["SESSIONS_MAX", "Answer", "Sessions"]
-
 SESSIONS_MAX = 1000
 """The maximum number of sessions; beyond it the least recently used one is evicted."""
 

@@ -14,8 +14,6 @@ from labkit.cluster.store.interface import Change, Stored
 from labkit.cluster.store.keyspace import Keyspace
 from labkit.cluster.store.sessions import Answer, Sessions
 
-__all__ = ["Capture", "Machine"]
-
 _LENGTH_BYTES = 4
 _HISTORY_BYTES = 16_000_000
 """Smaller than the limit of a single store: every member has its own copy, and all share one

@@ -13,8 +13,6 @@ from labkit.base.errors import LabkitError, Unavailable
 from labkit.cluster.store.interface import Change, Changes
 from labkit.cluster.store.keyspace import Keyspace
 
-__all__ = ["LAG_BYTES_MAX", "LAG_MAX", "Feed", "Reader"]
-
 LAG_MAX = 10_000
 LAG_BYTES_MAX = 32_000_000
 """The maximum lag of a reader, in batches of changes and in bytes of new values."""

@@ -10,8 +10,6 @@ from __future__ import annotations
 
 from labkit.cluster.control import Controller
 
-__all__ = ["controllers"]
-
 
 def controllers() -> dict[str, Controller]:
     """Return new instances of all Swarm controllers, for a leader's WorkQueue."""

@@ -22,8 +22,6 @@ from labkit.cluster.swarm.overlays import (
 from labkit.cluster.swarm.ports import publish
 from labkit.cluster.swarm.states import TaskState
 
-__all__ = ["Allocator"]
-
 _MAX_WRITES = 500
 
 

@@ -14,8 +14,6 @@ from labkit.cluster.swarm.specs import constraints_of
 from labkit.cluster.swarm.states import TaskState
 from labkit.cluster.swarm.tasks import INDEXES
 
-__all__ = ["ConstraintEnforcer"]
-
 
 class ConstraintEnforcer:
     """The controller that rejects tasks that no longer fit their node, keyed by node ID."""

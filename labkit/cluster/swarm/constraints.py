@@ -11,8 +11,6 @@ from typing import NamedTuple
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.swarm.objects import EMPTY, Node
 
-__all__ = ["Constraint", "fits", "parse"]
-
 _KEY = re.compile(r"[a-z_][a-z0-9\-_.]+\Z", re.IGNORECASE)
 _VALUE = re.compile(r"[a-z0-9:\-_\s.*()?+\[\]\\^$|/]+\Z", re.IGNORECASE)
 _OPERATORS = ("==", "!=")

@@ -16,8 +16,6 @@ from labkit.cluster.swarm.ports import host_ports
 from labkit.cluster.swarm.states import TaskState
 from labkit.cluster.swarm.templates import Render, expand
 
-__all__ = ["assignments", "files_of", "logins_of", "report_writes"]
-
 
 def assignments(view: View, node_id: str, render: Render) -> dict[str, Assignment]:
     """Return a node's full assignment set by task ID. `view` needs the task index `node`.

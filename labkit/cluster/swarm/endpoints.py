@@ -16,9 +16,6 @@ from labkit.base.types import Json
 from labkit.cluster.swarm.objects import Task
 from labkit.cluster.swarm.states import TaskState
 
-__all__ = ["EndpointRecord", "Stage", "local_endpoint_records", "merge_gossip", "stage_of"]
-
-
 At = tuple[int, int]
 """The term and revision of an assignment set."""
 

@@ -11,17 +11,6 @@ from labkit.base.errors import (
     Unsupported,
 )
 
-__all__ = [
-    "exists",
-    "invalid",
-    "missing",
-    "out_of_sequence",
-    "precondition",
-    "present",
-    "unknown",
-    "unsupported",
-]
-
 
 def _rpc_error(kind: type[LabkitError], code: str, text: str) -> LabkitError:
     return kind(f"rpc error: code = {code} desc = {text}")

@@ -8,8 +8,6 @@ from labkit.base.types import Json
 from labkit.cluster.control import Update
 from labkit.cluster.swarm.objects import EMPTY, Network, Node, Service
 
-__all__ = ["event_of"]
-
 _KINDS = ("services", "nodes", "secrets", "configs", "networks")
 
 

@@ -20,8 +20,6 @@ from labkit.cluster.control.executor import SetVersion
 from labkit.cluster.swarm.objects import Assignment, TaskStatus
 from labkit.cluster.swarm.states import TaskState
 
-__all__ = ["STAGES", "HollowTasks", "Stage", "advance"]
-
 
 class Stage(NamedTuple):
     """A state that a task enters on its node, and the delay before it does."""

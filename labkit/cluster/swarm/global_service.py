@@ -15,8 +15,6 @@ from labkit.cluster.swarm.states import TaskState
 from labkit.cluster.swarm.tasks import is_invalid
 from labkit.cluster.swarm.updater import update
 
-__all__ = ["global_job", "global_service"]
-
 
 def global_service(plan: Plan, tasks: Sequence[Object]) -> None:
     """Plan one task on each available node that satisfies the constraints."""

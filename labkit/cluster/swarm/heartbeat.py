@@ -11,8 +11,6 @@ from labkit.cluster.swarm.objects import EMPTY, Node, Task, TaskStatus
 from labkit.cluster.swarm.states import TaskState
 from labkit.cluster.swarm.tasks import INDEXES, cluster_of
 
-__all__ = ["PERIOD_S", "Heartbeat", "heartbeat_timeout_s", "mark_unknown", "period_s"]
-
 PERIOD_S = 5.0
 _MISSED = 3
 """The number of missed heartbeats after which a node is down."""

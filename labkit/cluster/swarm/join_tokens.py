@@ -11,8 +11,6 @@ from typing import NamedTuple
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["SECRET_BYTES", "JoinToken", "in_base36", "is_same", "read_token"]
-
 SECRET_BYTES = 16
 _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
 _SECRET_LENGTH = 25

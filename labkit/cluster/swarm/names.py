@@ -6,8 +6,6 @@ import re
 
 from labkit.cluster.swarm.errors import invalid
 
-__all__ = ["check_name"]
-
 _NAME = re.compile(r"[a-zA-Z0-9](?:[-_a-zA-Z0-9]*[a-zA-Z0-9])?\Z")
 _NAME_MAX = 63
 

@@ -20,28 +20,6 @@ from labkit.base.address_ranges import OVERLAY_POOL
 from labkit.base.types import Json
 from labkit.cluster.swarm.states import TaskState
 
-__all__ = [
-    "EMPTY",
-    "KINDS",
-    "Assignment",
-    "Claim",
-    "Cluster",
-    "Config",
-    "Network",
-    "Node",
-    "Record",
-    "Secret",
-    "Service",
-    "Task",
-    "TaskStatus",
-    "decode",
-    "encode",
-    "from_plain",
-    "key_of",
-    "to_plain",
-]
-
-
 EMPTY: Json = {}
 
 

@@ -14,8 +14,6 @@ from labkit.cluster.swarm.specs import mode_of
 from labkit.cluster.swarm.states import TaskState
 from labkit.cluster.swarm.tasks import INDEXES, mark_for_removal
 
-__all__ = ["Orchestrator"]
-
 _BY_MODE: dict[str, Callable[[Plan, Sequence[Object]], None]] = {
     "replicated": replicated,
     "replicated-job": replicated_job,

@@ -16,8 +16,6 @@ from labkit.cluster.swarm.overlay_keys import keys_of
 from labkit.cluster.swarm.overlays import VXLAN_PORT, ingress_network, published
 from labkit.cluster.swarm.tasks import cluster_of
 
-__all__ = ["OverlaySets"]
-
 
 class _Overlay(NamedTuple):
     """The state of one overlay network, shared by all its nodes."""

@@ -12,8 +12,6 @@ import hmac
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = ["ROTATION_S", "epoch_of", "gossip_secret", "keys_of"]
-
 ROTATION_S = 12 * 3600
 
 

@@ -24,26 +24,6 @@ from labkit.cluster.swarm.ports import is_ingress
 from labkit.cluster.swarm.states import TaskState
 from labkit.cluster.swarm.tasks import cluster_of
 
-__all__ = [
-    "MTU",
-    "MTU_OPTION",
-    "PREDEFINED",
-    "VXLAN_PORT",
-    "Addresses",
-    "attach",
-    "attach_container",
-    "create_network",
-    "ingress_network",
-    "local_networks",
-    "node_addresses",
-    "published",
-    "release_addresses",
-    "remove_network",
-    "subnet_from_pools",
-    "task_networks",
-    "with_virtual_ips",
-]
-
 PREDEFINED = {"host": "host", "bridge": "bridge"}
 """The drivers of the networks that every node has, by name, which also serves as their ID."""
 VXLAN_PORT = 4789

@@ -14,8 +14,6 @@ from labkit.cluster.swarm.ports import host_ports
 from labkit.cluster.swarm.specs import constraints_of
 from labkit.cluster.swarm.states import TaskState
 
-__all__ = ["POLICY", "NodeInfo", "TaskRequirements", "explain", "node_info_of", "requirements_of"]
-
 _RECENT_S = 300.0
 _FAILURES_MAX = 5
 """A node ranks lower for a service after this many task failures in five minutes."""

@@ -10,8 +10,6 @@ from labkit.cluster.control.controller import NEW
 from labkit.cluster.swarm.objects import Node, Service, Task, key_of
 from labkit.cluster.swarm.states import TaskState
 
-__all__ = ["Plan"]
-
 
 class Plan:
     """The pending writes and requeue time of one service."""

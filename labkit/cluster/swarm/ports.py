@@ -10,8 +10,6 @@ from labkit.cluster.control import View, Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.swarm.objects import EMPTY, Claim, Service, key_of
 
-__all__ = ["FREE", "Published", "host_ports", "is_ingress", "publish"]
-
 FREE = range(30000, 32768)
 """The range from which unspecified ingress ports are allocated."""
 

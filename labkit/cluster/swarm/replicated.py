@@ -13,8 +13,6 @@ from labkit.cluster.swarm.specs import MAX_REPLICAS
 from labkit.cluster.swarm.states import TaskState
 from labkit.cluster.swarm.updater import update
 
-__all__ = ["replicated", "replicated_job"]
-
 
 def replicated(plan: Plan, tasks: Sequence[Object]) -> None:
     """Plan one slot with one task for each desired replica."""

@@ -13,8 +13,6 @@ from labkit.cluster.swarm.placement import POLICY, NodeInfo, explain, node_info_
 from labkit.cluster.swarm.states import TaskState
 from labkit.cluster.swarm.tasks import INDEXES
 
-__all__ = ["Scheduler"]
-
 _MAX_WRITES = 500
 
 

@@ -16,8 +16,6 @@ from labkit.cluster.swarm.specs import is_job, restart_of
 from labkit.cluster.swarm.states import TaskState
 from labkit.cluster.swarm.tasks import is_invalid, new_task, slot_of
 
-__all__ = ["Slot", "by_slot", "fill", "reconcile_slot"]
-
 _OLD_TASK_S = 60.0
 """The longest wait for an old task to stop before its replacement starts."""
 

@@ -7,19 +7,6 @@ from typing import Any, NamedTuple
 from labkit.base.types import Json
 from labkit.cluster.swarm.objects import EMPTY
 
-__all__ = [
-    "MAX_REPLICAS",
-    "MODES",
-    "Restart",
-    "Rollout",
-    "constraints_of",
-    "is_job",
-    "mode_of",
-    "restart_of",
-    "rollout_of",
-    "specs_equal",
-]
-
 MAX_REPLICAS = 5000
 """The maximum number of tasks of one service. The orchestrator also applies it to specs of earlier
 releases.

@@ -9,8 +9,6 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import NamedTuple
 
-__all__ = ["STATES", "StateInfo", "TaskState"]
-
 
 class TaskState(IntEnum):
     """The states of a task, with Docker's names. Only the order of the values matters."""

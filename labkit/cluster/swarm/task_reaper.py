@@ -12,8 +12,6 @@ from labkit.cluster.swarm.specs import restart_of
 from labkit.cluster.swarm.states import TaskState
 from labkit.cluster.swarm.tasks import INDEXES, cluster_of
 
-__all__ = ["TaskReaper"]
-
 _HISTORY = 5
 
 

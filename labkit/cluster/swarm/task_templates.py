@@ -7,8 +7,6 @@ import zlib
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = ["template_image", "template_version"]
-
 
 def template_image(template: Mapping[str, Any]) -> str:
     """Return the short name of a task template's image."""

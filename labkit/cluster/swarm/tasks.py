@@ -14,17 +14,6 @@ from labkit.cluster.swarm.plan import Plan
 from labkit.cluster.swarm.specs import constraints_of, is_job, specs_equal
 from labkit.cluster.swarm.states import TaskState
 
-__all__ = [
-    "INDEXES",
-    "cluster_of",
-    "is_dirty",
-    "is_invalid",
-    "mark_for_removal",
-    "new_task",
-    "object_id",
-    "slot_of",
-]
-
 _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
 _LENGTH = 25
 

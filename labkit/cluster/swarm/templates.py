@@ -12,8 +12,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.types import Json
 from labkit.cluster.swarm.objects import EMPTY, Node, Task
 
-__all__ = ["Render", "expand", "render"]
-
 Render = Callable[[str, Mapping[str, Any]], str]
 """A function that renders a Go template with the given data."""
 

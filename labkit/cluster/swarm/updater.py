@@ -19,8 +19,6 @@ from labkit.cluster.swarm.specs import Rollout, rollout_of
 from labkit.cluster.swarm.states import TaskState
 from labkit.cluster.swarm.tasks import is_dirty, new_task, slot_of
 
-__all__ = ["rolled_back", "update"]
-
 _MIN_ROLLBACK_S = 1.0
 """The minimum duration of a rollback, so that polling clients see one that changes nothing."""
 _FAILED = (TaskState.COMPLETE, TaskState.FAILED, TaskState.REJECTED)

@@ -9,8 +9,6 @@ typed line. Any other rule, and so any new one, is withheld: see `diagnosis/prac
 
 from labkit.base.errors import LabkitError
 
-__all__ = ["NO_EVIDENCE", "OUTPUT_CHARACTERS_MAX", "RuleGuard"]
-
 OUTPUT_CHARACTERS_MAX = 6000
 """The length of the end of a command's output that the rules read."""
 NO_EVIDENCE = (LabkitError, OSError, LookupError, ValueError, TypeError, AttributeError)

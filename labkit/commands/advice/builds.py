@@ -17,8 +17,6 @@ from labkit.commands.advice.packages import explain_offline_package
 from labkit.commands.advice.processes import Process, explain_failure, missing_program
 from labkit.commands.advice.typed_line import TypedLine, closest
 
-__all__ = ["Build", "explain_build", "read_build"]
-
 _FILES_MAX = 5000
 _STEPS_MAX = 100
 _BYTES_MAX = 1 << 16

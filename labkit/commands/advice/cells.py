@@ -6,8 +6,6 @@ import re
 
 from IPython.core.error import UsageError
 
-__all__ = ["advise_on_cell"]
-
 _PROGRAM = r"(docker-compose|docker|kubectl|minikube|compose)\b"
 _PREFIXED = re.compile(rf"(?mi)^\s*(\$ +(?:sudo +)?|%?sudo +|% +|%(?!%)|)({_PROGRAM}) +[a-z-]")
 _READS_CELL = re.compile(r"(?m)^%(docker|kubectl|compose) .*(?<!\S)-(?!\S).*\n\s*[^%!#\s]")

@@ -22,8 +22,6 @@ from labkit.commands.advice.typed_line import TypedLine, read_line
 from labkit.commands.compose import COMMANDS
 from labkit.commands.compose.labels import ONE_OFF, PROJECT, SERVICE, WORKING_DIR
 
-__all__ = ["advise_on_compose", "advise_on_compose_line", "remark_on_compose"]
-
 _CONTAINERS_MAX = 10
 _MESSAGES = (
     (

@@ -17,8 +17,6 @@ from labkit.diagnosis.traffic import container_traffic, traffic_findings
 from labkit.diagnosis.verdict import ATTEMPT
 from labkit.targets.selection import DEFAULT_NODE
 
-__all__ = ["explain_connection", "explain_published_port"]
-
 _DESTINATIONS_MAX = 4
 
 

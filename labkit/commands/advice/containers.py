@@ -25,16 +25,6 @@ from labkit.diagnosis.findings import unix_time
 from labkit.diagnosis.mounts import container_filesystem, path_errors
 from labkit.diagnosis.practice import names_drill
 
-__all__ = [
-    "early_success",
-    "explain_exit",
-    "explain_log",
-    "explain_output",
-    "explain_recent_exit",
-    "planned_container",
-    "watch_start",
-]
-
 _AT_ONCE_S = 5.0
 _RECENT_S = 60.0
 _WATCH_S = 1.5

@@ -32,7 +32,6 @@ from labkit.commands.advice.containers import (
 )
 from labkit.commands.advice.endings import explain_signalled_run, explain_slow_stop
 from labkit.commands.advice.evidence import EngineEvidence
-from labkit.commands.advice.exam_mode import is_advice_paused
 from labkit.commands.advice.messages import first_match
 from labkit.commands.advice.processes import Process, explain_failure, missing_program
 from labkit.commands.advice.remarks import remark
@@ -55,12 +54,11 @@ from labkit.commands.compose.labels import SERVICE
 from labkit.commands.docker import COMMANDS
 from labkit.commands.docker.connection import config_override, select_client
 from labkit.commands.grammar.flags import FlagError, parse_flags
-from labkit.diagnosis.practice import is_in_incident
+from labkit.diagnosis.practice import is_advice_paused, is_in_incident
 
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["advise_on_docker", "remark_on_docker"]
 
 _LIST = "`%docker ps` lists containers, and `%docker images` lists images"
 _REMOVE = "`%docker rm` removes containers, and `%docker rmi` removes images"

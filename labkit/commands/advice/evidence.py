@@ -20,7 +20,6 @@ from labkit.commands.surface import BufferSurface
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["EngineEvidence", "FoundFile", "networks_of"]
 
 _TIMEOUT_S = 3.0
 _HASHED_BYTES_MAX = 1 << 22

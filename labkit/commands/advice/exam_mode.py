@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from labkit.base.stored_file import replace_file
-from labkit.diagnosis.practice import exam_file, is_advice_paused
-
-__all__ = ["is_advice_paused", "pause_advice", "resume_advice"]
+from labkit.diagnosis.practice import exam_file
 
 
 def pause_advice(until: int) -> None:

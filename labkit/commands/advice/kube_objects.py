@@ -21,14 +21,6 @@ from labkit.commands.advice.pod_endings import explain_crash, explain_kill
 from labkit.commands.surface import Surface
 from labkit.diagnosis.practice import is_diagnosis_withheld
 
-__all__ = [
-    "deletion_blocker",
-    "hint_after_describe",
-    "hint_after_get",
-    "hint_for_message",
-    "hint_for_rows",
-]
-
 
 class Call(Protocol):
     """What the hints need of a kubectl command."""

@@ -25,8 +25,6 @@ from labkit.diagnosis.mentions import may_name_destination, variables_of
 from labkit.diagnosis.practice import is_in_incident
 from labkit.kubeapi.gateway_api import GATEWAY_RESOURCES, INSTALL_HINT
 
-__all__ = ["explain_error", "explain_output"]
-
 _Kubectl = Callable[[Sequence[str]], str]
 """A function that runs kubectl and returns its standard output."""
 

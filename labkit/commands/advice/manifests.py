@@ -11,8 +11,6 @@ from labkit.base.listing import join_names
 from labkit.commands.advice.messages import first_match
 from labkit.commands.advice.typed_line import closest
 
-__all__ = ["explain_manifest", "explain_unknown_fields"]
-
 _Fields = Callable[[str], Collection[str]]
 """A function that returns the names of the fields under a path such as `pod.spec`."""
 

@@ -16,8 +16,6 @@ from labkit.commands.advice.typed_line import closest
 from labkit.diagnosis.practice import is_in_incident
 from labkit.exam_journal import running_exam
 
-__all__ = ["ADVICE", "advise", "advise_unasked", "first_match"]
-
 # `{0}` and `{1}` are the pattern's groups; `{near}` is the closest existing name.
 ADVICE: tuple[tuple[str, str, str], ...] = (
     # pattern, advice, kind of names to compare group 0 with ("" for none)

@@ -6,8 +6,6 @@ import re
 
 from labkit.commands.advice import RuleGuard
 
-__all__ = ["explain_offline_package"]
-
 _MISSING = {
     "pip": r"No matching distribution found for (?!\S+\.txt)(\S+)",
     "npm": r"404 +(?:The requested resource )?'(\S+)' |No matching version found for (\S+)\.",

@@ -7,8 +7,6 @@ from labkit.commands.advice.kube_objects import hint_for_message
 from labkit.commands.advice.messages import first_match
 from labkit.commands.advice.processes import Process, explain_failure
 
-__all__ = ["explain_pod"]
-
 _WAITING = (
     (r"runAsNonRoot", "`runAsNonRoot` needs a numeric user other than 0: set `runAsUser`"),
     (r"ContainerCreating|PodInitializing", "the Pod has not started yet: `describe` shows why"),

@@ -15,8 +15,6 @@ from labkit.commands.advice.messages import first_match
 from labkit.commands.advice.packages import explain_offline_package
 from labkit.commands.advice.typed_line import closest
 
-__all__ = ["SHELLS", "Process", "explain_failure", "missing_program"]
-
 SHELLS = frozenset({"sh", "bash", "ash", "dash", "zsh"})
 _BUILTINS = ("cd", "export", "source", "alias", "exit", "ulimit", "umask", "set")
 _PACKAGE_MANAGERS = ("apt", "apt-get", "apk", "yum", "dnf", "brew", "pacman")

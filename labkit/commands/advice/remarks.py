@@ -12,8 +12,6 @@ from itertools import pairwise
 from shlex import quote
 from typing import Any
 
-__all__ = ["host_network", "remark", "run_detached", "split_folder"]
-
 _NETWORK = re.compile(r"\.Networks\.(\w+)")
 
 

@@ -11,8 +11,6 @@ from labkit.diagnosis.mentions import in_command
 from labkit.diagnosis.practice import is_in_incident
 from labkit.exam_journal import running_exam
 
-__all__ = ["advise_on_shell"]
-
 _CONNECTS = re.compile(r"\s*(?:sudo +)?(curl|wget|ping|nc|telnet|redis-cli|psql|mysql)\s")
 _RUNS_ELSEWHERE = re.compile(r"\s*(?:sudo +)?(docker|kubectl|labkit|minikube|ssh)\b")
 _DATA_PATH = re.compile(r"/var/lib/docker[\w./-]*")

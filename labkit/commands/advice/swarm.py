@@ -23,8 +23,6 @@ from labkit.commands.docker.swarm.routing import managers_elsewhere
 from labkit.diagnosis.findings import quoted
 from labkit.diagnosis.practice import names_drill
 
-__all__ = ["advise_on_swarm", "explain_tasks"]
-
 _NODES_MAX = 10
 _MESSAGES = (
     (r"Worker nodes can't be used", "a worker only runs tasks: send this to a manager, with `--context NAME`"),

@@ -13,8 +13,6 @@ from pathlib import Path
 from labkit.commands.grammar.flags import Flag, FlagError, FlagHelp, Flags, parse_flags
 from labkit.commands.grammar.tree import Command, Tree
 
-__all__ = ["TypedLine", "advise_on_syntax", "closest", "explain_missing_file", "read_line"]
-
 _LOOKALIKES = re.compile(r"(?<!\S)[\u2010-\u2015\u2212]|[\u2018\u2019\u201c\u201d\u201e\u00a0]")
 _PLACEHOLDER = re.compile(r"(?<![<\w])<[A-Za-z][\w-]*>|(?<!\S)\[[A-Z][A-Z.]+\]")
 _QUOTED = re.compile(r"""'[^']*'|"[^"]*\"""")

@@ -14,7 +14,6 @@ from labkit.commands.surface import BufferSurface
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["complete_compose"]
 
 _VALUES = {
     "--progress": ("auto", "tty", "plain", "quiet"),

@@ -24,7 +24,6 @@ from labkit.commands.grammar.tree import Call
 if TYPE_CHECKING:
     from labkit.commands.surface import Surface
 
-__all__ = ["CELL_VARIABLE", "ComposeCall", "check_services", "is_true", "service_dependencies"]
 
 _Read = TypeVar("_Read")
 # The text of the notebook's last %%compose cell, used when there is no Compose file. An environment

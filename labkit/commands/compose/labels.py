@@ -10,29 +10,6 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = [
-    "CONFIG_FILES",
-    "CONFIG_HASH",
-    "DEPENDS_ON",
-    "IMAGE",
-    "NETWORK",
-    "NUMBER",
-    "ONE_OFF",
-    "PROJECT",
-    "REPLACES",
-    "SERVICE",
-    "SLUG",
-    "VERSION",
-    "VERSION_TEXT",
-    "VOLUME",
-    "WORKING_DIR",
-    "Naming",
-    "is_interim",
-    "member_filter",
-    "number_of",
-    "project_filter",
-]
-
 # The Compose version whose behaviour is reproduced.
 VERSION_TEXT = "2.36.2"
 

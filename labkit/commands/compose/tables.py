@@ -8,9 +8,6 @@ from __future__ import annotations
 
 from labkit.commands.grammar.tree import Command, Tree
 
-__all__ = ["COMMANDS", "LIFE_COMMANDS", "USE_COMMANDS"]
-
-
 _CREATE_FLAGS = """
     --build                 | Build images before creating containers
     --force-recreate        | Recreate containers even if nothing has changed

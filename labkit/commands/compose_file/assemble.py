@@ -21,8 +21,6 @@ from labkit.commands.compose_file.locate import ProjectLocation, add_variables, 
 from labkit.commands.compose_file.nodes import ComposeFileError, Node, Source, nearest, plain
 from labkit.commands.compose_file.schema import FILE, SECTIONS, SERVICE
 
-__all__ = ["ProjectLoader"]
-
 _FILES_MAX = 200
 _DEPTH_MAX = 50
 _VALUES_MAX = 16 << 20  # characters

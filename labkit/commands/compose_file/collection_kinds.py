@@ -17,8 +17,6 @@ from labkit.commands.compose_file.nodes import (
     node_of,
 )
 
-__all__ = ["ListOf", "MapOf", "RecordKind", "apply_output_format", "merge_entries"]
-
 _NAME = re.compile(r"[a-zA-Z0-9._-]+\Z")
 _ANYTHING = Anything()
 

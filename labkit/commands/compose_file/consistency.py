@@ -7,8 +7,6 @@ from collections.abc import Iterable, Mapping
 from labkit.base.types import JsonDict
 from labkit.commands.compose_file.nodes import ComposeFileError, Mark, Node, nearest
 
-__all__ = ["check_services", "find_cycle"]
-
 _ERROR_SUFFIX = ": invalid compose project"
 _RESOURCE_KEYS = (
     ("cpus", "limits", "cpus"),

@@ -16,8 +16,6 @@ from labkit.base.text_files import describe_unusual_whitespace, describe_yaml_ca
 from labkit.base.yaml_loader import json_as_yaml
 from labkit.commands.compose_file.nodes import ComposeFileError, Mark, Node, Source
 
-__all__ = ["TEXT_LIMIT", "parse", "resolve_scalar"]
-
 TEXT_LIMIT = 4 << 20
 """The maximum size of a file in bytes. The largest real ones have a few hundred kilobytes."""
 

@@ -24,8 +24,6 @@ from labkit.commands.compose_file.interpolate import (
 )
 from labkit.commands.compose_file.nodes import ComposeFileError, Mark, Source
 
-__all__ = ["read_variables"]
-
 _KEY = re.compile(r"(?:export[ \t]+)?([A-Za-z0-9_.\-\[\]]+)[ \t]*(?=[=:\n#]|\Z)")
 _BLANK = re.compile(r"(?:\s+|#[^\n]*)*")
 _COMMENT = re.compile(r"[ \t]+#.*\Z")

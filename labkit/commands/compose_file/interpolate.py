@@ -15,8 +15,6 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
-__all__ = ["InvalidTemplate", "MissingVariable", "Variable", "substitute", "variables"]
-
 _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _NESTING_MAX = 20
 _LENGTH_MAX = 1 << 20

@@ -19,21 +19,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.quantities import format_duration, parse_bytes, parse_duration_ns
 from labkit.commands.compose_file.nodes import ComposeFileError, Node, nearest, node_of
 
-__all__ = [
-    "Anything",
-    "Choice",
-    "Duration",
-    "FileContext",
-    "Flag",
-    "Kind",
-    "Mode",
-    "Number",
-    "PathText",
-    "Size",
-    "Text",
-    "child_path",
-]
-
 
 @dataclass(frozen=True, slots=True)
 class FileContext:

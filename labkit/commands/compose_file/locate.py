@@ -21,8 +21,6 @@ from labkit.commands.compose_file.dotenv import read_variables
 from labkit.commands.compose_file.model import ProjectOptions
 from labkit.commands.compose_file.nodes import ComposeFileError, Source
 
-__all__ = ["ProjectLocation", "add_variables", "locate", "read_source"]
-
 _NAMES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 _OVERRIDES = (
     "compose.override.yml",

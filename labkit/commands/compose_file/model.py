@@ -13,8 +13,6 @@ from pathlib import Path
 
 from labkit.base.types import JsonDict
 
-__all__ = ["Project", "ProjectOptions"]
-
 
 @dataclass(frozen=True, slots=True)
 class ProjectOptions:

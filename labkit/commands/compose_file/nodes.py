@@ -10,18 +10,6 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = [
-    "ComposeFileError",
-    "Mark",
-    "Node",
-    "Source",
-    "list_advice",
-    "misplaced_key_advice",
-    "nearest",
-    "node_of",
-    "plain",
-]
-
 
 @dataclass(frozen=True, slots=True)
 class Source:

@@ -15,9 +15,6 @@ from labkit.commands.compose_file.locate import ProjectLocation, read_source
 from labkit.commands.compose_file.nodes import ComposeFileError, Node, plain
 from labkit.commands.compose_file.schema import SECTIONS, SERVICE
 
-__all__ = ["normalize_objects", "normalize_service", "without_resets"]
-
-
 _NAMESPACES = ("network_mode", "ipc", "pid", "uts", "cgroup")
 
 

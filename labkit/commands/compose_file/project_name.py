@@ -7,8 +7,6 @@ from pathlib import Path
 
 from labkit.commands.compose_file.nodes import ComposeFileError, Mark
 
-__all__ = ["checked_name", "name_from_directory"]
-
 _VALID = re.compile(r"[a-z0-9][a-z0-9_-]*\Z")
 
 

@@ -13,17 +13,6 @@ from labkit.commands.compose_file.document import resolve_scalar
 from labkit.commands.compose_file.model import Project
 from labkit.commands.compose_file.schema import SECTIONS, SERVICE
 
-__all__ = [
-    "Form",
-    "escaped",
-    "image_of",
-    "object_hash",
-    "profiles_of",
-    "render",
-    "render_model",
-    "service_hash",
-]
-
 Form = Literal["yaml", "json"]
 
 _STR = "tag:yaml.org,2002:str"

@@ -47,9 +47,6 @@ from labkit.commands.compose_file.special_kinds import (
     target_of,
 )
 
-__all__ = ["FILE", "SECTIONS", "SERVICE"]
-
-
 BUILD = RecordKind(
     {
         "context": Context(),

@@ -11,8 +11,6 @@ from labkit.commands.compose_file.model import Project
 from labkit.commands.compose_file.nodes import ComposeFileError, nearest
 from labkit.commands.compose_file.schema import SECTIONS
 
-__all__ = ["select", "split_by_profile", "without_unused"]
-
 
 def _enabled(service: JsonDict, profiles: Iterable[str]) -> bool:
     """Return whether these profiles enable a service. One without profiles is always enabled."""

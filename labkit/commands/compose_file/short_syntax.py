@@ -14,21 +14,6 @@ from typing import Any
 from labkit.commands.compose_file.kinds import FileContext, child_path
 from labkit.commands.compose_file.nodes import Node, list_advice
 
-__all__ = [
-    "all_devices",
-    "command",
-    "dependencies",
-    "health_test",
-    "host_entries",
-    "long_device",
-    "long_env_file",
-    "long_file_reference",
-    "long_networks",
-    "long_ports",
-    "long_volume",
-    "single_field",
-]
-
 _PROTOCOLS = ("tcp", "udp", "sctp")
 _PORTS_MAX = 65535
 

@@ -24,45 +24,6 @@ from labkit.commands.compose_file.kinds import (
 )
 from labkit.commands.compose_file.nodes import Node
 
-__all__ = [
-    "ANY",
-    "CONTEXTS",
-    "COUNT",
-    "FLAG",
-    "INT",
-    "LABELS",
-    "LOOSE",
-    "LOOSE_TEXTS",
-    "MOUNTED",
-    "OPTIONS",
-    "PAIRS",
-    "PATH",
-    "REAL",
-    "SINGLE_OR_TEXTS",
-    "SIZE",
-    "SWITCH",
-    "TEXT",
-    "TEXTS",
-    "TIME",
-    "ULIMITS",
-    "Command",
-    "ContainerName",
-    "Context",
-    "Count",
-    "External",
-    "Hosts",
-    "Labels",
-    "Logging",
-    "Microseconds",
-    "Mount",
-    "PullPolicy",
-    "Test",
-    "Ulimit",
-    "port_key",
-    "source_or_target",
-    "target_of",
-]
-
 TEXT, LOOSE, FLAG, INT, SIZE, TIME = Text(), Text(loose=True), Flag(), Number(), Size(), Duration()
 PATH, ANY = PathText(), Anything()
 REAL = Number(fraction=True)

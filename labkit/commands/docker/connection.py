@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from labkit.client.endpoint import Endpoint
     from labkit.commands.grammar.flags import Flags
 
-__all__ = ["config_override", "select_client"]
 
 _TLS_FILES = ("tlscacert", "tlscert", "tlskey")
 

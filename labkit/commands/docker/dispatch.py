@@ -31,8 +31,6 @@ if TYPE_CHECKING:
     from labkit.client import Client
     from labkit.commands.surface import Surface
 
-__all__ = ["CLIENT_VERSION", "COMMANDS", "Plugin", "has_engine_option", "main"]
-
 
 class Plugin(Protocol):
     """A CLI plugin: a program that handles `docker NAME …`."""

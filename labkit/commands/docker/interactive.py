@@ -17,7 +17,6 @@ from labkit.commands.grammar.tree import Command
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["detach_keys", "needs_keyboard"]
 
 _PROMPTS = frozenset(
     {"sh", "bash", "ash", "dash", "zsh", "python", "python3", "node", "psql", "mysql", "mariadb"}

@@ -22,8 +22,6 @@ from labkit.commands.grammar.tree import Call
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-__all__ = ["connect", "create", "disconnect", "list_networks", "remove"]
-
 
 def list_networks(call: Call) -> None:
     """List networks."""

@@ -18,8 +18,6 @@ from labkit.commands.grammar.tree import Call
 if TYPE_CHECKING:
     from labkit.commands.grammar.flags import Flags
 
-__all__ = ["create", "list_volumes", "remove", "update"]
-
 
 def list_volumes(call: Call) -> None:
     """List volumes."""

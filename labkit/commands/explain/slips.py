@@ -11,8 +11,6 @@ from labkit.diagnosis.docker_facts import SWARM_SERVICE, Container
 from labkit.diagnosis.findings import Finding, doubt
 from labkit.diagnosis.model import listed
 
-__all__ = ["likely_slips", "paths_in"]
-
 _PATH = re.compile(r"""(['"])(/[^'"\n]+)\1|(?<![^\s=(\[])(/\S+)""")
 _PUNCTUATION = "/.,:;!?)]'\""
 

@@ -9,8 +9,6 @@ from labkit.commands.explain.context import Context
 from labkit.diagnosis.docker_facts import Container
 from labkit.diagnosis.findings import Finding, Section, doubt, note
 
-__all__ = ["throttling"]
-
 _SAMPLE_S = 0.3
 _DEFAULT_PERIOD_US = 100_000
 _NOTABLE_PERIODS = 20

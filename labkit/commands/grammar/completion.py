@@ -12,7 +12,6 @@ from labkit.commands.grammar.tree import Command, Tree
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["Completion", "propose"]
 
 _WAIT_S = 0.1
 

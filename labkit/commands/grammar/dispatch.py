@@ -14,8 +14,6 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.commands.surface import Surface
 
-__all__ = ["CommandLineError", "dispatch", "one_of", "parse_command_line", "whole_number"]
-
 
 class CommandLineError(InvalidParameter):
     """A command line that does not match its command's table. No request has been sent."""

@@ -11,8 +11,6 @@ from labkit.base.errors import CommandError, LabkitError
 if TYPE_CHECKING:
     from labkit.commands.surface import Surface
 
-__all__ = ["run_reporting_errors"]
-
 
 def run_reporting_errors(work: Callable[[], int], surface: Surface) -> int:
     """Run `work` and return its exit code, printing user errors instead of raising them."""

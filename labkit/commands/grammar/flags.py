@@ -18,8 +18,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.go_strconv import go_quote, parse_bool, parse_int, parse_uint
 from labkit.base.quantities import parse_bytes, parse_cpus, parse_duration_ns
 
-__all__ = ["Flag", "FlagError", "FlagHelp", "Flags", "Validators", "flag_usages", "parse_flags"]
-
 Validators = Mapping[str, Callable[[str], Any]]
 
 _LINE = re.compile(r"(!)?\s*(?:-(\w), )?--([\w-]+)(?: ([\w-]+))?\s*\Z")

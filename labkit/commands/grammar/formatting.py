@@ -21,19 +21,6 @@ from labkit.commands.surface import Table
 if TYPE_CHECKING:
     from labkit.commands.surface import Surface
 
-__all__ = [
-    "ListingFormat",
-    "check_fields",
-    "check_format",
-    "ellipsis",
-    "escape_markup",
-    "expand_escapes",
-    "filters_of",
-    "format_text",
-    "listing",
-    "show",
-    "tabulate",
-]
 
 _MIN_WIDTH = 10
 _PADDING = 3

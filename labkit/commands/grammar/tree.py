@@ -20,8 +20,6 @@ if TYPE_CHECKING:
     from labkit.client import Client
     from labkit.commands.surface import Surface
 
-__all__ = ["Call", "Command", "Group", "Tree", "check_operands", "help_text"]
-
 
 @dataclass(frozen=True)
 class Command:

@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.quantities import parse_duration_ns
 from labkit.base.sanitize import for_terminal
-from labkit.client.kube import DEFAULT_TIMEOUT_S, KubeClient
+from labkit.client.kube import KubeClient
+from labkit.client.kube_api import DEFAULT_TIMEOUT_S
 from labkit.client.kubeconfig import read_context
 from labkit.client.obstacle import Obstacle, read_obstacle
 from labkit.commands.kubectl.discovery import Kind, ResourceRef, RestMapper
@@ -24,8 +25,6 @@ if TYPE_CHECKING:
     from labkit.base.paths import LabPaths
     from labkit.commands.grammar.flags import Flags
     from labkit.commands.surface import Surface
-
-__all__ = ["Call"]
 
 
 @dataclass()

@@ -13,8 +13,6 @@ from labkit.commands.grammar.flags import read_table
 from labkit.commands.grammar.tree import Command, Group, Tree
 from labkit.commands.kubectl.options import OPTIONS
 
-__all__ = ["GLOBAL", "command_first", "command_tree", "find_command", "normalize_args"]
-
 GLOBAL = read_table(OPTIONS)
 
 _BARE = {"--cascade": "background", "--dry-run": "client", "--validate": "strict"}

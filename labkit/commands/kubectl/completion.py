@@ -18,7 +18,6 @@ from labkit.commands.kubectl.discovery import Kind, RestMapper
 if TYPE_CHECKING:
     from labkit.base.paths import LabPaths
 
-__all__ = ["complete"]
 
 _TIMEOUT_S = 0.5
 """The request timeout, short so that Tab does not hang on an unreachable cluster."""

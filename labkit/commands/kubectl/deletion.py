@@ -7,11 +7,9 @@ import time
 
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
-from labkit.client.kube import KubeError
+from labkit.client.kube_api import KubeError
 from labkit.commands.advice.kube_objects import deletion_blocker
 from labkit.commands.kubectl.call import Call
-
-__all__ = ["recreate", "wait_deleted"]
 
 _HINT_AFTER_S = 5.0
 _POLL_INTERVAL_S = 0.1

@@ -13,8 +13,6 @@ from urllib.parse import quote
 from labkit.base.errors import CommandError
 from labkit.client.kube import KubeClient
 
-__all__ = ["CLUSTER_SCOPED_KINDS", "Kind", "ResourceRef", "RestMapper", "kind_without_discovery"]
-
 _ACCEPT = (
     "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList,"
     "application/json;g=apidiscovery.k8s.io;v=v2beta1;as=APIGroupDiscoveryList,application/json"

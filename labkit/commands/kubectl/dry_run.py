@@ -7,8 +7,6 @@ from enum import Enum
 from labkit.base.errors import CommandError
 from labkit.base.go_strconv import parse_bool
 
-__all__ = ["DryRun", "parse_dry_run"]
-
 
 class DryRun(Enum):
     """kubectl's DryRunStrategy: writes are stored, not sent at all, or only checked."""

@@ -20,8 +20,6 @@ from labkit.commands.kubectl.serialization import as_json, as_yaml, read_yaml
 from labkit.commands.kubectl.updates import path_of
 from labkit.exam_journal import STEP_VARIABLE, note
 
-__all__ = ["EDIT_FORMAT", "edit_document"]
-
 EDIT_FORMAT = '-o, --output string | The format to edit in: yaml or json (default "yaml")\n'
 _HEADER = "# Edit the object and save. Saving without changes cancels the edit.\n"
 

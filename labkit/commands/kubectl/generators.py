@@ -6,23 +6,12 @@ from typing import Any
 
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
-from labkit.client.kube import KubeError
+from labkit.client.kube_api import KubeError
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.discovery import kind_without_discovery
 from labkit.commands.kubectl.dry_run import DryRun
 from labkit.commands.kubectl.printers.formats import format_object, is_object_format
 from labkit.commands.kubectl.three_way_merge import last_applied
-
-__all__ = [
-    "container_spec",
-    "create_object",
-    "new_object",
-    "parse_labels",
-    "parse_port",
-    "parse_resource_list",
-    "required_flag",
-    "service_body",
-]
 
 _MANAGER = "kubectl-create"
 

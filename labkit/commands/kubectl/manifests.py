@@ -13,8 +13,6 @@ from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.discovery import Kind, ResourceRef, kind_without_discovery
 from labkit.commands.kubectl.serialization import read_yaml
 
-__all__ = ["each_manifest", "manifest_names", "manifests", "target_objects"]
-
 _EXTENSIONS = (".json", ".yaml", ".yml")
 _METADATA_TYPES = {"name": str, "namespace": str, "labels": dict, "annotations": dict}
 _TYPE_NAMES = {dict: "a map", list: "a list", str: "a string", bool: "a boolean"}

@@ -9,8 +9,6 @@ from labkit.base.types import Json
 from labkit.client.kube import KubeClient
 from labkit.commands.kubectl.discovery import Kind, RestMapper
 
-__all__ = ["element_schema", "fetch_schemas", "fields_at", "resolve_refs", "schema_of"]
-
 
 def resolve_refs(schemas: Json, schema: Json) -> Json:
     """Follow a schema's `$ref` chain, keeping the description next to the reference."""

@@ -2,22 +2,6 @@
 
 from __future__ import annotations
 
-__all__ = [
-    "AT_LEAST_ONE",
-    "CREATE_FLAGS",
-    "DRY_RUN",
-    "FILES",
-    "LOCAL",
-    "OPTIONS",
-    "OUTPUT",
-    "RECORD",
-    "SELECTOR",
-    "SHOW_MANAGED_FIELDS",
-    "SUBRESOURCE",
-    "TEMPLATE",
-    "UPDATE_FLAGS",
-]
-
 OPTIONS = """\
     --as string                    | Impersonate this user for the operation
     --as-group list                | Impersonate this group too; requires --as, and can be repeated

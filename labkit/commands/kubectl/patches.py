@@ -15,8 +15,6 @@ from labkit.commands.kubectl.three_way_merge import merge_key
 from labkit.kubeapi import json_patch
 from labkit.kubeapi.errors import StatusError
 
-__all__ = ["json_patched", "strategically_merged"]
-
 
 def strategically_merged(value: JsonDict, changes: JsonDict) -> JsonDict:
     """Return the object with a strategic merge patch applied; lists merge by their merge key."""

@@ -15,8 +15,6 @@ from labkit.commands.lab.shell import run_shell
 from labkit.commands.surface import Surface
 from labkit.commands.terminal import TerminalSurface
 
-__all__ = ["PREFIX", "find_plugin", "plugin_files", "run_plugin"]
-
 PREFIX = "kubectl-"
 
 

@@ -6,8 +6,6 @@ from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
 from labkit.commands.kubectl.call import Call
 
-__all__ = ["get_pod", "pods_of", "resolve_pod", "resolve_pods", "select_container"]
-
 _DEFAULT_CONTAINER_ANNOTATION = "kubectl.kubernetes.io/default-container"
 
 

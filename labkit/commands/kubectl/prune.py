@@ -8,8 +8,6 @@ from labkit.commands.kubectl.discovery import Kind
 from labkit.commands.kubectl.three_way_merge import LAST_APPLIED
 from labkit.commands.kubectl.updates import path_of, print_write_result
 
-__all__ = ["prunable_kinds", "prune"]
-
 _DEFAULT_KINDS = frozenset(
     {
         "configmaps", "endpoints", "namespaces", "persistentvolumeclaims", "persistentvolumes",

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-__all__ = ["USE_REAL_KUBECTL", "hint_for_flag"]
-
 USE_REAL_KUBECTL = (
     "`labkit tools install kubectl` installs the real one, which is then `kubectl` in JupyterLab's "
     "terminals"

@@ -8,9 +8,8 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from labkit.client.kube import KubeClient, KubeError
-
-__all__ = ["PROTOCOLS", "ContainerStream", "StreamError"]
+from labkit.client.kube import KubeClient
+from labkit.client.kube_api import KubeError
 
 PROTOCOLS = ("v5.channel.k8s.io", "v4.channel.k8s.io")
 _STDIN, _STDOUT, _STDERR, _OUTCOME, _RESIZE, _CLOSE = 0, 1, 2, 3, 4, 255

@@ -11,9 +11,8 @@ from datetime import datetime
 from typing import Any
 from urllib.parse import urlencode
 
-from labkit.client.kube import KubeClient, Query, RepeatedHeaders
-
-__all__ = ["URL_LEVEL", "LoggingClient"]
+from labkit.client.kube import KubeClient
+from labkit.client.kube_api import Query, RepeatedHeaders
 
 URL_LEVEL = 6
 _HEADER_LEVEL = 7

@@ -6,8 +6,6 @@ from labkit.base.errors import CommandError
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.discovery import Kind, ResourceRef
 
-__all__ = ["requested_paths", "requested_resources"]
-
 
 def requested_resources(call: Call) -> list[ResourceRef]:
     if call.flags["filename"] or call.flags["kustomize"]:

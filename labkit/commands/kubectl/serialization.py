@@ -13,8 +13,6 @@ from labkit.base.errors import CommandError
 from labkit.base.text_files import decode, describe_yaml_error
 from labkit.base.yaml_loader import is_number, load_documents
 
-__all__ = ["as_json", "as_yaml", "read_yaml"]
-
 _AMBIGUOUS_SCALAR = re.compile(r"(?:y|Y|n|N|[-+]?[0-9][0-9_]*(?::[0-5]?[0-9])+(?:\.[0-9_]*)?)\Z")
 
 

@@ -7,13 +7,11 @@ from typing import Any, cast
 
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
-from labkit.client.kube import KubeError
+from labkit.client.kube_api import KubeError
 from labkit.client.streams import HijackedStream
 from labkit.commands.docker.container.session import pump
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.remote_command import ContainerStream
-
-__all__ = ["attach_or_print_log", "show_log", "stream_session"]
 
 
 def show_log(call: Call, path: str, container: str) -> None:

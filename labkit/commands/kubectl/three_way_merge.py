@@ -12,8 +12,6 @@ from typing import Any
 
 from labkit.base.types import JsonDict
 
-__all__ = ["LAST_APPLIED", "last_applied", "merge_key", "three_way_patch"]
-
 _MERGE_KEYS = {
     "conditions": ("type",),
     "containers": ("name",),

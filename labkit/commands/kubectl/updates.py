@@ -18,20 +18,6 @@ from labkit.commands.kubectl.printers.formats import (
 )
 from labkit.kubeapi.merge_patch import merge_patched
 
-__all__ = [
-    "MERGE",
-    "STRATEGIC",
-    "dry_run_suffix",
-    "fetch_nodes",
-    "field_validation_mode",
-    "is_unchanged",
-    "path_of",
-    "print_write_result",
-    "send_patch",
-    "split_key_values",
-    "update_metadata",
-]
-
 STRATEGIC = "application/strategic-merge-patch+json"
 MERGE = "application/merge-patch+json"
 

@@ -22,8 +22,6 @@ from urllib.parse import unquote
 from labkit.base.paths import LabPaths
 from labkit.commands.lab.report import redact
 
-__all__ = ["DIRECTORY", "HOST", "USER", "Anonymizer", "identifying_names"]
-
 USER, HOST, DIRECTORY, _ADDRESS = "[user]", "[host]", "[directory]", "[address]"
 _IMPERSONAL = ("", "root", "user", "localhost", "/", "/tmp", "/usr", "/var/tmp")  # noqa: S108
 _SERVER_SETTINGS = re.compile(r"(?i)\w+_(proxy|mirrors?|registries|channel|index_url)|DOCKER_HOST")

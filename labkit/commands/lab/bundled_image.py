@@ -19,8 +19,6 @@ from labkit.base.image_reference import Reference
 from labkit.client import Client
 from labkit.dockerapi.digests import REPO_DIGEST_ANNOTATION, digest_of, hex_of
 
-__all__ = ["load_bundled_image"]
-
 _JSON_BYTES_MAX = 8 << 20
 _CHUNK_BYTES = 1 << 20
 

@@ -27,8 +27,6 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.commands.surface import Surface
 
-__all__ = ["TABLE", "run", "run_during_capture", "run_in_terminal", "table_of"]
-
 
 _POLL_S = 0.25
 _SECONDS, _SECONDS_UNATTENDED, _SECONDS_OF_A_COMMAND = 60.0, 10.0, 3600.0

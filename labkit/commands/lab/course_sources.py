@@ -18,8 +18,6 @@ from labkit.coursefiles.course_directory import course_settings
 from labkit.coursefiles.image_lock import LockedImage, course_lock
 from labkit.coursefiles.image_sources import parse_sources
 
-__all__ = ["fetch_from_course", "remove_downloaded_bundles"]
-
 _BUNDLE_BYTES_MAX = 8 << 30
 
 

@@ -19,7 +19,6 @@ from labkit.commands.subcommands import MACHINE_TEST, load_handler
 if TYPE_CHECKING:
     from labkit.commands.surface import Surface
 
-__all__ = ["TABLE", "confirm", "doctor", "down", "env", "main", "reset", "status", "up"]
 
 TABLE = Tree(
     program="labkit",

@@ -21,8 +21,6 @@ from labkit.base.types import JsonDict
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["IMAGE", "NAME", "manifests", "start"]
-
 
 IMAGE = "nginx"
 NAME = "kubernetes-dashboard"

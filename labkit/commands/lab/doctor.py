@@ -14,8 +14,6 @@ from labkit.client import LabClient, ensure_daemon
 from labkit.client.daemon_log import last_error
 from labkit.commands.lab.restart import current_findings
 
-__all__ = ["diagnose", "format_findings"]
-
 
 def diagnose(paths: LabPaths) -> list[dict[str, Any]]:
     """Start the lab and return its findings; if it fails, the machine's and the reason."""

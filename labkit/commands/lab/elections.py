@@ -13,7 +13,6 @@ from labkit.commands.surface import Table
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["TABLE", "measure_elections"]
 
 _COLUMNS = ("TIMEOUT", "ELECTIONS", "MEDIAN", "SLOWEST", "SPLIT VOTES")
 _TIMEOUTS_MAX = 4

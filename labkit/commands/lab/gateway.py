@@ -12,8 +12,6 @@ from labkit.client.kubeconfig import read_context
 from labkit.commands.lab.gateway_crds import APPROVAL, definitions
 from labkit.kubeapi.gateway_api import CONTROLLER_NAME, GATEWAY_GROUP, GATEWAY_RESOURCES
 
-__all__ = ["GATEWAY_CLASS", "enable"]
-
 GATEWAY_CLASS = "nginx"
 _DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 _CLASS_PATH = f"/apis/{GATEWAY_GROUP}/v1/gatewayclasses/{GATEWAY_CLASS}"

@@ -23,8 +23,6 @@ from labkit.kubeapi.gateway_api import (
     REFERENCE_GRANTS,
 )
 
-__all__ = ["APPROVAL", "definitions"]
-
 APPROVAL = {"api-approved.kubernetes.io": "unapproved, labkit's subset of the Gateway API"}
 """The annotation that a CRD in a k8s.io group needs. Upstream's definitions replace its value."""
 

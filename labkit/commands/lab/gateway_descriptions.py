@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from labkit.base.types import JsonDict
 
-__all__ = ["with_descriptions"]
-
 _DESCRIPTIONS = {
     "GatewayClass": "A kind of Gateway, and the controller that serves it.",
     "Gateway": "An address with ports at which requests enter the cluster.",

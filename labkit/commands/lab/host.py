@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.client.streams import HijackedStream
 
-__all__ = ["execute", "is_interactive", "main", "run_in_terminal", "run_on_host", "split_node"]
 
 _RESULT = 3  # the stream number of the last frame, which holds the exit status
 _KEYS, _RESIZE = 0, 4  # the streams of a terminal's input

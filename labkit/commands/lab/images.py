@@ -23,18 +23,6 @@ from labkit.coursefiles.image_lock import course_lock, read_lock
 if TYPE_CHECKING:
     from labkit.commands.surface import Surface
 
-__all__ = [
-    "TABLE",
-    "bundle",
-    "catalog",
-    "catalog_page",
-    "fetch",
-    "load_bundle",
-    "lock",
-    "main",
-    "serve",
-    "verify",
-]
 
 _CHUNK = 1 << 20
 _PAGE = Path(__file__).with_name("images_page.md.in")

@@ -22,22 +22,6 @@ if TYPE_CHECKING:
     from labkit.client import Client, LabClient
     from labkit.commands.surface import Surface
 
-__all__ = [
-    "TABLE",
-    "dashboard",
-    "delete",
-    "docker_env",
-    "gateway",
-    "ip",
-    "load",
-    "run",
-    "run_in_terminal",
-    "service",
-    "service_urls",
-    "start",
-    "status",
-    "stop",
-]
 
 TABLE = Tree(
     program="kube",

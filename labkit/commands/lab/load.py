@@ -25,8 +25,6 @@ if TYPE_CHECKING:
     from labkit.commands.surface import Surface
     from labkit.targets.running_load import RunningLoad
 
-__all__ = ["TABLE", "run", "run_in_terminal"]
-
 
 _POLL_S = 0.25
 _SECONDS_OF_A_COMMAND = 3600.0

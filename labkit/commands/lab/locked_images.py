@@ -31,16 +31,6 @@ from labkit.coursefiles.image_lock import (
 from labkit.dockerapi.labels import STAND_IN_LABEL
 from labkit.lesson_labs.labs import current_lab
 
-__all__ = [
-    "fetch_course",
-    "fetch_image",
-    "fetch_locked",
-    "fetch_packages",
-    "is_cached",
-    "prefer_locked",
-    "renew_lock",
-]
-
 
 def fetch_image(
     client: Client, name: str, surface: Surface, lock: Mapping[str, LockedImage] | None = None

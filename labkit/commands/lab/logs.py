@@ -13,8 +13,6 @@ from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface
 
-__all__ = ["TABLE", "follow_file", "last_lines", "main"]
-
 _CHUNK_BYTES = 1 << 16
 _POLL_INTERVAL_S = 0.3
 TABLE = Command(

@@ -9,8 +9,6 @@ from collections.abc import Callable, Sequence
 from labkit.base.errors import CommandError, LabkitError
 from labkit.commands.grammar.flags import FlagError, FlagHelp, parse_flags, read_table
 
-__all__ = ["main", "translate"]
-
 _SAME_IN_KUBE = ("dashboard", "delete", "docker-env", "ip", "service", "status", "stop")
 _INSTEAD = {
     "minikube addons": "the ingress controller, metrics and storage need no add-on; "

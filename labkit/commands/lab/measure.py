@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from labkit.client import Client
     from labkit.commands.surface import Surface
 
-__all__ = ["TABLE", "run"]
 
 _INTERVAL_S = 0.5
 _SECONDS_MAX = 600

@@ -21,8 +21,6 @@ from labkit.commands.grammar.tree import Call
 from labkit.commands.lab.daemon import confirm
 from labkit.lesson_labs.labs import all_labs
 
-__all__ = ["move"]
-
 _KERNELS = {"own": "a kernel of its own", "machine": "the machine's kernel"}
 
 

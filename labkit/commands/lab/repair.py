@@ -14,8 +14,6 @@ from labkit.commands.grammar.tree import Call
 from labkit.commands.surface import Surface
 from labkit.lesson_labs.labs import all_labs
 
-__all__ = ["repair"]
-
 _REPAIR_WAIT_S = 3600.0  # it reads every image
 
 

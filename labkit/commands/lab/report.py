@@ -28,8 +28,6 @@ from labkit.commands.lab.lab_list import format_labs, list_labs
 from labkit.commands.output_file import validate_output_path, write_output
 from labkit.lesson_labs.labs import LessonLab, all_labs
 
-__all__ = ["all_log_tails", "redact", "report", "report_path", "versions", "write_report"]
-
 _PACKAGES = (
     "jupyterlab",
     "ipykernel",

@@ -15,8 +15,6 @@ from labkit.client.shutdown import remove_lab, take_down
 from labkit.client.storage import find_parts, free_bytes, remove_parts
 from labkit.lesson_labs.labs import all_labs
 
-__all__ = ["describe_reset", "reset_labs", "stop_labs"]
-
 _MAX_NAMED = 8
 
 

@@ -9,8 +9,6 @@ from labkit.base.paths import LabPaths
 from labkit.client import Client, LabClient, is_daemon_running
 from labkit.client.shutdown import take_down
 
-__all__ = ["current_findings", "stop_if_outdated"]
-
 _RESTART = "labkit down && labkit up"
 
 

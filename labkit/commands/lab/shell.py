@@ -22,8 +22,6 @@ from typing import IO, Protocol
 
 from labkit.base.paths import LabPaths
 
-__all__ = ["environment", "exec_line", "popen", "run_shell", "send_signal", "wrappers_without"]
-
 _CHUNK = 1 << 16
 _PROGRAMS = {
     "docker": "from labkit.notebook.magics.shim import main; sys.exit(main())",

@@ -22,7 +22,6 @@ from labkit.targets.selection import selected_engine
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["print_variables"]
 
 _DEPRECATION = (
     "With DOCKER_BUILDKIT=0, docker build says that the legacy builder is deprecated. "

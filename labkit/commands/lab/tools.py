@@ -24,8 +24,6 @@ from labkit.commands.surface import Surface
 from labkit.commands.terminal import TerminalSurface
 from labkit.kubeapi.programs import find_program, tools_directory
 
-__all__ = ["ARM_TOOLS", "TABLE", "TOOLS", "Package", "install_package", "main", "run"]
-
 TABLE = Command(
     "",
     "[install [helm] [kubectl] [kubernetes]]",

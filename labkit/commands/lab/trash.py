@@ -14,15 +14,13 @@ from labkit.client.lab_trash import LabTrash
 from labkit.client.ownership.lab_objects import Lab
 from labkit.client.spawn import ensure_daemon
 from labkit.client.storage import expire_trash, run_action
-from labkit.client.trash.files import FileTrash, files_in
+from labkit.client.trash.files import FileTrash
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.surface import Surface, Table
 from labkit.commands.terminal import TerminalSurface
 from labkit.coursefiles.course_copy import current_copy
-from labkit.lesson_labs.trash import MAX_AGE_DAYS, MAX_BYTES, TrashItem, lab_trash_path
-
-__all__ = ["TABLE", "main", "run"]
+from labkit.lesson_labs.trash import MAX_AGE_DAYS, MAX_BYTES, TrashItem, files_in, lab_trash_path
 
 _LIMITS = (
     f"Items stay for {MAX_AGE_DAYS} days. Above {format_size(MAX_BYTES)} of files or of volumes, "

@@ -9,8 +9,6 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.commands.surface import Surface
 
-__all__ = ["main", "run", "run_in_terminal"]
-
 
 def run(
     group: str, words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "labkit"

@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.commands.surface import Surface
 
-__all__ = ["TABLE", "inject_fault", "inject_fault_with_amount", "monkey", "run", "show"]
 
 TABLE = Tree(
     program="chaos",

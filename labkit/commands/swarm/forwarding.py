@@ -21,8 +21,6 @@ from labkit.commands.grammar.tree import Command, check_operands
 from labkit.commands.surface import Surface
 from labkit.commands.swarm.swarm import DOCKER_WORDS, TABLE
 
-__all__ = ["complete", "docker_arguments", "is_forwarded"]
-
 _NEED_NO_SWARM = ("swarm init", "swarm leave", "swarm unlock")
 _NEED_NO_MANAGER = ("swarm join", "stack config")
 

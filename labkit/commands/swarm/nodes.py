@@ -18,18 +18,6 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.commands.surface import Surface
 
-__all__ = [
-    "TABLE",
-    "add",
-    "change",
-    "mount",
-    "mounts_option",
-    "remove",
-    "run",
-    "show",
-    "show_mounts",
-    "unmount",
-]
 
 _MAX_LISTED = 40
 

@@ -18,7 +18,6 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.commands.surface import Surface
 
-__all__ = ["TABLE", "run", "run_clock"]
 
 _COLUMNS = ("NAME", "ROLE", "TERM", "VOTE", "LEADER", "LOG", "COMMIT", "APPLIED", "LAST TERM")
 _COLUMNS_BEFORE_0_8 = (*_COLUMNS[:5], "COMMIT", "APPLIED", "LOG", "LAST TERM")

@@ -17,8 +17,6 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.commands.surface import Surface
 
-__all__ = ["TABLE", "describe_clock", "down", "run", "status", "up"]
-
 
 DOCKER_WORDS = (
     "init",

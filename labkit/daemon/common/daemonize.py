@@ -22,17 +22,6 @@ from labkit.base.source_identity import lab_identity
 from labkit.base.version import __version__
 from labkit.daemon.common.sockets import is_listening
 
-__all__ = [
-    "AlreadyRunning",
-    "StartupReporter",
-    "detach",
-    "process_start_ticks",
-    "remove_runtime_files",
-    "take_lock",
-    "write_pid",
-]
-
-
 _LOCK_WAIT_S = 10.0
 _LOCK_PAUSE_S = 0.02
 

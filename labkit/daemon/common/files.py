@@ -6,12 +6,11 @@ import contextlib
 import os
 from pathlib import Path
 
-__all__ = ["remove_directory"]
-
 
 def remove_directory(folder: Path) -> None:
     """Remove a tree without ever following a link out of it."""
-    from labkit.host.image.confined_fs import open_directory, remove_tree
+    from labkit.base.directories import open_directory
+    from labkit.host.image.confined_fs import remove_tree
 
     with contextlib.suppress(FileNotFoundError):
         parent = open_directory(folder.parent)

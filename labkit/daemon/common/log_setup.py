@@ -14,8 +14,6 @@ from pathlib import Path
 
 from labkit.base.sanitize import for_terminal
 
-__all__ = ["Redactor", "start_logging"]
-
 _BYTES_MAX = 2_000_000
 _FILES_KEPT = 3
 _SECRET = re.compile(

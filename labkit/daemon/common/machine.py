@@ -15,10 +15,9 @@ from labkit.base.errors import Unsupported
 from labkit.base.paths import LabPaths
 
 if TYPE_CHECKING:
-    from labkit.host.isolation.probe import Finding, Probe
+    from labkit.host.isolation.findings import Finding, Probe
     from labkit.host.isolation.spec import HostNamespaces
 
-__all__ = ["DEFAULT_NODE", "Machine", "prepare_machine"]
 
 DEFAULT_NODE = "default"
 

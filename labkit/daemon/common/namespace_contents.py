@@ -17,8 +17,6 @@ from labkit.host.isolation.cgroups.layout import parse_mount_targets
 from labkit.host.network.netlink.rtnetlink import list_links
 from labkit.host.network.netlink.sockets import NetlinkError, NetlinkSocket
 
-__all__ = ["namespace_contents"]
-
 _LISTED_MAX = 12
 _MOUNTS_MAX = 10_000
 _SIOCGIFADDR = 0x8915  # netdevice(7)

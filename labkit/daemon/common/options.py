@@ -6,8 +6,6 @@ import argparse
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-__all__ = ["MODES", "Options", "parse"]
-
 MODES = ("auto", "rootful", "rootless", "hollow")
 
 

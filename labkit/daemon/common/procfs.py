@@ -13,18 +13,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-__all__ = [
-    "ProcessOwner",
-    "ProcessTable",
-    "describe",
-    "describe_all",
-    "namespaces_of",
-    "owners_with_descendants",
-    "proc_field",
-    "process_table",
-    "read_proc",
-]
-
 KINDS = ("mnt", "pid", "ipc", "uts", "net", "cgroup", "user")
 _ARGUMENTS_MAX = 64
 _ARGUMENT_CHARS_MAX = 200

@@ -7,8 +7,6 @@ from itertools import islice
 
 from labkit.base.types import JsonDict
 
-__all__ = ["describe_root"]
-
 _READ_MAX, _LISTED_MAX = 200, 24
 
 

@@ -15,8 +15,6 @@ from shlex import quote
 
 from labkit.base.errors import InvalidParameter, SystemFailure
 
-__all__ = ["bound_name", "group_id", "is_listening", "listen_unix"]
-
 BACKLOG = 1024
 
 

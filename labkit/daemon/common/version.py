@@ -4,15 +4,6 @@ from __future__ import annotations
 
 from labkit.base.version import DOCKER_API_VERSION, DOCKER_API_VERSION_MIN, DOCKER_VERSION
 
-__all__ = [
-    "API_VERSION",
-    "API_VERSION_MIN",
-    "ENGINE_VERSION",
-    "PING_HEADERS",
-    "SERVER_HEADER",
-    "VERSION_HEADERS",
-]
-
 API_VERSION = DOCKER_API_VERSION
 """The newest supported Docker Engine API version, announced in `Api-Version`."""
 

@@ -29,8 +29,6 @@ from labkit.daemon.controlplane.context import Context
 from labkit.daemon.controlplane.directory import ClusterDirectory
 from labkit.daemon.http.aiohttp_import import import_aiohttp
 
-__all__ = ["main"]
-
 _LOG = logging.getLogger("labkit.control")
 _M_ARENA_MAX = -8
 _PR_SET_NAME = 15

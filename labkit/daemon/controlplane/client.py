@@ -11,7 +11,6 @@ from labkit.base.errors import LabkitError, SystemFailure, Unavailable
 if TYPE_CHECKING:
     import aiohttp
 
-__all__ = ["ask", "decode_response"]
 
 _ERRORS: dict[int, type[LabkitError]] = {
     kind.http_status: kind

@@ -20,8 +20,6 @@ from labkit.daemon.controlplane.directory import ClusterDirectory
 if TYPE_CHECKING:
     from aiohttp import web
 
-__all__ = ["PULSE_S", "Context"]
-
 
 _SHUTDOWN_TIMEOUT_S = 0.5
 PULSE_S = 0.4

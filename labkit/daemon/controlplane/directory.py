@@ -24,8 +24,6 @@ from labkit.base.polling import wait_until
 from labkit.base.source_identity import lab_identity
 from labkit.base.types import JsonDict
 
-__all__ = ["CONTROL", "ClusterDirectory", "Holder"]
-
 CONTROL = ".control"
 """The pseudo manager name for the control process's own socket."""
 

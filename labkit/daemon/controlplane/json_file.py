@@ -9,8 +9,6 @@ from typing import Any
 
 from labkit.base.errors import SystemFailure
 
-__all__ = ["write_json"]
-
 
 def write_json(path: Path, value: Any) -> None:
     """Write a small JSON file atomically and durably. Raises SystemFailure."""

@@ -27,8 +27,6 @@ from labkit.daemon.controlplane.watchers import Watchers
 from labkit.world.interfaces import Cipher
 from labkit.world.real.disk import DiskFull, SqliteDisk
 
-__all__ = ["LocalStore"]
-
 _NO_SPACE = "etcdserver: mvcc: database space exceeded"
 """The well-known message of etcd for a full disk."""
 T = TypeVar("T")

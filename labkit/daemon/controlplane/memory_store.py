@@ -9,8 +9,6 @@ from labkit.cluster.store.interface import Batch, Change, Changes, Page, Written
 from labkit.cluster.store.keyspace import Keyspace, check
 from labkit.daemon.controlplane.watchers import Watchers
 
-__all__ = ["MemoryStore"]
-
 
 class MemoryStore:
     """A Store without persistence."""

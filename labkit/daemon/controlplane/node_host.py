@@ -15,8 +15,6 @@ from labkit.daemon.controlplane.pidfd import wait_for_exit
 from labkit.host.isolation.anchor import find_anchor, should_be_running
 from labkit.host.network.namespaces import NamespaceWorker
 
-__all__ = ["NodeHost"]
-
 _GRACE_S = 1.0
 """An anchor that is killed alone is restarted; the node is still running."""
 _PAUSE_S = 0.005

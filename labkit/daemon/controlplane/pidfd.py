@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 
-__all__ = ["wait_for_exit"]
-
 
 async def wait_for_exit(pidfd: int) -> None:
     """Wait until the process behind a pidfd has exited."""

@@ -16,8 +16,6 @@ from labkit.base.wall_clock import wait_for_event
 from labkit.cluster.control.controller import Event, Write
 from labkit.cluster.control.workqueue import Decision, WorkQueue
 
-__all__ = ["CommitWrites", "Runner"]
-
 CommitWrites = Callable[[Sequence[Write], str], Awaitable[int | None]]
 """A function that commits the named controller's writes and returns the last revision.
 

@@ -15,18 +15,6 @@ from labkit.base.errors import SystemFailure
 from labkit.base.syscalls import pidfd_open, pidfd_send_signal
 from labkit.daemon.controlplane.directory import ClusterDirectory
 
-__all__ = [
-    "START_S",
-    "PreloadedProcess",
-    "await_end",
-    "end_process",
-    "read_startup_result",
-    "reap",
-    "shares_user_namespace",
-    "spawn",
-    "spawn_warm",
-]
-
 START_S = 60.0
 _STOP_S = 10.0
 

@@ -50,7 +50,6 @@ from labkit.daemon.controlplane.spawn import (
 if TYPE_CHECKING:
     import aiohttp
 
-__all__ = ["ControlProcess", "ControlProcesses"]
 
 _LOG = logging.getLogger("labkit.control")
 

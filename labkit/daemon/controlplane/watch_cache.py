@@ -17,8 +17,6 @@ from labkit.base.tasks import supervise
 from labkit.cluster.control import Update, View
 from labkit.cluster.store.interface import Change, Page, Store
 
-__all__ = ["WatchCache"]
-
 _RETRY_DELAY_S = 0.2
 
 

@@ -11,8 +11,6 @@ from labkit.cluster.store.interface import Change, Changes
 from labkit.cluster.store.keyspace import Keyspace
 from labkit.cluster.store.watch import Feed, Reader
 
-__all__ = ["Watchers"]
-
 _BOOKMARK_S = 1.0
 """An idle watch receives a bookmark after this delay."""
 _LEASES = "leases.coordination.k8s.io/"

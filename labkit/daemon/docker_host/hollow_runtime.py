@@ -14,10 +14,8 @@ from labkit.base.errors import Unsupported
 
 if TYPE_CHECKING:
     from labkit.host.isolation.cgroups import CgroupDriver
-    from labkit.host.isolation.runtime import ExitStatus
+    from labkit.host.isolation.exit_status import ExitStatus
     from labkit.host.isolation.spec import ResourceLimits
-
-__all__ = ["HollowRuntime"]
 
 
 class HollowRuntime:
@@ -42,7 +40,7 @@ class HollowRuntime:
 
     async def recover(self, directory: Path) -> ExitStatus:
         """Report as killed a container that a previous daemon started in another mode."""
-        from labkit.host.isolation.runtime import ExitStatus
+        from labkit.host.isolation.exit_status import ExitStatus
 
         return ExitStatus(
             # 128 + SIGKILL.

@@ -24,11 +24,9 @@ from labkit.host.isolation.cgroups import CgroupDriver
 
 if TYPE_CHECKING:
     from labkit.host.image.store.image_store import ImageStore
-    from labkit.host.isolation.probe import Probe
+    from labkit.host.isolation.findings import Probe
     from labkit.host.isolation.runtime import Runtime
     from labkit.host.isolation.spec import HostNamespaces
-
-__all__ = ["Host", "open_host", "shared_images"]
 
 
 _DEFAULT = "default"

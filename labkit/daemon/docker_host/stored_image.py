@@ -13,8 +13,6 @@ from labkit.base.paths import LabPaths
 from labkit.host.image.save_load import save
 from labkit.host.image.store.image_store import ImageStore
 
-__all__ = ["main"]
-
 
 def main() -> None:
     """Write an image's ID, or its `docker save` archive, to stdout. The store is only read."""

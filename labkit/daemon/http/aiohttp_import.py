@@ -10,8 +10,6 @@ from __future__ import annotations
 import os
 from importlib import import_module
 
-__all__ = ["import_aiohttp"]
-
 _CA_FILE_VARIABLE = "SSL_CERT_FILE"
 
 

@@ -18,18 +18,6 @@ from aiohttp import web
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = [
-    "JSON_BODY_BYTES_MAX",
-    "Call",
-    "Filters",
-    "encoded_json_response",
-    "json_response",
-    "json_text",
-    "parse_json",
-    "registry_auth",
-    "run_shielded",
-]
-
 Filters = dict[str, list[str]]
 S_co = TypeVar("S_co", covariant=True)
 T = TypeVar("T")

@@ -24,20 +24,7 @@ from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from labkit.base.errors import InvalidParameter
-from labkit.daemon.http.tls import Certificate, KeyPair, Subject, chain, tls_context
-
-__all__ = [
-    "Authority",
-    "Certificate",
-    "KeyPair",
-    "Subject",
-    "chain",
-    "new_key",
-    "new_request",
-    "read_certificate",
-    "read_request",
-    "tls_context",
-]
+from labkit.daemon.http.tls import Certificate, KeyPair, Subject
 
 _BACKDATE = timedelta(hours=1)
 """How far a certificate's validity is backdated, to allow for clock skew."""

@@ -20,8 +20,6 @@ from typing import Any, Protocol
 
 from aiohttp import web
 
-__all__ = ["Session", "SocketHandoff", "Tunnel", "hijack", "relay"]
-
 _CHUNK = 1 << 16
 _INPUT_DRAIN_TIMEOUT_S = 2.0
 _SLOW_CLIENT_S = 30.0

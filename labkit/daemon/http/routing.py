@@ -25,20 +25,6 @@ from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.daemon.common.version import API_VERSION, API_VERSION_MIN
 from labkit.daemon.http.call import JSON_BODY_BYTES_MAX, Call, json_response
 
-__all__ = [
-    "ErrorFormat",
-    "FallbackHandler",
-    "Handler",
-    "Route",
-    "Router",
-    "build_app",
-    "delete",
-    "error_response",
-    "get",
-    "make_runner",
-    "post",
-]
-
 _LOG = logging.getLogger("labkit.api")
 _PREFIX = re.compile(r"/v([0-9.]+)(?=/)")
 _VERSION = re.compile(r"([0-9]{1,4})\.([0-9]{1,4})\Z")

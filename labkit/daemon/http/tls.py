@@ -14,9 +14,6 @@ from typing import NamedTuple
 
 from labkit.base.syscalls import memfd_create
 
-__all__ = ["Certificate", "KeyPair", "Subject", "chain", "tls_context"]
-
-
 _NO_CHECK_TIME = 0x200000
 """X509_V_FLAG_NO_CHECK_TIME, for which the ssl module has no name."""
 

@@ -17,7 +17,6 @@ from labkit.host.network.machine_routes import machine_routes
 if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine
 
-__all__ = ["examine_addresses"]
 
 _FINDING_NAME = "addresses"
 _FIXED_RANGES = {

@@ -19,7 +19,6 @@ from labkit.base.syscalls import pidfd_open
 if TYPE_CHECKING:
     from labkit.host.isolation.spec import HostNamespaces
 
-__all__ = ["AnchorWatch"]
 
 _LOG = logging.getLogger("labkit.daemon")
 _MAX_RESTARTS = 5

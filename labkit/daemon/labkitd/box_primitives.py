@@ -21,9 +21,7 @@ from labkit.daemon.common.procfs import proc_field, read_proc
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.boxes import Box
     from labkit.daemon.labkitd.lab import Lab
-    from labkit.host.isolation.box.box import BoxReply
-
-__all__ = ["run_primitive"]
+    from labkit.host.isolation.box.protocol import BoxReply
 
 
 _TEXT, _NUMBER, _FLAG, _STRINGS, _MAPPING = str, (int, float), bool, list, dict

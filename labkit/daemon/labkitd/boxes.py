@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from labkit.host.isolation.cgroups import CgroupDriver
     from labkit.host.isolation.spec import HostNamespaces
 
-__all__ = ["Box", "BoxRegistry"]
 
 _NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}\Z")
 _BOXES_MAX = 64
@@ -183,7 +182,8 @@ class BoxRegistry:
         box_dir = self.folder(box_id)
         if not box_dir.is_dir():
             return
-        from labkit.host.image.confined_fs import open_directory, remove_tree
+        from labkit.base.directories import open_directory
+        from labkit.host.image.confined_fs import remove_tree
 
         parent = open_directory(box_dir.parent)
         try:

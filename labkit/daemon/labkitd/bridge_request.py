@@ -15,8 +15,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine
     from labkit.host.engine.model.container import Container
 
-__all__ = ["plan_route"]
-
 
 async def plan_route(engine: Engine, target: Container, port: int) -> Route:
     """Return the route to a container, if possible by its published `port`. Raises Conflict."""

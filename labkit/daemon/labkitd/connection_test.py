@@ -34,7 +34,6 @@ from labkit.host.offline.package_index.sources import pip_sources
 if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine
 
-__all__ = ["examine_connection"]
 
 _NAME = "packages in containers"
 _SERVER, _PROJECT = PYPI_SERVERS[0], "flask"

@@ -14,12 +14,10 @@ import select
 import socket
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from email.utils import formatdate
 
 from labkit.daemon.common.version import PING_HEADERS
-
-__all__ = ["EarlyPing", "PingResponder", "ping_response"]
 
 _HEAD_BYTES_MAX = 16384
 _ACCEPT_RETRY_S = 0.1
@@ -111,9 +109,6 @@ class EarlyPing:
     def __init__(self, listeners: Sequence[socket.socket]) -> None:
         self._listeners = {listener.fileno(): listener for listener in listeners}
         self._deferred: list[tuple[socket.socket, socket.socket]] = []
-        # Only the released method `forward_to` sets a receiver.
-        self._receiver: Callable[[socket.socket, socket.socket], object] | None = None
-        self._lock = threading.Lock()
         responses = [
             ping_response(head_only=head_only, close=close)
             for head_only in (False, True)
@@ -142,12 +137,7 @@ class EarlyPing:
 
     def _serve(self) -> None:
         while descriptors := self._responder.next_connection(self._wakeup_read):
-            listener, connection = self._sockets_of(descriptors)
-            with self._lock:
-                if self._receiver is None:
-                    self._deferred.append((listener, connection))
-                else:
-                    self._receiver(listener, connection)
+            self._deferred.append(self._sockets_of(descriptors))
 
     def _sockets_of(self, descriptors: tuple[int, int]) -> tuple[socket.socket, socket.socket]:
         listener = self._listeners[descriptors[0]]

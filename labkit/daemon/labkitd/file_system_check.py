@@ -8,15 +8,13 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
+from labkit.base.directories import open_directory
 from labkit.base.disk_space import has_room
 from labkit.base.errors import LabkitError
 from labkit.base.paths import LabPaths
-from labkit.host.image.confined_fs import open_directory
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout, make_whiteout, set_opaque
 from labkit.host.isolation.findings import Finding
 from labkit.host.isolation.single_id import refuses_owners
-
-__all__ = ["examine_file_system"]
 
 _LOCAL_DIRECTORIES = ("/var/tmp", "/scratch", "/tmp")  # noqa: S108 - only suggested
 

@@ -43,7 +43,6 @@ if TYPE_CHECKING:
     from labkit.daemon.nodes.load_generator import Loads
     from labkit.host.isolation.spec import HostNamespaces
 
-__all__ = ["Lab"]
 
 _LOG = logging.getLogger("labkit.daemon")
 

@@ -170,7 +170,7 @@ class NetworkProbe:
         return "unresolved"
 
     async def _query_cluster_dns(self, names: list[str], servers: list[str]) -> list[str] | Outcome:
-        from labkit.cluster.kube.apiserver.bootstrap import CLUSTER_DNS_IP
+        from labkit.cluster.kube.system_pods import CLUSTER_DNS_IP
         from labkit.daemon.kube.proxy.cluster_dns import is_cluster_name
 
         if CLUSTER_DNS_IP not in servers:

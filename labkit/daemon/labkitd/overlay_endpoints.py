@@ -13,15 +13,6 @@ from labkit.host.network.overlay.underlay import GATEWAY, address_of
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = [
-    "Endpoint",
-    "custom_tables",
-    "endpoints_named",
-    "list_endpoints",
-    "overlay_tables",
-    "tunnel_ends",
-    "underlay_addresses",
-]
 
 _PREDEFINED_BRIDGES = ("bridge", "docker_gwbridge")
 _NO_DEVICE: JsonDict = {

@@ -19,7 +19,6 @@ from labkit.host.network.capture.sample_request import (
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["is_starting", "plan_routes"]
 
 _NO_BALANCER = (
     "Virtual IPs and the routing mesh do not work here (see %lab doctor), so the request goes "

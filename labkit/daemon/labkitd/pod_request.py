@@ -18,8 +18,6 @@ from labkit.host.network.overlay.underlay import SUBNET
 if TYPE_CHECKING:
     from labkit.host.engine.networks.captures import Captures
 
-__all__ = ["read_route"]
-
 
 def read_route(body: Json, hosts: Mapping[str, Captures], lab_host: str) -> Route:
     """Return the route of a request body. Raises InvalidParameter or NotFound."""

@@ -10,8 +10,6 @@ from collections.abc import Sequence
 
 from labkit.base.errors import SystemFailure
 
-__all__ = ["PseudoTerminal"]
-
 _CHUNK = 1 << 16
 _WAIT_S = 0.1
 

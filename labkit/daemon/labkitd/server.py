@@ -29,8 +29,6 @@ from labkit.daemon.labkitd.api import build_lab_app
 from labkit.daemon.labkitd.early_ping import EarlyPing
 from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["serve"]
-
 _LOG = logging.getLogger("labkit.daemon")
 
 _SHUTDOWN_TIMEOUT_S = 0.5

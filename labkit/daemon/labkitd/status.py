@@ -27,16 +27,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine
     from labkit.host.isolation.cgroups import CgroupDriver
 
-__all__ = [
-    "doctor",
-    "file_system_warnings",
-    "image_source",
-    "leftovers",
-    "limits",
-    "obstacle",
-    "one_id_warning",
-    "warnings",
-]
 
 _REGISTRY_WAIT_S = 0.3
 # One sample limit of each kind, valid on every machine. They are only used to query which limits

@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
     from labkit.host.network.capture.recorder import Capture
 
-__all__ = ["STARTING_NS", "Route", "Sender", "send_along"]
 
 STARTING_NS = 3_000_000_000
 """How long after its start a container may take to open its port."""

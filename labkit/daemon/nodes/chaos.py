@@ -30,8 +30,6 @@ if TYPE_CHECKING:
     from labkit.daemon.controlplane.members.link_faults import LinkFaults
     from labkit.daemon.nodes.registry import Nodes
 
-__all__ = ["ACTIONS", "Chaos", "ChaosTarget", "milliseconds", "parse_percentage"]
-
 
 _DURATION = re.compile(r"([0-9]+(?:\.[0-9]+)?)(ms|s|m)?\Z")
 _PERCENT = re.compile(r"([+-]?[0-9]+(?:\.[0-9]+)?)\s*%?\Z")

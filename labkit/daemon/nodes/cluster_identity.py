@@ -9,8 +9,6 @@ from contextlib import suppress
 
 from labkit.base.paths import LabPaths
 
-__all__ = ["cluster_identity"]
-
 
 def cluster_identity(paths: LabPaths) -> tuple[str, list[str]]:
     """Return the cluster's ID and the names of its nodes, or "" and none without a cluster."""

@@ -31,7 +31,6 @@ from labkit.host.isolation.shim_file import shim_path
 if TYPE_CHECKING:
     from labkit.host.isolation.spec import HostNamespaces
 
-__all__ = ["NodeFileSystem", "parse_mount", "user_mounts"]
 
 _LOG = logging.getLogger("labkit.nodes")
 _KERNEL_PATHS = ("/proc", "/sys", "/dev", "/var/lib/docker")

@@ -38,7 +38,6 @@ if TYPE_CHECKING:
     from labkit.daemon.swarm.agent.membership import Membership
     from labkit.daemon.swarm.agent.shared_state import SharedAgentState
 
-__all__ = ["Fleet"]
 
 _LOG = logging.getLogger("labkit.fleet")
 _LAB_HOST = "default"

@@ -21,7 +21,6 @@ from labkit.daemon.controlplane.members.process import SERVE, SOCKET
 if TYPE_CHECKING:
     from labkit.daemon.controlplane.supervisor import ControlProcess, ControlProcesses
 
-__all__ = ["HollowSwarm"]
 
 _NAME = "managers"
 """The name of the hollow swarm's control process."""

@@ -44,8 +44,6 @@ if TYPE_CHECKING:
     from labkit.daemon.kube.upstream.kubelet_client import UpstreamKubeletClient
     from labkit.daemon.kube.upstream.startup import UpstreamStartup
 
-__all__ = ["NAME", "KubernetesManager"]
-
 
 NAME = "kube"
 _SERVE = "labkit.daemon.kube.controlplane.process:serve"

@@ -32,8 +32,6 @@ if TYPE_CHECKING:
     from labkit.daemon.swarm.agent.membership import Membership
     from labkit.host.engine.engine import Engine
 
-__all__ = ["Clusters", "Loads", "find_subject"]
-
 
 class Clusters(Protocol):
     """The part of a lab that gives access to its swarms and its Kubernetes cluster."""

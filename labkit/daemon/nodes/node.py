@@ -23,11 +23,9 @@ if TYPE_CHECKING:
     from labkit.daemon.docker_host.host import Host
     from labkit.daemon.swarm.agent.membership import Membership
     from labkit.daemon.swarm.agent.shared_state import SharedAgentState
-    from labkit.host.isolation.probe import Probe
+    from labkit.host.isolation.findings import Probe
     from labkit.host.isolation.spec import HostNamespaces
     from labkit.host.network.overlay.underlay import Underlay
-
-__all__ = ["Agent", "Node", "NodeRecord"]
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,12 +22,11 @@ from labkit.daemon.nodes.node import Node, NodeRecord
 
 if TYPE_CHECKING:
     from labkit.daemon.swarm.agent.shared_state import SharedAgentState
+    from labkit.host.isolation.findings import Probe
     from labkit.host.isolation.node_root import NodeMount
-    from labkit.host.isolation.probe import Probe
     from labkit.host.isolation.spec import HostNamespaces
     from labkit.host.network.overlay.underlay import Underlay
 
-__all__ = ["HOLLOW_MAX", "REAL_MAX", "Nodes"]
 
 _LOG = logging.getLogger("labkit.nodes")
 

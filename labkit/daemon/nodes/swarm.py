@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from labkit.daemon.nodes.registry import Nodes
     from labkit.daemon.swarm.agent.membership import Membership
 
-__all__ = ["NodesSwarm"]
 
 _FILE = "swarm-up.json"
 

@@ -7,8 +7,6 @@ from itertools import combinations
 
 from labkit.base.types import Json, JsonDict
 
-__all__ = ["with_faults"]
-
 
 def _has_running_manager(node: Json) -> bool:
     # The control process of an earlier release has no `up`, and calls all those reachable.

@@ -21,16 +21,6 @@ from labkit.daemon.repair.lost_and_found import LostAndFound, keep_as_volume
 from labkit.host.network.overlay.underlay import address_of
 from labkit.world.real.cipher import AesGcm
 
-__all__ = [
-    "find_unreadable_stores",
-    "leave_swarm",
-    "rebuild_kube_nodes",
-    "rebuild_nodes",
-    "replace_kube_ca",
-    "set_cluster_aside",
-    "set_file_aside",
-]
-
 _NEXT_STEPS = {
     "mounts.json": "Share directories with the node again with: labkit nodes mount",
     "control.json": "Start the cluster again with: labkit kube start",

@@ -26,8 +26,6 @@ from labkit.daemon.repair.integrity import (
     read_object,
 )
 
-__all__ = ["MEMBERSHIP", "Damage", "Remedy", "damage_error", "find_damage", "host_directories"]
-
 MEMBERSHIP = "docker/swarm/membership.json"
 _CERTIFICATES = ("swarm-root-ca.crt", "swarm-node.crt", "swarm-node.key")
 _LISTED_MAX = 10

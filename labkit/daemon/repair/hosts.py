@@ -26,8 +26,6 @@ from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.store.index import ImageIndex
 from labkit.host.image.store.reindex import reindex
 
-__all__ = ["rebuild_engine_database", "rebuild_image_index", "repair_layers", "rewrite_snapshot"]
-
 _DATABASE_FILES = ("", "-wal", "-shm")
 
 

@@ -9,16 +9,6 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-__all__ = [
-    "MISSING",
-    "database_problem",
-    "json_problem",
-    "key_problem",
-    "open_read_only",
-    "pem_problem",
-    "read_object",
-]
-
 MISSING = "is missing"
 
 _KEY_SIZES = (32, 60)  # an AES-256 key, and one that autolock has sealed with a nonce and a tag

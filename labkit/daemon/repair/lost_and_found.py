@@ -8,8 +8,6 @@ import time
 from functools import cached_property
 from pathlib import Path
 
-__all__ = ["LostAndFound", "keep_as_volume"]
-
 
 class LostAndFound:
     """A directory under LABKIT_HOME/damaged for one repair, with the layout of the home."""

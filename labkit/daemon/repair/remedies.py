@@ -16,8 +16,6 @@ from labkit.daemon.repair import clusters, hosts
 from labkit.daemon.repair.damage import Damage, Remedy, damage_error, find_damage, host_directories
 from labkit.daemon.repair.lost_and_found import LostAndFound
 
-__all__ = ["repair"]
-
 _FREE_BYTES_MIN = 16 << 20
 """On a fuller disk an intact store may fail to open, and would be taken for a damaged one."""
 

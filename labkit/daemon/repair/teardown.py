@@ -27,8 +27,6 @@ from labkit.host.isolation.cgroups.processes import kill_all, process_start_time
 from labkit.host.isolation.process_record import read_process_record
 from labkit.host.network.uplink import remove_uplink
 
-__all__ = ["main"]
-
 _GRACE_S = 10.0  # Docker's default; a container's own is in the database
 
 

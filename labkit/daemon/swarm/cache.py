@@ -16,8 +16,6 @@ from labkit.cluster.swarm.objects import decode, encode
 from labkit.cluster.swarm.tasks import INDEXES
 from labkit.daemon.controlplane.watch_cache import WatchCache
 
-__all__ = ["Swarm"]
-
 _LOG = logging.getLogger("labkit.swarm")
 _PREFIX = "swarm/"
 

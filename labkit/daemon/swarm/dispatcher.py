@@ -38,9 +38,6 @@ from labkit.daemon.swarm.cache import Swarm
 from labkit.daemon.swarm.network.presentation import present_network
 from labkit.daemon.swarm.protocol import read_frame
 
-__all__ = ["AgentWebSocket", "Dispatcher", "HeartbeatAges", "Streams", "TaskStream"]
-
-
 _STREAM_TIMEOUT_S = 10.0
 
 

@@ -29,24 +29,6 @@ from typing import Any
 from labkit.cluster.swarm.objects import Assignment, TaskStatus, from_plain, to_plain
 from labkit.kubeapi.merge_patch import merge_patched
 
-__all__ = [
-    "AGENT_PATH",
-    "LOGS_PATH",
-    "MESSAGE_BYTES_MAX",
-    "ROLE_PATH",
-    "STREAM_PATH",
-    "Memo",
-    "frame",
-    "patch",
-    "patched",
-    "read_frame",
-    "read_reports",
-    "read_tasks",
-    "reports",
-    "tasks",
-    "text",
-]
-
 AGENT_PATH = "/agent"
 STREAM_PATH = "/agent/streams/"
 ROLE_PATH = "/agent/role"

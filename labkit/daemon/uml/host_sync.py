@@ -21,15 +21,6 @@ from labkit.base.errors import SystemFailure
 from labkit.base.lab_state import DISK
 from labkit.daemon.uml.relay import Relay
 
-__all__ = [
-    "STATUS_TARGET",
-    "HostStatusReporter",
-    "apply_host_status",
-    "bytes_to_reserve",
-    "disk_errors",
-    "is_clock_skewed",
-]
-
 STATUS_TARGET = "machine"
 """The first word of a status report's relay target; the time and the free bytes follow, and
 then the offset of a part of the disk to trim, if any.

@@ -29,14 +29,13 @@ from labkit.base.hostfs import mount_hostfs
 from labkit.base.paths import LabPaths
 from labkit.daemon.common.sockets import listen_unix
 from labkit.daemon.uml import host_sync, kernel_selection, mounts, slirp
+from labkit.daemon.uml.kernel_selection import MACHINE
 from labkit.daemon.uml.listeners import accept
 from labkit.daemon.uml.multiplexer import FRAME_BYTES_MAX
 from labkit.daemon.uml.relay import Relay
 from labkit.daemon.uml.ring_buffer import MEMORY_BYTES, RingTransport, read_boot_config
 from labkit.daemon.uml.run_directory_mirror import Mirror
 from labkit.daemon.uml.workload import Command, Daemon, Workload
-
-__all__ = ["main"]
 
 # LINUX_REBOOT_CMD_POWER_OFF of reboot(2).
 _POWER_OFF = 0x4321FEDC
@@ -120,7 +119,7 @@ def _boot_and_run() -> None:
         mounts.mount_caches(LabPaths(home, run))
         if not mounts.sees_changes(run):
             kernel_selection.add_missing(_STALE_FILES)
-        log = home / mounts.MACHINE / "labkitd.log"
+        log = home / MACHINE / "labkitd.log"
         work = Daemon([*boot_config["arguments"], f"--log-file={log}"], home)
     _run_relay(wire, work, home, host_run, listener, boot_config.get("host_sockets", ()))
 

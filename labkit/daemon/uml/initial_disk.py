@@ -18,8 +18,6 @@ from labkit.base.syscalls import die_with_parent
 from labkit.daemon.uml.kernel import find_kernel
 from labkit.daemon.uml.kernel_selection import Missing
 
-__all__ = ["fill"]
-
 _PROGRESS_MESSAGE = "copying images, volumes and containers into the lab's own kernel, once"
 
 

@@ -24,18 +24,6 @@ from labkit.base.uml_installation import (
 )
 from labkit.base.unpacked_packages import find_system_program
 
-__all__ = [
-    "MEMFD",
-    "MODULES",
-    "NAME",
-    "command",
-    "find_kernel",
-    "find_memory",
-    "make_disk",
-    "place_memory",
-    "with_core_id",
-]
-
 MEMFD = "memfd"
 """The boot parameter that native/kernel/memory.patch adds to the kernel."""
 MODULES = Path("/usr/lib/uml/modules")

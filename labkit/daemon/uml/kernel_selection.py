@@ -10,21 +10,6 @@ from pathlib import Path
 from labkit.base.errors import InvalidParameter
 from labkit.base.lab_state import ASKED, COPIED, MOVED
 
-__all__ = [
-    "INSIDE",
-    "MACHINE",
-    "MACHINE_PID",
-    "MISSING",
-    "HostInfo",
-    "Missing",
-    "add_missing",
-    "clear_uml_markers",
-    "inside",
-    "is_chosen",
-    "manual_selection_reason",
-    "requested_kernel",
-]
-
 INSIDE = "LABKIT_OWN_KERNEL"
 """The environment variable that gives labkitd the reason why it runs in a UML kernel."""
 MACHINE_PID = "LABKIT_MACHINE_PID"

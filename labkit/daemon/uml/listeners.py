@@ -13,8 +13,6 @@ from pathlib import Path
 from labkit.daemon.common.sockets import listen_unix
 from labkit.daemon.uml.relay import Relay
 
-__all__ = ["HostListener", "accept", "open_listener"]
-
 _DATAGRAM_BYTES_MAX = 65535
 _IDLE_S = 60.0
 _CLIENTS_MAX = 256

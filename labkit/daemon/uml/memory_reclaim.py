@@ -16,8 +16,6 @@ import struct
 from collections.abc import Callable
 from pathlib import Path
 
-__all__ = ["Console", "MemoryBalloon", "spare_mib"]
-
 # The management console's protocol: arch/um/drivers/mconsole.h in the kernel's source.
 _MAGIC, _VERSION, _DATA_BYTES = 0xCAFEBABE, 2, 512
 _REQUEST = struct.Struct(f"=III{_DATA_BYTES}s")

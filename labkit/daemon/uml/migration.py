@@ -28,8 +28,6 @@ from labkit.daemon.uml.supervisor import start
 from labkit.host.isolation.anchor import find_anchor
 from labkit.host.isolation.probe import probe
 
-__all__ = ["main"]
-
 _LOW_SPACE_BYTES = 384 << 20
 """Slightly more than the space that a UML kernel leaves free on the host's disk."""
 _REASON_BYTES = 1 << 16

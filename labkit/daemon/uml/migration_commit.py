@@ -14,8 +14,6 @@ from pathlib import Path
 from labkit.base.ids import new_id
 from labkit.base.lab_state import AS_OWNER, ASKED, COPIED, DISK, MOVED, is_state
 
-__all__ = ["ARRIVING", "commit", "finish"]
-
 ARRIVING, _ARRIVED, _SETTLING, _REPLACED = (
     f"move.{step}" for step in ("arriving", "arrived", "settling", "replaced")
 )

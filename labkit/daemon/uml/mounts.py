@@ -27,17 +27,6 @@ from labkit.base.syscalls import (
 from labkit.base.unpacked_packages import find_system_program
 from labkit.daemon.uml.kernel_selection import MACHINE, OWN_HOME
 
-__all__ = [
-    "MACHINE",
-    "allow_writable_binds",
-    "find_modules",
-    "make_temporary",
-    "mount_lab",
-    "mount_system",
-    "sees_changes",
-    "use_resolver",
-]
-
 _DISK_OPTIONS = "discard,commit=1,nodelalloc,dioread_lock,noinit_itable,errors=remount-ro"
 """The ext4 mount options. Killing this kernel is like a power failure.
 

@@ -14,8 +14,6 @@ from dataclasses import dataclass, field
 
 from labkit.base.errors import SystemFailure
 
-__all__ = ["FRAME_BYTES_MAX", "HEADER_BYTES", "WINDOW_BYTES", "Event", "Multiplexer", "WireError"]
-
 WINDOW_BYTES = 1 << 20
 """The number of bytes that a side may send on a stream before the peer has consumed any."""
 FRAME_BYTES_MAX = 1 << 18

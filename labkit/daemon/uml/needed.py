@@ -11,8 +11,6 @@ import sys
 from labkit.base.uml_installation import installation_advice, installed_kernel, why_impossible
 from labkit.daemon.uml.kernel_selection import is_chosen, requested_kernel
 
-__all__ = ["main", "reason", "selection_reason"]
-
 
 def reason() -> str:
     """Return why a UML kernel must be built, or "" if none is needed or possible."""

@@ -28,8 +28,6 @@ from labkit.base.syscalls import (
     set_no_new_privs,
 )
 
-__all__ = ["kill", "spawn"]
-
 # Classic BPF opcodes, offsets in struct seccomp_data, and the call's number on x86-64.
 _LOAD, _IF_EQUAL, _RETURN = 0x20, 0x15, 0x06
 _NUMBER, _FIRST_ARGUMENT = 0, 16

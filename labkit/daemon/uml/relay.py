@@ -22,8 +22,6 @@ from dataclasses import replace
 from labkit.daemon.uml.multiplexer import FRAME_BYTES_MAX, Event, Multiplexer
 from labkit.daemon.uml.ring_buffer import RingTransport
 
-__all__ = ["Connector", "Relay"]
-
 Connector = Callable[[str], socket.socket | None]
 """A function that returns a connected or connecting socket for a target, or None to retry later.
 

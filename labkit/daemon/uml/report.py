@@ -8,8 +8,6 @@ from labkit.base.lab_state import COPIED, DISK, has_state
 from labkit.daemon.uml.kernel_selection import MACHINE, inside
 from labkit.host.isolation.findings import Finding
 
-__all__ = ["findings", "offer", "warnings"]
-
 
 def findings() -> list[Finding]:
     """Return the doctor's findings on the UML kernel; none in the host's kernel."""

@@ -14,8 +14,6 @@ import contextlib
 import mmap
 import os
 
-__all__ = ["MEMORY_BYTES", "RING_BYTES", "RingTransport", "read_boot_config", "write_boot_config"]
-
 RING_BYTES = 1 << 21
 _PAGE = 4096
 MEMORY_BYTES = _PAGE + 2 * RING_BYTES

@@ -26,8 +26,6 @@ from labkit.base.paths import LabPaths
 from labkit.daemon.common.sockets import listen_unix
 from labkit.daemon.uml.supervisor import start
 
-__all__ = ["main"]
-
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run the command in a UML kernel and return its exit code."""

@@ -12,8 +12,6 @@ from pathlib import Path
 
 from labkit.daemon.uml.relay import Relay
 
-__all__ = ["Mirror"]
-
 _KUBECONFIG = "kubeconfig"
 
 

@@ -21,8 +21,6 @@ from labkit.base.unpacked_packages import LAUNCHERS, UNPACKED
 from labkit.host.network.netlink import rtnetlink
 from labkit.host.network.netlink.sockets import NetlinkSocket
 
-__all__ = ["RESOLVER", "configure_network", "device", "is_too_old", "resolver_of", "start"]
-
 _DEVICE = "vec0"
 _GATEWAY, _RESOLVER, _GUEST = 2, 3, 100
 """The host numbers that slirp4netns uses in its subnet; its name server forwards to the host's."""

@@ -16,17 +16,16 @@ from pathlib import Path
 from typing import IO
 
 from labkit.base import move_error
+from labkit.base.directories import open_directory
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure, Unsupported
 from labkit.base.lab_state import is_state
 from labkit.base.syscalls import sync_file_system
-from labkit.host.image.confined_fs import open_directory, remove_tree
+from labkit.host.image.confined_fs import remove_tree
 from labkit.host.image.layers.tree_stream import Owners, receive_tree, send_tree
 from labkit.host.image.layers.walk import TreeEntry, walk
 from labkit.host.image.store.restore import layers_with_blobs, restore_layers
 from labkit.host.isolation import idmap
 from labkit.host.isolation.spec import IdMapping
-
-__all__ = ["main", "receive", "send"]
 
 _BUFFER_BYTES = 1 << 20
 _STORES = "hosts/*/docker/image.db"

@@ -43,7 +43,6 @@ if TYPE_CHECKING:
     from labkit.daemon.common.machine import Machine
     from labkit.daemon.common.options import Options
 
-__all__ = ["Guest", "become_guest", "start"]
 
 _SHUTDOWN_TIMEOUT_S = 15.0
 _PTRACE_REFUSED = re.compile(r"ptrace(?!.*OK$)", re.IGNORECASE | re.MULTILINE)

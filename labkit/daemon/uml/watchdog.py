@@ -6,8 +6,6 @@ from collections.abc import Callable
 
 from labkit.daemon.uml.memory_reclaim import Console
 
-__all__ = ["Watchdog"]
-
 _INTERVAL_S = 10.0
 _TIMEOUTS_MAX = 8
 """The limit of consecutive timeouts, about two minutes. Counting probes tolerates a host

@@ -14,8 +14,6 @@ from typing import Protocol
 
 from labkit.daemon.uml.relay import Relay
 
-__all__ = ["Command", "Daemon", "Workload"]
-
 _RESTARTS_MAX = 3
 
 

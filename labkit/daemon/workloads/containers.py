@@ -16,9 +16,6 @@ from labkit.cluster.control.executor import Logs, ObservedContainer
 from labkit.daemon.http.call import run_shielded
 from labkit.daemon.workloads.memory_reserve import MemoryReserve
 
-__all__ = ["Containers", "ContainersPort", "EnginePort", "EventsPort", "Frames", "LogsPort"]
-
-
 _MAX_CONCURRENT_CREATES = 2
 """The event loop runs all ready creations back to back and serves no requests meanwhile."""
 _TURNS_BETWEEN_STEPS = 5

@@ -18,8 +18,6 @@ from labkit.base.errors import InvalidParameter, LabkitError, NotFound
 if TYPE_CHECKING:
     from labkit.host.image.store.image_store import ImageStore
 
-__all__ = ["Images", "ImagesPort", "Puller", "SharedImageCache", "find_newest"]
-
 
 class ImagesPort(Protocol):
     """The engine interface for pulling images."""

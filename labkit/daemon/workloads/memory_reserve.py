@@ -14,8 +14,6 @@ from labkit.base.available_memory import available_bytes
 from labkit.base.errors import InvalidParameter, Unavailable
 from labkit.base.quantities import parse_bytes
 
-__all__ = ["InsufficientMemory", "MemoryReserve"]
-
 _DEFAULT_BYTES = 192 << 20
 """Above the kubelet's eviction threshold, so that a started pod is not evicted at once."""
 _READING_LIFETIME_S = 0.5

@@ -15,8 +15,6 @@ from labkit.host.isolation.box.box import BoxProcess
 from labkit.host.isolation.node_root import NodeMount, attach
 from labkit.host.isolation.spec import HostNamespaces
 
-__all__ = ["bind_directory", "ensure_tmpfs", "path_on_node", "unmount_tmpfs"]
-
 _MOUNT_LOCKS: WeakValueDictionary[Path, asyncio.Lock] = WeakValueDictionary()
 
 

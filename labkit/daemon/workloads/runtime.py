@@ -32,8 +32,6 @@ from labkit.cluster.control.executor import (
     Unassigned,
 )
 
-__all__ = ["Workloads"]
-
 _LOG = logging.getLogger("labkit.agents")
 _VERSION_BYTES = 128
 _BURST_ACTIONS = 8

@@ -12,8 +12,6 @@ from labkit.daemon.workloads.images import find_newest
 if TYPE_CHECKING:
     from labkit.host.image.store.image_store import ImageStore
 
-__all__ = ["is_unpushed"]
-
 
 def is_unpushed(reference: str, stores: Sequence[ImageStore]) -> bool:
     """Return whether an image was built or tagged in the lab, and not pushed under this name."""

@@ -13,8 +13,6 @@ from labkit.gradebook.pages.html_report import render
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.student_view import student_view
 
-__all__ = ["feedback_zip"]
-
 
 def feedback_zip(grades: Sequence[Result], title: str) -> tuple[bytes, int, list[str]]:
     """Return the zip file, its number of reports, and the students whom it cannot reach.

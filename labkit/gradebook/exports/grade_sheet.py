@@ -14,8 +14,6 @@ from labkit.gradebook.lms.sheet import Field
 from labkit.gradebook.merging import ABSENT, DRAFT, assign
 from labkit.grading.reports.result import Result
 
-__all__ = ["FilledSheet", "fill_sheet"]
-
 _NUMBER = re.compile(r"\d+(?:([.,])(\d+))?")
 _GROUPED_NUMBER = re.compile(r"\d{1,3}(?:([., ])\d{3})+(?!\1)([.,]\d+)")
 _ASSIGNMENT = re.compile(r"(.*) \((\d+)\)", re.DOTALL)

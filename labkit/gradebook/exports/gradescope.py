@@ -8,8 +8,6 @@ from labkit.grading.reports.result import Result
 from labkit.grading.reports.result_json import GradedCheck
 from labkit.grading.reports.student_view import student_view
 
-__all__ = ["gradescope_results"]
-
 
 def gradescope_results(row: Result) -> dict[str, Any]:
     """Return the document. Gradescope requires a score, so a missing mark is a provisional 0."""

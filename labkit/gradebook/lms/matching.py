@@ -9,8 +9,6 @@ from dataclasses import dataclass
 from labkit.gradebook.lms.roster import Person, Roster, fold
 from labkit.grading.submissions.origin import Origin
 
-__all__ = ["Match", "RosterIndex"]
-
 _BY_NAME, _BY_GROUP, _BY_ACCOUNT = 1, 2, 3
 
 

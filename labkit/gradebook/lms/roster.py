@@ -13,8 +13,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.gradebook.lms.sheet import Field, Sheet, parse_sheets
 from labkit.grading.submissions.origin import Origin
 
-__all__ = ["MOODLE_NO", "Person", "Roster", "fold", "parse_roster", "read_roster"]
-
 # Folded headings in order of preference.
 _HEADINGS = {
     "id": "id studentid userid orgdefinedid studentnumber matrikelnummer",

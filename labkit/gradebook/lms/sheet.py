@@ -12,8 +12,6 @@ from dataclasses import dataclass
 from labkit.base.errors import InvalidParameter
 from labkit.base.text_files import decode
 
-__all__ = ["Field", "Sheet", "parse_sheets"]
-
 _ENCODINGS = ("utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be")
 _MAX_BYTES = 16 << 20
 

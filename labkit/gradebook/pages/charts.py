@@ -15,7 +15,6 @@ from labkit.base.sanitize import for_terminal
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
-__all__ = ["BLUE", "VERMILION", "Bar", "as_image", "bar_chart", "new_axes"]
 
 BLUE, VERMILION = "#0072B2", "#D55E00"
 _WIDTH_INCHES = 5.4

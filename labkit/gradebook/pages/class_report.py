@@ -25,7 +25,6 @@ from labkit.judging.report import format_points
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
-__all__ = ["render_class_report"]
 
 _HARDEST = 8
 _BINS = 10

@@ -5,8 +5,6 @@ from __future__ import annotations
 from labkit.gradebook.pages.page import render_page
 from labkit.grading.reports.student_view import StudentView
 
-__all__ = ["render"]
-
 _STATES = {
     "passed": "holds",
     "partial": "holds in part",

@@ -20,8 +20,6 @@ from labkit.gradebook.written_marks import WrittenMarks
 from labkit.grading.reports.result import Result
 from labkit.grading.submissions.written import WrittenAnswer
 
-__all__ = ["AnswerGroup", "answer_groups", "render_marking"]
-
 
 @dataclass
 class AnswerGroup:

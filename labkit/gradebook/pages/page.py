@@ -16,8 +16,6 @@ from labkit.judging.report import format_points
 if TYPE_CHECKING:
     from jinja2 import Environment
 
-__all__ = ["render_message", "render_page", "shortened"]
-
 
 def render_page(template: str, *, shows_control_characters: bool = True, **values: object) -> str:
     """Render a template. Control characters are spelled out, since they can disguise a text."""

@@ -17,8 +17,6 @@ from labkit.progress.export_file import (
     parse_progress,
 )
 
-__all__ = ["ClassProgress", "class_progress"]
-
 _NOT_STARTED = "no part finished"
 _MAX_CHAPTERS = 40
 _MAX_QUESTIONS = 6

@@ -14,8 +14,6 @@ from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.judging.report import Report, format_points
 
-__all__ = ["explains_shortfall", "list_added_goals"]
-
 _EPSILON = 1e-4
 
 

@@ -11,8 +11,6 @@ from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.judging.report import format_points
 
-__all__ = ["compare_with_earlier_checks"]
-
 _EPSILON = 1e-4
 
 

@@ -14,8 +14,6 @@ from labkit.judging.report import MIME_TYPE
 from labkit.recording.cell_source import HEADING
 from labkit.sandbox.plan import HOSTNAME
 
-__all__ = ["first_difference"]
-
 _MAX_TEXT = 4000
 # What differs between any two runs: a pull's progress, and words with IDs, names, times and sizes.
 _NOISY_LINE = re.compile(

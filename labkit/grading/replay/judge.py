@@ -12,8 +12,6 @@ from labkit.judging.report import Report
 from labkit.judging.state.lab_view import LOAD_TEST
 from labkit.judging.state.waiting import SharedWaits
 
-__all__ = ["Judge"]
-
 _MAX_CHECKPOINTS = 30
 _MAX_LINGER_S = 90.0
 _BELOW_SAVED_S = 15.0

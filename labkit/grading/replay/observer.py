@@ -18,8 +18,6 @@ from labkit.grading.replay.transitions import (
 )
 from labkit.judging.state.bounded_http import BoundedHttpClient
 
-__all__ = ["LabObserver"]
-
 _WORKLOADS = ("deployments.apps", "statefulsets.apps", "daemonsets.apps")
 
 

@@ -10,8 +10,6 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 
-__all__ = ["PastedIds"]
-
 # A join token, a container ID or an anonymous volume's name, and a Swarm ID.
 _ID = re.compile(r"\b(?:SWMTKN-1-[0-9a-z]+-[0-9a-z]+|[0-9a-f]{64}|[0-9a-f]{12}|[0-9a-z]{25})\b")
 _PASTED = re.compile(r"\b(?:SWMTKN-1-[0-9a-z]+-[0-9a-z]+|[0-9a-z]{6,64})\b")

@@ -25,8 +25,6 @@ from labkit.coursefiles.notebook_file import Notebook
 from labkit.judging.exercise import Limits
 from labkit.recording.cell_source import HEADING_LINE
 
-__all__ = ["early_commands", "plan_pauses", "with_pauses"]
-
 _RUNS_PROGRAM = re.compile(r"\b(exec|run|cp|host|finish)\b")
 
 

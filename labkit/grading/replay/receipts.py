@@ -10,8 +10,6 @@ from labkit.grading.review_reason import ReasonKind
 from labkit.grading.submissions.receipt import Receipt
 from labkit.judging.report import format_points
 
-__all__ = ["compare_with_receipt", "points_below", "visible_score"]
-
 
 def visible_score(result: Result) -> float | None:
     """Return the points of the visible checks, or None if there is no mark."""

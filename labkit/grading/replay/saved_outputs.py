@@ -10,8 +10,6 @@ from labkit.coursefiles.judged_by import JudgedBy
 from labkit.coursefiles.notebook_file import Notebook, output_records
 from labkit.judging.report import MIME_TYPE
 
-__all__ = ["SavedCheck", "output_text", "saved_checks", "saved_ids", "saved_outputs", "saved_texts"]
-
 
 @dataclass(frozen=True, slots=True)
 class SavedCheck:

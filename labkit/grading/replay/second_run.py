@@ -10,8 +10,6 @@ from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind
 from labkit.judging.report import format_points
 
-__all__ = ["better_run", "compare_with_saved", "could_be_timing"]
-
 _EPSILON = 1e-4
 
 

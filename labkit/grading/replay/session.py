@@ -15,8 +15,6 @@ from labkit.recording.recorded_ids import RecordedIds
 from labkit.sandbox.interface import Shell
 from labkit.sandbox.session import CellOutcome
 
-__all__ = ["ReplaySession"]
-
 
 @dataclass
 class ReplaySession:

@@ -12,8 +12,6 @@ from typing import Protocol
 
 from labkit.grading.replay.transitions import Transition
 
-__all__ = ["Observer", "Settler"]
-
 _FIRST_POLL_S = 0.02
 _CONFIRM_S = 0.1
 _MAX_POLL_S = 0.5

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from pathlib import Path
 
-__all__ = ["SlowdownMeter"]
-
 _PROC = Path("/proc")
 _MIN_SAMPLE_NS = 50_000_000
 

@@ -16,16 +16,6 @@ from datetime import datetime
 from labkit.base.types import JsonDict
 from labkit.kubeapi.crash_loop import is_crash_looping
 
-__all__ = [
-    "ELECTION_S",
-    "Transition",
-    "engine_transitions",
-    "kubernetes_transitions",
-    "mounted_objects",
-    "raft_transitions",
-    "swarm_transitions",
-]
-
 ELECTION_S = 25.0
 _CONVERGE_S = 30.0
 _READY_MARGIN_S = 5.0

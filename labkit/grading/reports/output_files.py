@@ -12,8 +12,6 @@ from labkit.grading.reports.result import (
     private_folder,
 )
 
-__all__ = ["OutputFiles"]
-
 _LEDGER = "written.log"
 _OLD_LEDGER = "written.json"
 _OURS = ("*.csv", "*.xlsx", "reports/*", "notebooks/*")

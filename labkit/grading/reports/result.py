@@ -14,7 +14,6 @@ from copy import deepcopy
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
-from labkit._compat.old_marks import upgraded_result
 from labkit.base.stored_file import replace_file
 from labkit.coursefiles.judged_by import JudgedBy
 from labkit.grading.reports.result_json import (
@@ -26,26 +25,12 @@ from labkit.grading.reports.result_json import (
     ReviewEvidence,
 )
 from labkit.grading.reports.status import NEVER_ZERO
+from labkit.grading.reports.upgrade import upgraded_result
 from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason, kind_of
-from labkit.grading.submissions.discovery import Submission
+from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.written import WrittenAnswer
 from labkit.judging.exercise import Exercise, Limits
-
-__all__ = [
-    "MARKED",
-    "MarkChange",
-    "Result",
-    "ResultStore",
-    "conditions_digest",
-    "private_file",
-    "private_folder",
-    "private_opener",
-    "slug",
-    "submission_digest",
-    "write_atomically",
-]
-
 
 MARKED = "marked"
 """The status of a grade whose points were set by hand."""

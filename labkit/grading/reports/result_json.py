@@ -10,17 +10,6 @@ from typing import NotRequired, TypedDict
 
 from labkit.judging.report_json import CheckJson, Points, ReplayedCell
 
-__all__ = [
-    "AnsweredLevel",
-    "CellDifference",
-    "FailedCell",
-    "GradedCheck",
-    "GradedIncident",
-    "GradedReport",
-    "ReviewEvidence",
-    "StateComparison",
-]
-
 
 class GradedCheck(CheckJson):
     """The result of a check that the grader ran."""

@@ -9,12 +9,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal
 
-from labkit.judging.exercise import EDITIONS_FILE, Limits
+from labkit.coursefiles.editions import EDITIONS_FILE
+from labkit.judging.exercise import Limits
 from labkit.judging.report import Report
 from labkit.sandbox.interface import SandboxState
 from labkit.sandbox.session import Ending
-
-__all__ = ["NEVER_ZERO", "RunEvidence", "Status", "Suspicions", "decide"]
 
 Status = Literal[
     "ok",

@@ -11,8 +11,6 @@ from zipfile import ZipFile
 from labkit.base.errors import InvalidParameter
 from labkit.grading.submissions.uploads import Upload, list_entries, open_zip
 
-__all__ = ["expand_archives"]
-
 _MAX_DEPTH = 3
 _MAX_ENTRIES = 100_000
 _MAX_BYTES = 2 << 30

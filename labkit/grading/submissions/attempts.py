@@ -23,8 +23,6 @@ from labkit.judging.exercise import Exercise
 from labkit.judging.similarity import is_distinctive
 from labkit.lesson_labs.incident_records import VariantRecord
 
-__all__ = ["DUPLICATES", "CandidateFile", "Submission", "choose_submission"]
-
 DUPLICATES = r"[ _-]?\(\d+\)|[ _-]+(copy|kopie|copie)[ _-]?\d*|-checkpoint"
 """The suffixes that browsers and users add to the name of a duplicate file."""
 _SOLUTION = re.compile(rf"solution({DUPLICATES})*\.ipynb", re.IGNORECASE)

@@ -47,8 +47,6 @@ from labkit.judging.exercise import Exercise
 from labkit.judging.similarity import is_distinctive, max_unusual_holders
 from labkit.judging.solution_calls import solution_call
 
-__all__ = ["Submission", "find_submissions", "submission_of"]
-
 _DUPLICATE = re.compile(rf"({DUPLICATES})\Z", re.IGNORECASE)
 _COPY = re.compile(rf"({DUPLICATES}|[ _-]?(v|attempt|versuch|final)[ _-]?\d*)\Z", re.IGNORECASE)
 _TIMESTAMP = re.compile(rb"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:\.\d+)?( UTC)?")

@@ -13,8 +13,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.grading.submissions.origin import LAYOUTS, Attribution, parse_moodle
 from labkit.grading.submissions.uploads import Upload
 
-__all__ = ["common_directories", "split_download"]
-
 _RECEIPT = re.compile(r"[^:\n]*: *(.*) \((.+)\)")
 _Parser = Callable[[tuple[str, ...]], Attribution | None]
 

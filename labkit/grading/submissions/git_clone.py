@@ -8,8 +8,6 @@ import subprocess
 import time
 from pathlib import Path
 
-__all__ = ["last_commit_time"]
-
 _COMMITTER = re.compile(rb"^committer .*> (\d{1,10}) [+-]\d{4}$", re.MULTILINE)
 _TIMEOUT_S = 10
 

@@ -9,8 +9,6 @@ from dataclasses import replace
 from labkit.coursefiles.notebook_file import Cell, Notebook
 from labkit.coursefiles.seed_cell import SEED_LINE, seed_in, with_seed
 
-__all__ = ["notebook_seed", "restore_given_cells"]
-
 _COMMENT = re.compile(r"\s*(#\s.*)?")
 
 

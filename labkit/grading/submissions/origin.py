@@ -8,8 +8,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 
-__all__ = ["LAYOUTS", "Attribution", "Layout", "Origin", "parse_moodle"]
-
 Parts = tuple[str, ...]
 
 

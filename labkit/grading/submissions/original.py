@@ -9,9 +9,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from labkit.judging.exercise import HANDOUT, Exercise
-
-__all__ = ["original_exercise"]
+from labkit.coursefiles.editions import HANDOUT
+from labkit.judging.exercise import Exercise
 
 
 @contextmanager

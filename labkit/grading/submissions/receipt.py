@@ -16,8 +16,6 @@ from labkit.coursefiles.judged_by import JudgedBy
 from labkit.grading.submissions.variants import parse_variants
 from labkit.lesson_labs.incident_records import VariantRecord
 
-__all__ = ["MAX_RECORD_BYTES", "PROGRESS_FILE", "RECEIPT_FILE", "Receipt"]
-
 RECEIPT_FILE = "labkit-receipt.json"
 PROGRESS_FILE = "labkit-progress.json"
 MAX_RECORD_BYTES = 1 << 20

@@ -23,17 +23,6 @@ from labkit.coursefiles.notebook_file import (
 )
 from labkit.grading.submissions.origin import Origin
 
-__all__ = [
-    "MAX_ATTACHED_BYTES",
-    "MAX_ATTACHMENTS",
-    "Upload",
-    "list_entries",
-    "list_folder",
-    "list_zip",
-    "open_zip",
-    "read_attachments",
-]
-
 _UTF8_FLAG = 0x800
 _MAX_FILES = 100_000
 MAX_ATTACHMENTS = 1000

@@ -19,14 +19,6 @@ from labkit.coursefiles.notebook_file import Attachment, Notebook, output_record
 from labkit.lesson_labs.incident_records import VariantRecord
 from labkit.sandbox.plan import STUDENT_HOME
 
-__all__ = [
-    "encode_variants",
-    "parse_variants",
-    "replayed_variants",
-    "saved_variants",
-    "variant_files",
-]
-
 _FILE = ".labkit-variants.json"
 _MAX_NAME = 100
 

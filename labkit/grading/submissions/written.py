@@ -19,8 +19,6 @@ from labkit.coursefiles.notebook_file import Attachment, Cell, Notebook, read_no
 from labkit.coursefiles.pictures import DATA_URL
 from labkit.judging.exercise import Exercise
 
-__all__ = ["WrittenAnswer", "written_answers", "written_questions", "written_solutions"]
-
 _MAX_TEXT = 20_000
 _MAX_PICTURE_CHARACTERS = 11 << 20
 """The limit on one answer's pictures: about 8 MiB, in base64."""

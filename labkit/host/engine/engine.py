@@ -74,8 +74,6 @@ from labkit.host.engine.system import SystemInfo
 if TYPE_CHECKING:
     from labkit.host.network.bridge_driver import BridgeDriver
 
-__all__ = ["Engine"]
-
 
 class Engine:
     """The engine of one Docker host. Create it with `Engine.open` and use it on the same event

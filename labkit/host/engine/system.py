@@ -35,15 +35,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.storage.volumes import Volume, Volumes
     from labkit.host.image.store.image_store import ImageStore
 
-__all__ = [
-    "API_VERSION",
-    "MIN_API_VERSION",
-    "SERVER_VERSION",
-    "SystemInfo",
-    "proxy_variable",
-    "volume_json",
-]
-
 
 API_VERSION = DOCKER_API_VERSION
 MIN_API_VERSION = DOCKER_API_VERSION_MIN

@@ -23,17 +23,6 @@ from typing import IO
 
 from labkit.base.directories import open_directory
 
-__all__ = [
-    "O_DIRECTORY_FLAGS",
-    "ConfinedRoot",
-    "open_directory",
-    "open_in_root",
-    "path_in_process_root",
-    "proc_path",
-    "remove_tree",
-    "resolve_in_root",
-]
-
 O_DIRECTORY_FLAGS = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 """For `open_in_root`. With os.open they are not enough: use `open_directory`."""
 _SYS_OPENAT2 = 437  # the same number on every architecture

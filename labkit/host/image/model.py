@@ -11,8 +11,6 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["Image", "check_config", "format_time", "parse_time"]
-
 _TIME = re.compile(
     r"(\d{4})-(\d\d)-(\d\d)[Tt ](\d\d):(\d\d):(\d\d)(?:\.(\d{1,18}))?([Zz]|[+-]\d\d:\d\d)\Z"
 )

@@ -8,8 +8,6 @@ import re
 from labkit.base.errors import InvalidParameter, NotFound
 from labkit.host.image.model import Image
 
-__all__ = ["architecture", "check_platform", "require_platform"]
-
 _PART = re.compile(r"[A-Za-z0-9_.-]+\Z")
 _OS_AND_ARCH_NAMES = frozenset(
     [

@@ -16,14 +16,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
 
+from labkit.base.directories import open_directory
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
 from labkit.base.ids import new_id
 from labkit.base.image_reference import Reference, parse
 from labkit.dockerapi.digests import REPO_DIGEST_ANNOTATION, canonical_json, digest_of
-from labkit.host.image.confined_fs import open_directory, remove_tree
+from labkit.host.image.confined_fs import remove_tree
 from labkit.host.image.model import Image, check_config
 from labkit.host.image.registry.client import INDEX_TYPES
-from labkit.host.image.registry.pull import choose_platform
+from labkit.host.image.registry.manifests import choose_platform
 from labkit.host.image.registry.push import OCI_TYPES, manifest_of
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.store.index import LayerBlob
@@ -32,8 +33,6 @@ from labkit.host.image.tar.decompress import open_decompressed
 from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.reader import TarReader
 from labkit.host.image.tar.writer import TarWriter
-
-__all__ = ["load", "save"]
 
 _INDEX_TYPE = "application/vnd.oci.image.index.v1+json"
 _MANIFEST_TYPE = "application/vnd.oci.image.manifest.v1+json"

@@ -22,7 +22,7 @@ from labkit.base.errors import SystemFailure, Unavailable
 from labkit.base.paths import LabPaths
 from labkit.base.syscalls import pidfd_open, pidfd_send_signal
 from labkit.host.isolation import idmap
-from labkit.host.isolation.cgroups.processes import kill_all, process_start_time
+from labkit.host.isolation.cgroups.processes import kill_all
 from labkit.host.isolation.outbound import stop_outbound
 from labkit.host.isolation.process_record import read_process_record, write_process_record
 from labkit.host.isolation.shim_file import shim_path
@@ -31,20 +31,6 @@ from labkit.host.isolation.spec import HostNamespaces
 if TYPE_CHECKING:
     from labkit.host.isolation.findings import Probe
 
-__all__ = [
-    "enter_user_namespace",
-    "find_anchor",
-    "host_command",
-    "host_name",
-    "host_namespace_flags",
-    "process_start_time",
-    "restart_anchor",
-    "run_on_host",
-    "shim_path",
-    "should_be_running",
-    "start_anchor",
-    "stop_anchor",
-]
 
 CLONE_NEWNS, CLONE_NEWUTS, CLONE_NEWUSER, CLONE_NEWNET = 0x20000, 0x4000000, 0x10000000, 0x40000000
 _PR_SET_DUMPABLE = 4

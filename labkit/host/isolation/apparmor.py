@@ -13,17 +13,6 @@ from pathlib import Path
 
 from labkit.base.errors import Unavailable
 
-__all__ = [
-    "can_load_profiles",
-    "default_profile",
-    "is_enabled",
-    "loaded_profiles",
-    "parser",
-    "remove_profile",
-    "restricts_user_namespaces",
-    "userns_profile",
-]
-
 _POLICY = Path("/sys/kernel/security/apparmor")
 
 # Like Docker's default profile, this denies mounts and writes to the machine-wide parts of /proc

@@ -12,17 +12,6 @@ from collections.abc import Iterable, Sequence
 from labkit.base.errors import InvalidParameter
 from labkit.host.isolation.spec import CapabilitySets
 
-__all__ = [
-    "ALL_CAPABILITIES",
-    "CAPABILITY_NUMBERS",
-    "DEFAULT_CAPABILITIES",
-    "capability_mask",
-    "capability_sets",
-    "choose_capabilities",
-    "names_from_mask",
-    "normalize_capability",
-]
-
 _NAMES_BY_BIT = [
     "CHOWN",
     "DAC_OVERRIDE",

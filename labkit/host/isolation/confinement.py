@@ -21,15 +21,11 @@ from labkit.host.isolation.capabilities import (
 )
 from labkit.host.isolation.seccomp.profile import (
     Profile,
-    Rule,
-    SeccompAction,
     applicable_rules,
     compile_profile,
     running_kernel,
-    syscall_numbers,
 )
-
-__all__ = ["capability_catalogue", "cgroups_of", "confinement_of", "syscall_verdict"]
+from labkit.host.isolation.seccomp.rules import Rule, SeccompAction, syscall_numbers
 
 _SETS = {
     "inheritable": "CapInh",

@@ -10,17 +10,6 @@ import functools
 
 from labkit.host.isolation.spec import Device, Mount
 
-__all__ = [
-    "DEFAULT_DEVICE_RULES",
-    "DEFAULT_PATH",
-    "DEFAULT_SHM_BYTES",
-    "DEVICES",
-    "MASKED_PATHS",
-    "READONLY_PATHS",
-    "default_environment",
-    "default_mounts",
-]
-
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 DEFAULT_SHM_BYTES = 64 << 20
 

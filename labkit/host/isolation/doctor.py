@@ -15,17 +15,14 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from labkit.base.paths import LabPaths
-from labkit.base.privileges import can_set_ids
+from labkit.base.privileges import can_set_ids, effective_capabilities
 from labkit.host.isolation import apparmor
 from labkit.host.isolation.capabilities import ALL_CAPABILITIES, names_from_mask
 from labkit.host.isolation.cgroups.delegation import delegated_service, delegation_fix
 from labkit.host.isolation.cgroups.layout import find_layout
-from labkit.host.isolation.findings import SETUP_FIX
+from labkit.host.isolation.findings import SETUP_FIX, Finding, Probe
 from labkit.host.isolation.idmap import mapping_problem, root_mapping, subordinate_ranges
-from labkit.host.isolation.probe import Finding, Probe, effective_capabilities
 from labkit.host.isolation.probe import probe as run_probe
-
-__all__ = ["examine"]
 
 _GIB = 1 << 30
 _NEEDED_BYTES = 2 * _GIB

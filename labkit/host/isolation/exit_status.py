@@ -6,8 +6,6 @@ import json
 from dataclasses import dataclass
 from pathlib import Path
 
-__all__ = ["SHIM_FILES", "ExitStatus", "LogPosition", "read_exit"]
-
 SHIM_FILES = ("shim.sock", "shim.json", "shim.json.new", "run.json", "exit.json.new")
 """The files that a shim leaves in its directory besides exit.json and timeline.bin."""
 

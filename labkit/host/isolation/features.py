@@ -19,8 +19,6 @@ from labkit.host.isolation.idmap import has_subordinate_ids
 from labkit.host.isolation.outbound import TOOLS
 from labkit.host.isolation.probe import probe
 
-__all__ = ["gained_features", "record_features"]
-
 _RECORD = "features.json"
 
 

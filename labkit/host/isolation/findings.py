@@ -5,16 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Literal
 
-__all__ = [
-    "OWN_KERNEL_FIX",
-    "SETUP_FIX",
-    "CgroupKind",
-    "Finding",
-    "Mode",
-    "Probe",
-    "explain_hollow_mode",
-]
-
 SETUP_FIX = "run `labkit setup`; without sudo, send `labkit setup --print` to an administrator"
 OWN_KERNEL_FIX = "run the lab in a kernel of its own: `labkit down && labkit up --kernel own`"
 

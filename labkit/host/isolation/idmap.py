@@ -19,20 +19,6 @@ from labkit.base.errors import SystemFailure
 from labkit.host.isolation.shim_file import userns_path
 from labkit.host.isolation.spec import IdMapping
 
-__all__ = [
-    "UserNamespaceRefused",
-    "become_root",
-    "granted_ranges",
-    "has_subordinate_ids",
-    "map_lines",
-    "mapping_problem",
-    "root_mapping",
-    "subordinate_ranges",
-    "unmapped_user_namespace",
-    "user_namespace",
-    "write_maps",
-]
-
 Kind = Literal["uid", "gid"]
 
 

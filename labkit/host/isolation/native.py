@@ -12,15 +12,6 @@ from typing import Any
 from labkit.base.errors import SystemFailure, Unsupported
 from labkit.host.isolation.shim_file import shim_path
 
-__all__ = [
-    "SealedExecutable",
-    "become_subreaper",
-    "log_frames",
-    "shim_path",
-    "spawn",
-    "syscall_number",
-]
-
 
 @cache
 def _core() -> Any:

@@ -27,16 +27,6 @@ from labkit.base.hostfs import is_read_only_hostfs
 if TYPE_CHECKING:
     from labkit.host.isolation.spec import HostNamespaces
 
-__all__ = [
-    "SYSTEM_PATHS",
-    "NodeMount",
-    "attach",
-    "detach",
-    "has_root",
-    "is_initial_file",
-    "switch_root",
-    "unshared_note",
-]
 
 _T = TypeVar("_T")
 

@@ -26,8 +26,6 @@ from labkit.base.syscalls import pidfd_open, pidfd_send_signal
 from labkit.host.isolation.findings import SETUP_FIX, Finding
 from labkit.host.isolation.process_record import read_process_record, write_process_record
 
-__all__ = ["TOOLS", "running_outbound", "start_outbound", "stop_outbound"]
-
 TOOLS = ("slirp4netns", "pasta")
 """The supported programs, in order of preference. pasta takes 30 MB for each lab."""
 _READY_TIMEOUT_S, _EXIT_TIMEOUT_S, _ROUTE_REMOVAL_TIMEOUT_S = 10.0, 15.0, 1.0

@@ -16,7 +16,7 @@ from typing import Literal
 
 from labkit.base.errors import Unavailable, Unsupported
 from labkit.base.paths import LabPaths
-from labkit.base.privileges import effective_capabilities, is_administrator
+from labkit.base.privileges import is_administrator
 from labkit.base.uml_installation import OTHER_MACHINE, is_confined, why_impossible
 from labkit.host.isolation.apparmor import restricts_user_namespaces
 from labkit.host.isolation.cgroups.driver import usable_unified_base
@@ -24,8 +24,6 @@ from labkit.host.isolation.cgroups.layout import Layout, find_layout
 from labkit.host.isolation.findings import OWN_KERNEL_FIX, CgroupKind, Finding, Mode, Probe
 from labkit.host.isolation.idmap import UserNamespaceRefused, unmapped_user_namespace
 from labkit.host.isolation.shim_file import shim_path
-
-__all__ = ["Finding", "Mode", "Probe", "effective_capabilities", "probe"]
 
 _TIMEOUT_S = 60
 

@@ -8,8 +8,6 @@ from typing import Any
 
 from labkit.host.isolation.cgroups.processes import process_start_time
 
-__all__ = ["read_process_record", "write_process_record"]
-
 
 def _directory_id(path: Path) -> list[int]:
     directory = path.parent.stat()

@@ -15,8 +15,6 @@ from pathlib import Path
 from labkit.base.errors import Unavailable
 from labkit.host.isolation.wirenumbers import Kind
 
-__all__ = ["Connection", "Kind", "Message", "connect"]
-
 # struct lk_message: version, type, serial, status, flags, a and b.
 _HEADER = struct.Struct("=HHIiIqq")
 _VERSION = 1

@@ -26,7 +26,7 @@ from labkit.host.isolation.cgroups.creation_plan import CgroupPlan
 from labkit.host.isolation.exit_status import SHIM_FILES, ExitStatus, read_exit
 from labkit.host.isolation.native import SealedExecutable
 from labkit.host.isolation.probe import in_initial_userns
-from labkit.host.isolation.protocol import Kind, Message, connect
+from labkit.host.isolation.protocol import Message, connect
 from labkit.host.isolation.shim import Shim
 from labkit.host.isolation.shim_pool import Nursery
 from labkit.host.isolation.spec import (
@@ -39,11 +39,11 @@ from labkit.host.isolation.spec import (
 )
 from labkit.host.isolation.spec_encoding import FdTable, LaunchContext, encode
 from labkit.host.isolation.start_errors import failure_from
+from labkit.host.isolation.wirenumbers import Kind
 
 if TYPE_CHECKING:
-    from labkit.host.isolation.probe import Probe
+    from labkit.host.isolation.findings import Probe
 
-__all__ = ["Connect", "ExitStatus", "Runtime", "Shim", "connect_held"]
 
 Connect = Callable[[int], Awaitable[None]]
 """A callback that connects a container to its networks, given its network namespace descriptor."""

@@ -17,17 +17,16 @@ from labkit.base.errors import Conflict, InvalidParameter, SystemFailure, Unavai
 from labkit.base.stdio_connection import open_stdio_connection
 from labkit.base.syscalls import pidfd_send_signal
 from labkit.host.isolation.cgroups import Cgroup
-from labkit.host.isolation.protocol import Connection, Kind, Message
+from labkit.host.isolation.protocol import Connection, Message
 from labkit.host.isolation.shim_pool import ReadyShim
 from labkit.host.isolation.spec import ResourceLimits, Step, Streams
 from labkit.host.isolation.start_errors import failure_from
 from labkit.host.isolation.timeline import decode_steps, read_steps
+from labkit.host.isolation.wirenumbers import Kind
 
 if TYPE_CHECKING:
     from labkit.host.isolation.cgroups.stats import CgroupStats
 from labkit.host.isolation.exit_status import SHIM_FILES, ExitStatus, LogPosition, read_exit
-
-__all__ = ["Shim"]
 
 _SHIM_DIED = 128 + signal.SIGKILL
 

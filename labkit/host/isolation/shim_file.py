@@ -9,8 +9,6 @@ from pathlib import Path
 
 from labkit.base.errors import Unsupported
 
-__all__ = ["built_program", "installed_userns_path", "shim_path", "userns_path"]
-
 
 def built_program(name: str) -> Path | None:
     """Return the path of a program of the C core, or None if it is not built."""

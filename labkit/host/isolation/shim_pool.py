@@ -23,8 +23,6 @@ from labkit.host.isolation.cgroups import CgroupDriver
 from labkit.host.isolation.native import SealedExecutable, spawn
 from labkit.host.isolation.spec import HostNamespaces
 
-__all__ = ["Nursery", "ReadyShim"]
-
 # struct lk_nursery_setup, lk_nursery_request and lk_nursery_reply.
 _SETUP = struct.Struct("=IIII")
 _REQUEST = struct.Struct("=I")

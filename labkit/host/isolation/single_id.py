@@ -17,16 +17,6 @@ from labkit.base.paths import LabPaths
 from labkit.grader_mode import is_grading
 from labkit.host.isolation.spec import ProcessSpec
 
-__all__ = [
-    "UID_MAP",
-    "has_single_id",
-    "lacks_user_ids",
-    "refuses_owners",
-    "set_owner",
-    "shares_single_id",
-    "with_single_id",
-]
-
 UID_MAP = Path("/proc/self/uid_map")
 
 

@@ -13,28 +13,6 @@ from enum import Enum, IntFlag
 from pathlib import Path
 from typing import Literal
 
-__all__ = [
-    "NAMESPACE_KINDS",
-    "CapabilitySets",
-    "ContainerSpec",
-    "Device",
-    "ForeignCommand",
-    "HostNamespaces",
-    "IdMapping",
-    "IoSpec",
-    "Mount",
-    "NamespaceChoice",
-    "NamespaceKind",
-    "ProcessSpec",
-    "Remap",
-    "ResourceLimits",
-    "Rlimit",
-    "RootSpec",
-    "Step",
-    "Streams",
-    "ThrottleDevice",
-]
-
 NamespaceKind = Literal["mnt", "pid", "ipc", "uts", "net", "cgroup", "user"]
 NAMESPACE_KINDS: tuple[NamespaceKind, ...] = ("mnt", "pid", "ipc", "uts", "net", "cgroup", "user")
 

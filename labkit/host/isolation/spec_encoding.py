@@ -31,9 +31,6 @@ from labkit.host.isolation.spec import (
 from labkit.host.isolation.spec_records import Message, text
 from labkit.host.isolation.wirenumbers import Create, GroupFlag, MountFlag, MountKind, SpecFlag, Tag
 
-__all__ = ["CLONE_FLAGS", "FdTable", "LaunchContext", "encode"]
-
-
 _FIRST_FD = 3
 CLONE_FLAGS: Final = {
     "mnt": 0x00020000,

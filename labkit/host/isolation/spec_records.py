@@ -9,8 +9,6 @@ from typing import Final
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["MAX_MESSAGE_BYTES", "Message", "text"]
-
 MAX_MESSAGE_BYTES: Final = 16 << 20
 """A safety limit against exhausting memory. The kernel has its own limit on arguments and
 environment (a quarter of the stack limit).

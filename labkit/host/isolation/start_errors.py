@@ -12,8 +12,6 @@ import os
 from labkit.base.errors import StartFailure
 from labkit.host.isolation.spec import Step
 
-__all__ = ["ContainerStartFailure", "failure_from", "format_start_error"]
-
 _CONTAINER = (
     "failed to create task for container: failed to create shim task: OCI runtime create failed: "
     "labkit create failed: unable to start container process: error during container init: "

@@ -11,8 +11,6 @@ from typing import Literal
 
 from labkit.host.isolation.spec import Step
 
-__all__ = ["decode_steps", "read_steps"]
-
 _MAGIC, _VERSION, _STEPS_MAX = 0x4C4B544C, 1, 192
 _HEADER = struct.Struct("=IIII")
 _STEP = struct.Struct("=QQiI32s96s104s")

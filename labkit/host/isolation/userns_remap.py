@@ -20,8 +20,6 @@ from labkit.base.errors import InvalidParameter, SystemFailure, Unavailable
 from labkit.host.isolation.idmap import granted_ranges, map_lines, user_namespace
 from labkit.host.isolation.spec import IdMapping
 
-__all__ = ["Remapping", "open_range", "open_remapping", "remapped_ranges"]
-
 _DEFAULT_USER = "dockremap"
 _DEFAULT_COUNT = 65_536
 _FIRST_FREE = 100_000

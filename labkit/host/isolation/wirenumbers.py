@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from enum import IntEnum
 
-__all__ = ["Create", "GroupFlag", "Kind", "MountFlag", "MountKind", "SpecFlag", "Tag"]
-
 
 class Tag(IntEnum):
     """The type of a record in an encoded spec."""

@@ -11,15 +11,6 @@ from labkit.host.network.firewall.rules import BridgeRules
 from labkit.host.network.netlink import rtnetlink
 from labkit.host.network.netlink.sockets import Address, NetlinkSocket
 
-__all__ = [
-    "Attachment",
-    "BridgeSpec",
-    "configure",
-    "set_default_routes",
-    "unsupported_driver_error",
-    "write_sysctl",
-]
-
 
 @dataclass(frozen=True, slots=True)
 class BridgeSpec:

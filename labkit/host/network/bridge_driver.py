@@ -36,8 +36,6 @@ from labkit.host.network.netlink.sockets import (
     attribute,
 )
 
-__all__ = ["Attachment", "BridgeDriver", "BridgeSpec", "new_veth_name"]
-
 _VETH = re.compile(r"veth[0-9a-f]{7}\Z")
 _BRIDGE = re.compile(r"br-[0-9a-f]{12}\Z")
 _TRIES = 8

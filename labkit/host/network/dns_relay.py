@@ -12,8 +12,6 @@ from labkit.host.network.firewall.rules import PortRule
 from labkit.host.network.netlink import rtnetlink
 from labkit.host.network.netlink.sockets import Address, NetlinkSocket
 
-__all__ = ["address_response", "start_relay"]
-
 _RELAY_PORT = 3144
 """Port 53 is redirected here, so that a container on the host's network can still bind it."""
 _TTL_S = 5

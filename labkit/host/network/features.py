@@ -10,8 +10,6 @@ from labkit.host.network.netlink import netem, rtnetlink
 from labkit.host.network.netlink.sockets import Message, NetlinkError, NetlinkSocket
 from labkit.host.network.overlay import ipsec
 
-__all__ = ["probe_features"]
-
 
 def probe_features() -> list[str]:
     """Return which of ipsec, ipvlan, macvlan, netem and wireguard work in this network namespace.

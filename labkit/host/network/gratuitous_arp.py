@@ -13,8 +13,6 @@ import struct
 from labkit.host.network.netlink.rtnetlink import add_address, delete_address, index_of
 from labkit.host.network.netlink.sockets import NetlinkSocket
 
-__all__ = ["announce_addresses", "announcement"]
-
 Address = ipaddress.IPv4Address
 
 _UPLINK = "eth0"

@@ -18,18 +18,6 @@ from labkit.base.address_ranges import BRIDGE_POOLS, least_routed
 from labkit.base.errors import Forbidden, InvalidParameter, SystemFailure
 from labkit.host.network.netlink.sockets import Address
 
-__all__ = [
-    "DEFAULT_POOLS",
-    "Pool",
-    "choose_subnet",
-    "choose_subnet_of_size",
-    "choose_subnet_v6",
-    "is_size_only",
-    "mac_for",
-    "parse_pools",
-    "random_mac",
-]
-
 Subnet = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 DEFAULT_POOLS = BRIDGE_POOLS

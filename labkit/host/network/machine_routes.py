@@ -7,8 +7,6 @@ from ipaddress import IPv4Network
 from labkit.host.network.netlink.rtnetlink import list_routes
 from labkit.host.network.netlink.sockets import NetlinkError, NetlinkSocket
 
-__all__ = ["machine_routes"]
-
 _WIDEST_PREFIX = 8
 """A wider route is a default route, or one of the pieces with which a VPN overrides that."""
 

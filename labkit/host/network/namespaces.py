@@ -19,8 +19,6 @@ from typing import TypeVar
 
 from labkit.base.errors import SystemFailure
 
-__all__ = ["CLONE_NEWNET", "NamespaceWorker", "enter", "enter_new", "entered", "open_namespace"]
-
 T = TypeVar("T")
 
 CLONE_NEWNET = 0x40000000

@@ -30,8 +30,6 @@ from labkit.host.network.netlink.rtnetlink import (
 )
 from labkit.host.network.netlink.sockets import Message, NetlinkError, NetlinkSocket
 
-__all__ = ["POD_ADDRESS", "PodLinks", "link_name", "preserve_client_addresses"]
-
 POD_ADDRESS = "labkit.pod.address"
 """The label with a pod's address, on its sandbox container."""
 _TABLE = ("inet", "labkit-pods")

@@ -23,8 +23,6 @@ from labkit.base.tasks import supervise
 from labkit.host.network.namespaces import enter, open_namespace
 from labkit.host.network.proxy import relay
 
-__all__ = ["PortRelay"]
-
 
 class PortRelay:
     """Listening sockets, each of which forwards to one port of this thread's loopback."""

@@ -23,19 +23,6 @@ from labkit.base.usage import USAGE, Usage
 if TYPE_CHECKING:
     from labkit.host.network.bridge_driver import BridgeDriver
 
-__all__ = [
-    "MachineListener",
-    "Proxy",
-    "TargetResolver",
-    "TcpProxy",
-    "UdpProxy",
-    "check_port",
-    "open_proxy",
-    "open_tcp_proxy",
-    "port_holder",
-    "publish_port",
-    "relay",
-]
 
 TargetResolver = Callable[[], Awaitable[tuple[str, int] | None]]
 """A function that looks up the target for each connection; None if there is no target."""

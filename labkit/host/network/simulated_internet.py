@@ -25,8 +25,6 @@ from labkit.host.network.namespaces import CLONE_NEWNET, entered
 from labkit.host.network.netlink import rtnetlink
 from labkit.host.network.netlink.sockets import Address, NetlinkSocket
 
-__all__ = ["NAMES", "SimulatedInternet", "new_namespace"]
-
 NAMES: dict[str, str] = {
     "dns.google": "8.8.8.8",
     "one.one.one.one": "1.1.1.1",

@@ -36,15 +36,6 @@ from labkit.host.network.netlink.sockets import (
     parse_attributes,
 )
 
-__all__ = [
-    "Firewall",
-    "Uplink",
-    "address_of_machine",
-    "has_default_route",
-    "machine_firewall",
-    "remove_uplink",
-]
-
 _SIOCGIFADDR = 0x8915
 _INTERFACE_PREFIX = "lk-"
 _SECONDARY_INTERFACE = "machine"

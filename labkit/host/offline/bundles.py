@@ -28,8 +28,6 @@ from labkit.host.image.tar.decompress import decompressor
 from labkit.host.offline.catalog import BuiltImage, BuiltLayer
 from labkit.host.offline.host_files.apt_packages import catalog_directory
 
-__all__ = ["cache_image", "cached_image_names", "find", "restore"]
-
 _CHUNK = 1 << 20
 
 

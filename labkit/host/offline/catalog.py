@@ -30,16 +30,6 @@ from labkit.host.offline.layer_cache import lookup_layer, record_layer
 from labkit.host.offline.package_index import INDEX, pypi_redirect
 from labkit.host.offline.standins.common import StandIn
 
-__all__ = [
-    "PAUSE",
-    "REFUSED",
-    "STAND_IN_LABEL",
-    "BuiltImage",
-    "BuiltLayer",
-    "Catalog",
-    "CatalogEntry",
-]
-
 LAYER_TYPE = "application/vnd.oci.image.layer.v1.tar+gzip"
 CONFIG_TYPE = "application/vnd.oci.image.config.v1+json"
 MANIFEST_TYPE = "application/vnd.oci.image.manifest.v1+json"

@@ -8,8 +8,6 @@ from labkit.base.image_reference import parse
 from labkit.host.offline.catalog import REFUSED, Catalog, CatalogEntry
 from labkit.host.offline.official import FACTS
 
-__all__ = ["CourseImage", "course_images", "default_bundle_images"]
-
 _NAMES = (
     "busybox:latest alpine:latest alpine:3.7 bash:latest hello-world:latest debian:latest "
     "debian:wheezy ubuntu:latest ubuntu:17.04 nginx:latest nginx:alpine nginx:1.25 redis:latest "

@@ -12,8 +12,6 @@ from pathlib import Path
 from labkit.base.ids import new_id
 from labkit.host.offline.host_files.apt_packages import catalog_directory
 
-__all__ = ["lookup_layer", "record_layer"]
-
 _MAX_ENTRIES = 64
 
 

@@ -10,8 +10,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-__all__ = ["FACTS", "OfficialImage"]
-
 
 @dataclass(frozen=True, slots=True)
 class OfficialImage:

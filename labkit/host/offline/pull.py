@@ -42,9 +42,6 @@ from labkit.host.offline.catalog import (
 from labkit.host.offline.tags import is_plausible_tag
 from labkit.host.offline.volume_writers import exchange_warning
 
-__all__ = ["PullOptions", "pull"]
-
-
 _CATALOG = Catalog()
 _BUNDLE_NOTICE = "Bundle: {reason}; this image comes from the bundle that was loaded here"
 

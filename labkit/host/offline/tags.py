@@ -9,8 +9,6 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-__all__ = ["is_plausible_tag"]
-
 _LAST_MINOR: Mapping[str, Mapping[int, int]] = {
     "alpine": {2: 7, 3: 40},
     "busybox": {1: 45},

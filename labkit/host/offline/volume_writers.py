@@ -13,11 +13,9 @@ from urllib.parse import quote
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.image_reference import Reference, parse
+from labkit.dockerapi.labels import STAND_IN_LABEL
 from labkit.host.image.model import Image
 from labkit.host.image.store.core import ImageStoreCore
-from labkit.host.offline.catalog import STAND_IN_LABEL
-
-__all__ = ["exchange_warning", "record_writer"]
 
 _STAND_IN_OF = f"{STAND_IN_LABEL}.of"
 """Images that are built from a stand-in inherit this label, as they do its programs."""

@@ -25,8 +25,6 @@ from labkit.base.errors import (
     Unsupported,
 )
 
-__all__ = ["BoundedHttpClient", "connect_unix"]
-
 _MAX_ANSWER_BYTES = 16 << 20
 _HEAD_BYTES_MAX = 1 << 14
 

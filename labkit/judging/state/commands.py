@@ -7,8 +7,6 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 
-__all__ = ["RecordedCommand", "record_command", "recording"]
-
 _MAX_OUTPUT_LINES = 15
 _MAX_OUTPUT_CHARACTERS = 2000
 

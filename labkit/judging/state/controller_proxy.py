@@ -16,8 +16,6 @@ from labkit.judging.state.errors import Missing
 if TYPE_CHECKING:
     from labkit.controller import View
 
-__all__ = ["Ask", "Reconcile", "handle_controller_request", "missing", "remote_controller"]
-
 
 Reconcile: TypeAlias = Callable[["View", str, float], Any]
 Ask: TypeAlias = Callable[[JsonDict, float], JsonDict]

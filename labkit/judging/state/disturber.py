@@ -10,8 +10,6 @@ from labkit.base.polling import wait_until
 from labkit.judging.state.bounded_http import BoundedHttpClient
 from labkit.judging.state.errors import Missing
 
-__all__ = ["Disturber"]
-
 _STOP_TIMEOUT_S = 2
 _RETRY_S = 10.0
 _TRIAL_S = 60

@@ -17,8 +17,6 @@ from labkit.judging.state.commands import note_read, record_command
 from labkit.judging.state.errors import Missing
 from labkit.judging.state.swarm import Node, Service, Task
 
-__all__ = ["Container", "EngineView", "ExecResult"]
-
 
 @dataclass(frozen=True, slots=True)
 class ExecResult:

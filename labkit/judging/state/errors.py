@@ -6,8 +6,6 @@ from contextvars import ContextVar
 
 from labkit.base.errors import LabkitError, NotFound, Unavailable
 
-__all__ = ["UNANSWERED", "CannotJudge", "Missing", "NotGradableHere"]
-
 
 class Missing(NotFound):
     """An object that the check requires does not exist, so the student fails the check.

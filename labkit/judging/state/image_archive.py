@@ -7,8 +7,6 @@ import json
 import tarfile
 from collections.abc import Iterator
 
-__all__ = ["files_in_layers", "layers_holding"]
-
 _FILE_BYTES_MAX = 1 << 20
 
 

@@ -9,8 +9,6 @@ from labkit.base.errors import LabkitError
 from labkit.judging.state.errors import Missing
 from labkit.judging.state.world import World
 
-__all__ = ["image_ids"]
-
 
 def image_ids(world: World, names: Iterable[str]) -> dict[str, str]:
     """Return the ID, which is the digest of its configuration, of each image that the lab has."""

@@ -16,8 +16,6 @@ from labkit.base.errors import LabkitError
 from labkit.base.paths import LabPaths
 from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
 
-__all__ = ["LAB_HOST", "UNUSED", "Inventory", "Item", "take_inventory"]
-
 LAB_HOST = "lab host"
 """The group of the lab host's node in a swarm, which has the name of the student's machine."""
 UNUSED = "unused"

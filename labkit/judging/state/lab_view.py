@@ -13,8 +13,6 @@ from labkit.judging.state.errors import Missing, NotGradableHere
 from labkit.judging.state.kube_api import LabKubeApi
 from labkit.judging.state.selected_api import SelectedApi
 
-__all__ = ["LOAD_TEST", "LabView"]
-
 LOAD_TEST = "%lab load"
 """The command under which a check's evidence has a load test with failed requests."""
 

@@ -12,8 +12,6 @@ from typing import Any
 
 from labkit.judging.state.world import World
 
-__all__ = ["DISTINCTIVE_LENGTH", "fields_with", "leaks_in_namespace", "leaks_in_swarm"]
-
 _RESOURCES = (
     *("deployments.apps", "statefulsets.apps", "daemonsets.apps", "replicasets.apps"),
     *("cronjobs.batch", "jobs.batch", "pods", "configmaps", "services"),

@@ -9,8 +9,6 @@ from typing import NamedTuple
 from labkit.base.types import Json
 from labkit.judging.state.world import World
 
-__all__ = ["Permission", "permissions_of"]
-
 _RBAC = "rbac.authorization.k8s.io"
 
 

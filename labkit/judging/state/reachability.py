@@ -15,8 +15,6 @@ from labkit.base.types import Json
 from labkit.judging.state.world import World
 from labkit.kubeapi.label_selector import matches
 
-__all__ = ["other_destinations", "other_sources"]
-
 _POLICIES = "networkpolicies.networking.k8s.io"
 _DNS_PORTS = (53, "dns", "dns-tcp")
 

@@ -13,8 +13,6 @@ from labkit.targets.selection import ClusterTarget, EngineTarget, NeedsLab, sele
 from labkit.targets.source import PublicApiSource
 from labkit.targets.views import cluster_source, engine_source
 
-__all__ = ["SelectedApi"]
-
 
 class SelectedApi(BoundedHttpClient):
     """A client of the lab's API that never answers from the lab for another target."""

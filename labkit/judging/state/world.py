@@ -17,14 +17,12 @@ from labkit.judging.state.bounded_http import BoundedHttpClient
 from labkit.judging.state.commands import note_read
 from labkit.judging.state.controller_proxy import Reconcile, missing
 from labkit.judging.state.disturber import Disturber
-from labkit.judging.state.engine_view import Container, ExecResult
+from labkit.judging.state.engine_view import ExecResult
 from labkit.judging.state.errors import UNANSWERED, Missing, NotGradableHere
 from labkit.judging.state.lab_view import LabView
 from labkit.judging.state.program import Program
 from labkit.judging.state.waiting import note_change
 from labkit.lesson_labs.incident_records import VariantRecord
-
-__all__ = ["Container", "ExecResult", "World"]
 
 _UNSET: Any = object()
 _OUTPUT_BYTES_MAX = 1 << 16

@@ -20,8 +20,6 @@ from labkit.notebook.jupyter.request import ROUTE, read_request
 from labkit.notebook.jupyter.sessions import Sessions
 from labkit.notebook.jupyter.terminal_clients import add_clients
 
-__all__ = ["add_handlers"]
-
 _WAIT_S_MAX = 25.0
 _KEY = "labkit_sessions"
 

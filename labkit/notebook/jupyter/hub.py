@@ -8,8 +8,6 @@ from pathlib import Path
 
 from labkit.base.errors import LabkitError
 
-__all__ = ["prepare_hub_user"]
-
 COURSE_COPY = "labkit-course"
 
 

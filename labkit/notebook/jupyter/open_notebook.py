@@ -17,8 +17,9 @@ from labkit.coursefiles.answers_directory import answers_of_copy
 from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.course_copy import STATE, copy_around
 from labkit.coursefiles.course_directory import course_of
+from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_document
-from labkit.outline.lesson import Lesson, read_lesson, source_of
+from labkit.outline.lesson import Lesson, read_lesson
 from labkit.progress.released import chosen_among
 from labkit.progress.store import store_judged_choice, store_prediction, stored_predictions
 from labkit.tutor.predictions import Question

@@ -14,8 +14,6 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["ENVIRONMENT", "ROUTE", "TerminalRequest", "read_request"]
-
 ROUTE = "labkit"
 """The extension's URL prefix, under the server's base URL."""
 

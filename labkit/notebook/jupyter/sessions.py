@@ -17,8 +17,6 @@ from typing import Any
 from labkit.base.errors import Conflict, NotFound
 from labkit.notebook.jupyter.request import TerminalRequest
 
-__all__ = ["Sessions", "TerminalSession"]
-
 _OUTPUT_CHARACTERS_MAX = 200_000
 _ENDED_SESSIONS_MAX = 50
 _POLL_INTERVAL_S = 0.02

@@ -14,8 +14,6 @@ from labkit.coursefiles.course_directory import is_course
 from labkit.notebook.jupyter.hub import is_course_hub
 from labkit.notebook.jupyter.lesson_terminals import start_in_lessons
 
-__all__ = ["add_clients", "write_scripts"]
-
 
 def serves_course(serverapp: Any) -> bool:
     """Return False for a Jupyter for other work, in which this extension loads too."""

@@ -26,8 +26,6 @@ if TYPE_CHECKING:
 
     from labkit.notebook.magics.line import NotebookKernel
 
-__all__ = ["documented", "load_ipython_extension", "unload_ipython_extension"]
-
 
 class _Loaded:
     """The extension's state: the session, created on load, and the notebook, on first use."""

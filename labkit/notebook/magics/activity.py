@@ -11,7 +11,6 @@ from labkit.views.common.style import OKABE_ITO, with_style
 if TYPE_CHECKING:
     from labkit.commands.compose.output.progress import ProgressRow
 
-__all__ = ["activity_html"]
 
 _COLOURS = {
     "working": OKABE_ITO["orange"],

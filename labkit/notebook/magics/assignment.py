@@ -12,8 +12,6 @@ import sys
 from collections.abc import Mapping
 from types import FrameType
 
-__all__ = ["caller_locals", "is_result_used"]
-
 _DROPPED = {"POP_TOP", "PRINT_EXPR"}
 _NO_OPERATION = {"CACHE", "EXTENDED_ARG", "NOP"}
 _CALLS = ("run_line_magic", "run_cell_magic")

@@ -14,7 +14,6 @@ from labkit.cells.pipeline import Slot, Stage
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = ["BareLines"]
 
 _COMMAND = re.compile(
     r"\s*(?:docker(?:-compose|-machine)?|kubectl|minikube|compose|swarm) +(-{0,2}[A-Za-z]\w*)"

@@ -18,11 +18,10 @@ from labkit.client.ownership.actor import CHAPTER_VARIABLE, OWNER_VARIABLE
 from labkit.lesson_labs.labs import current_lab
 from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.session import CHAPTER_LABEL
-from labkit.notebook.magics.surface import NotebookSurface, show
+from labkit.notebook.magics.surface import NotebookSurface
 from labkit.tutor.journal import ChapterJournal, journal_path
+from labkit.views.common.output import show
 from labkit.views.common.style import as_code, note_html
-
-__all__ = ["describe", "enter", "leave", "leftovers", "require_names", "separate"]
 
 _IMAGES = {"stand-in": "stand-ins made on this machine", "registry": "from the registry"}
 _LEFT_VARIABLE = "LABKIT_CHAPTER_LEFT"

@@ -18,7 +18,6 @@ from labkit.views.common.style import OKABE_ITO
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
-__all__ = ["plot_rows"]
 
 _BLUE, _GREEN, _ORANGE, _RED = (OKABE_ITO[c] for c in ("blue", "green", "orange", "vermillion"))
 _QUANTITY = re.compile(r"(\d+(?:\.\d+)?) ?(%|ms|m|[kKMGT]i?B?|B|)(?:$| / | \()")

@@ -11,7 +11,6 @@ if TYPE_CHECKING:
 
     from labkit.notebook.magics.line import NotebookKernel
 
-__all__ = ["candidates", "install", "uninstall"]
 
 _MAGIC = re.compile(r"(?:^|=\s*)\s*%{1,2}(docker|compose|kubectl|swarm|lab|explain)\b([^\n]*)\Z")
 _LAST_WORD = re.compile(r"(\S*)\Z")

@@ -11,10 +11,9 @@ from labkit.commands.lab.shell import run_shell
 from labkit.notebook.magics.docker import docker_advice, show_remark, start_job
 from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.results import Lines, Rows
-from labkit.notebook.magics.surface import NotebookSurface, show
+from labkit.notebook.magics.surface import NotebookSurface
+from labkit.views.common.output import show
 from labkit.views.common.style import note_html
-
-__all__ = ["run_compose"]
 
 _UNDERSTOOD = "understood: %compose up -d starts it"
 

@@ -13,7 +13,6 @@ from labkit.notebook.magics.surface import NotebookSurface
 if TYPE_CHECKING:
     from labkit.controller import Verdict
 
-__all__ = ["control", "judge"]
 
 _HASTY = "--hasty"
 _SHOWN = 20

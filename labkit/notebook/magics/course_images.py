@@ -18,9 +18,8 @@ from labkit.commands.lab.locked_images import fetch_image, fetch_packages
 from labkit.commands.surface import BufferSurface, Surface
 from labkit.coursefiles.image_lock import LockedImage, course_lock, find_locked, read_lock
 from labkit.notebook.magics.layers import LayerBars, folded_html
-from labkit.notebook.magics.surface import NotebookSurface, show
-
-__all__ = ["fetch_images", "fetch_into_lab"]
+from labkit.notebook.magics.surface import NotebookSurface
+from labkit.views.common.output import show
 
 
 class _FetchLog(BufferSurface):

@@ -15,7 +15,6 @@ from labkit.notebook.magics.surface import NotebookSurface
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["docker_advice", "run_docker", "show_remark", "start_job"]
 
 _INTERRUPTED = 130
 

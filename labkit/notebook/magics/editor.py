@@ -18,8 +18,6 @@ from labkit.base.written_files import WrittenFiles, content_hash
 from labkit.views.common.output import show
 from labkit.views.common.style import with_style
 
-__all__ = ["open_tab"]
-
 _FOLDER = "kubectl-edit"
 _POLL_INTERVAL_S = 0.3
 _newest: dict[Path, str] = {}

@@ -14,8 +14,6 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.commands.surface import Surface, Table
 
-__all__ = ["election_sliders", "run"]
-
 
 def run(args: list[str], client: LabClient, surface: Surface) -> int:
     """Run `%lab elections`. Without a browser, `--sliders` shows the table. Raises LabkitError."""

@@ -13,8 +13,6 @@ import sys
 
 from labkit.client.endpoint import chosen_host
 
-__all__ = ["env_command", "switch_engine"]
-
 _EVAL = re.compile(r"""\s*eval\s+"?(?:\$\(|`)\s*([^()`;|&]+)[)`]"?\s*(?:#.*)?""")
 _PRINTS_VARIABLES = re.compile(r"(docker-machine|labkit)\s+env\b|(minikube|labkit)\s.*docker-env")
 _ENGINE_VARIABLES = ("DOCKER_HOST", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH")

@@ -42,7 +42,6 @@ from labkit.views.common.output import in_vs_code, show
 if TYPE_CHECKING:
     from labkit.grading.reports.student_view import StudentView
 
-__all__ = ["run_check", "run_handin", "run_hint", "run_rehearse"]
 
 _SAVE_TIMEOUT_S = 15.0
 _PROGRESS = re.compile(rf"(?m)^{PREFIX}(.*)\n")

@@ -32,7 +32,6 @@ if TYPE_CHECKING:
 
     from labkit.recording.exercise_history import ExerciseHistory
 
-__all__ = ["ExerciseSetup"]
 
 _JUDGING = ("%check", "%handin", "%rehearse")
 # Outside its directory, only the first cell tells an exercise of 0.4.0 from a plain notebook.

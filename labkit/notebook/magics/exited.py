@@ -12,8 +12,6 @@ from labkit.notebook.magics.line import docker_main
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["exit_error"]
-
 
 def exit_error(client: Client, name: str, operation: str) -> CommandError | None:
     """Return an error with the end of a container's log, if the container has exited."""

@@ -26,7 +26,6 @@ from labkit.views.timeline.code import step_code
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["RecordingClient", "run_explain", "timeline_state"]
 
 _ROLES = {"shim": "shim", "container": "container", "init": "container"}
 _EXPLAINED = ("run", "start", "exec", "create")

@@ -11,8 +11,6 @@ from types import CodeType
 from labkit.notebook.magics.quotes import GrammarError
 from labkit.notebook.magics.results import Lines
 
-__all__ = ["as_words", "fill"]
-
 _LONGEST = 300
 # Only these expressions are expanded. Shell braces such as {a,b} and {"json": 1} are kept.
 _KINDS = (ast.Name, ast.Attribute, ast.Subscript, ast.Call, ast.BinOp)

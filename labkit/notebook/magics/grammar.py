@@ -28,8 +28,6 @@ from dataclasses import dataclass
 from labkit.notebook.magics.expressions import as_words, fill
 from labkit.notebook.magics.quotes import GrammarError, closing_parenthesis, open_quote
 
-__all__ = ["GrammarError", "MagicLine", "parse", "substitute_text", "without_escapes"]
-
 _BLANKS = " \t\r"
 _SET = re.compile(
     r"\bfor\s+(\w+)\s+in\b"

@@ -11,8 +11,6 @@ from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.results import Lines, Rows
 from labkit.notebook.magics.surface import NotebookSurface
 
-__all__ = ["open_shell", "run_host"]
-
 _NODE = r"\s*--node[= ]\s*\S+"
 _END_OF_INPUT = b"\x04"
 

@@ -13,8 +13,6 @@ from collections.abc import Sequence
 from labkit.base.errors import CommandError
 from labkit.base.polling import wait_until
 
-__all__ = ["forward_port"]
-
 _START_S = 30.0
 _forwards: dict[tuple[str, ...], subprocess.Popen[bytes]] = {}
 

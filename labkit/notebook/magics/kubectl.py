@@ -15,8 +15,6 @@ from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.results import Lines, Rows
 from labkit.notebook.magics.surface import NotebookSurface
 
-__all__ = ["ensure_cluster", "run_kubectl"]
-
 _END_OF_INPUT = b"\x04"
 """kubectl has no keys to detach: a shell is left by ending its input."""
 _PROGRAM = ("labkit", "kubectl")

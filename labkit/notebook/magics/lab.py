@@ -25,7 +25,6 @@ from labkit.views.common.output import show
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["SUBCOMMANDS", "Subcommand", "run_lab", "usage"]
 
 _Run = Callable[[NotebookKernel, list[str], NotebookSurface], int]
 

@@ -11,8 +11,6 @@ from typing import Any
 from labkit.base.quantities import format_size
 from labkit.views.common.style import with_style
 
-__all__ = ["LayerBars", "StepBar", "folded_html"]
-
 _DONE = ("Pull complete", "Already exists", "Pushed", "Layer already exists", "Mounted from")
 # The statuses of a layer that is downloaded but not yet extracted.
 _FETCHED = ("Verifying Checksum", "Download complete", "Extracting")

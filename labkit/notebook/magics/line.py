@@ -28,7 +28,8 @@ from labkit.notebook.magics.grammar import MagicLine, parse, substitute_text
 from labkit.notebook.magics.outdated_kernel import RESTART_ADVICE, is_outdated
 from labkit.notebook.magics.results import Lines, Rows
 from labkit.notebook.magics.session import KernelSession
-from labkit.notebook.magics.surface import NotebookSurface, show
+from labkit.notebook.magics.surface import NotebookSurface
+from labkit.views.common.output import show
 from labkit.views.common.style import note_html
 
 if TYPE_CHECKING:
@@ -36,7 +37,6 @@ if TYPE_CHECKING:
 
     from labkit.client import Client
 
-__all__ = ["Interrupted", "NotebookKernel", "docker_main"]
 
 _INTERRUPTED = 130
 _INTERRUPT_NOTICE_DELAY_S = 1.5

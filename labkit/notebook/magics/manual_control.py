@@ -15,7 +15,6 @@ from labkit.views.common.base import is_attended
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = ["Presence", "control_by_hand"]
 
 ABSENCE_S = 120.0
 """The time without a cell or a visible view after which the notebook counts as closed. Closing it

@@ -21,17 +21,16 @@ from labkit.client.ownership import files
 from labkit.client.ownership.actor import CHAPTER_VARIABLE
 from labkit.coursefiles.exercise_mark import has_begin_line
 from labkit.coursefiles.files import chapter_document
+from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_document
 from labkit.notebook.magics import load_ipython_extension
 from labkit.notebook.magics.completion import install_for_files
-from labkit.outline.lesson import Lesson, read_lesson, source_of
+from labkit.outline.lesson import Lesson, read_lesson
 from labkit.tutor.own_lab_mark import chapter_of_cell
 from labkit.tutor.parts import resume
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
-
-__all__ = ["watch_first_cells"]
 
 
 def watch_first_cells(shell: InteractiveShell) -> None:

@@ -12,8 +12,6 @@ from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import Any
 
-__all__ = ["numbers_of"]
-
 _NUMBER = r"\d+(?:\.\d+)?(?:e[+-]?\d+)?"
 _SECONDS = {
     "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86_400, "y": 31_536_000,

@@ -14,8 +14,6 @@ from labkit.commands.docker.interactive import needs_keyboard
 from labkit.commands.surface import Surface
 from labkit.notebook.magics.grammar import MagicLine
 
-__all__ = ["fit_to_cell", "without_tty"]
-
 
 def fit_to_cell(program: str, line: MagicLine, surface: Surface) -> MagicLine:
     """Return a line with `-it` unchanged, or without its TTY if it is a one-shot that gets none."""

@@ -28,14 +28,13 @@ from labkit.diagnosis.model import BROWSER
 from labkit.notebook.magics.exited import exit_error
 from labkit.notebook.magics.kube_forward import forward_port
 from labkit.notebook.magics.line import NotebookKernel
-from labkit.notebook.magics.surface import show
 from labkit.targets.selection import ClusterTarget, current_namespace, other_cluster
+from labkit.views.common.output import show
 from labkit.views.common.style import as_code, with_style
 
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["host_name", "open_port", "published_port"]
 
 _LOOPBACKS = ("127.0.0.1", "localhost", "::1")
 _ALL_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104 - compared, not bound

@@ -12,8 +12,6 @@ from labkit.notebook.magics.host import open_shell
 from labkit.notebook.magics.line import NotebookKernel
 from labkit.notebook.magics.surface import NotebookSurface
 
-__all__ = ["run_other_tool"]
-
 
 def run_other_tool(notebook: NotebookKernel, program: str, text: str, *, keep: bool) -> Any:
     """Run the lab's equivalent of one line of `program`."""

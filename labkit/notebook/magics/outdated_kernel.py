@@ -17,7 +17,6 @@ from labkit.cells.pipeline import CellRun, Slot, Stage, pipeline_of
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = ["RESTART_ADVICE", "UpdateWatcher", "is_outdated"]
 
 RESTART_ADVICE = (
     "labkit was updated after this kernel had loaded it. Restart the kernel (Kernel > Restart "

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from labkit.base.errors import InvalidParameter
 from labkit.exam_journal import refuse_during_exam
 from labkit.exercise.instant import local_world
-from labkit.judging.checks import Missing
+from labkit.judging.state.errors import Missing
 from labkit.practice.raft.check import show_raft, simulate_raft
 from labkit.practice.raft.history import History, PropertyViolation, RaftStage
 

@@ -26,8 +26,6 @@ from labkit.commands.surface import BufferSurface
 from labkit.coursefiles.image_lock import course_lock, find_locked, read_lock
 from labkit.notebook.magics.course_images import fetch_into_lab
 
-__all__ = ["prefetch_images", "start_prefetch"]
-
 _SETTING = "LABKIT_PREFETCH"
 _DELAY_S = 15
 """The part's first cells get the processor and the connection first."""

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["GrammarError", "closing_parenthesis", "open_quote"]
-
 
 class GrammarError(InvalidParameter):
     """The line cannot be read: an open quote, a missing parenthesis, a `&` in the middle."""

@@ -7,8 +7,6 @@ the system call for steps named after what they mount.
 
 from __future__ import annotations
 
-__all__ = ["REASONS", "reason"]
-
 REASONS: dict[str, str] = {
     # the client, in the notebook's kernel
     "look for the image": "The client asks whether the image is here before it tries to create anything.",

@@ -12,7 +12,6 @@ from labkit.notebook.magics.tables import table_html
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
-__all__ = ["Lines", "Row", "Rows"]
 
 _IDENTITY = ("ID", "Id", "CONTAINER ID", "IMAGE ID", "Name", "Names", "NAME", "NAMES")
 

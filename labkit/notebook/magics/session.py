@@ -15,8 +15,6 @@ if TYPE_CHECKING:
     from labkit.controller.manual import Hold
     from labkit.views.common.jobs import Jobs
 
-__all__ = ["CHAPTER_LABEL", "KernelSession"]
-
 
 CHAPTER_LABEL = "labkit.chapter"
 _AFTER_THE_CELL_S = 0.05

@@ -26,7 +26,6 @@ from labkit.notebook.magics.engine_switch import env_command, switch_engine
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-__all__ = ["ShellEscapes"]
 
 _ESCAPE = re.compile(
     r"^\s*%%(bash|sh|script|sx|system|!)|(^|;) *do\s|(^\s*|=\s*)(!|%(sx|system)\s|eval\s)",
@@ -171,7 +170,8 @@ def _advise(command: str) -> None:
 
 def _waits_for_input(program: str, line: str) -> bool:
     """Return whether a single command opens a terminal or asks a question."""
-    from labkit.notebook.magics.grammar import GrammarError, parse
+    from labkit.notebook.magics.grammar import parse
+    from labkit.notebook.magics.quotes import GrammarError
 
     try:
         parsed = parse(line, run=lambda _: "")

@@ -7,8 +7,6 @@ from collections.abc import Sequence
 
 from labkit.base.errors import LabkitError
 
-__all__ = ["main"]
-
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one docker command on the process's own stdin, stdout and stderr."""

@@ -16,8 +16,6 @@ from labkit.commands.surface import Table
 from labkit.notebook.magics.tables import table_html
 from labkit.views.common.style import OKABE_ITO, with_style
 
-__all__ = ["StatsChart"]
-
 SAMPLES = 60
 _WIDTH, _HEIGHT, _PLOT, _LEFT = 440, 150, 250, 68
 _TOP, _BOTTOM = 26, 128

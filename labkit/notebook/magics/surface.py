@@ -38,8 +38,6 @@ if TYPE_CHECKING:
     from labkit.commands.compose.output.progress import ProgressRow
     from labkit.notebook.magics.stats_chart import StatsChart
 
-__all__ = ["NotebookSurface", "show"]
-
 
 _KEPT_CHARACTERS = 32_000_000
 _REDRAW_EVERY_S = 0.1

@@ -9,8 +9,6 @@ from html import escape
 from labkit.commands.surface import Table
 from labkit.views.common.style import OKABE_ITO, with_style
 
-__all__ = ["table_html"]
-
 _MONOSPACE = {"CONTAINER ID", "IMAGE ID", "ID", "COMMAND", "CREATED BY", "DIGEST", "CMD", "PID"}
 _LONG = 70  # characters; beyond them a cell may have several lines
 _NAME_MAX = 60  # `persistentvolume/pvc-…` has 57

@@ -30,8 +30,6 @@ from labkit.notebook.magics.one_shot import without_tty
 from labkit.views.common.output import NEEDS_TERMINAL, show
 from labkit.views.common.style import with_style
 
-__all__ = ["MIME", "JupyterServer", "find_server", "open_terminal", "paste_line"]
-
 # The MIME type that labextension/modules/terminal.js renders.
 MIME = "application/vnd.labkit.terminal+json"
 _TIMEOUT_S = 15.0

@@ -15,8 +15,6 @@ from labkit.notebook.magics.grammar import substitute_text
 from labkit.notebook.magics.line import NotebookKernel, docker_main
 from labkit.notebook.magics.surface import NotebookSurface
 
-__all__ = ["Poll", "poll_output", "run_command", "run_until"]
-
 _USAGE = "until [--count N] [--timeout S] PATTERN -- COMMAND"
 _OF_CONTAINER = re.compile(
     r"docker (?:container )?(?:logs|exec)(?: -[it]+| (?:-[neuw]|--tail|--since) \S+)* (\w[\w.-]*)"

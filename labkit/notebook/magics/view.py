@@ -9,7 +9,7 @@ from labkit import views
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
 from labkit.base.ids import new_id
 from labkit.client.ownership import current
-from labkit.commands.advice.exam_mode import is_advice_paused
+from labkit.diagnosis.practice import is_advice_paused
 from labkit.targets.selection import DEFAULT_NODE, selected_cluster, selected_engine
 from labkit.views.choice import choose_view
 from labkit.views.common.display import has_frontend
@@ -21,8 +21,6 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.notebook.magics.line import NotebookKernel
     from labkit.notebook.magics.surface import NotebookSurface
-
-__all__ = ["run_view", "view_arguments"]
 
 
 def view_arguments(notebook: NotebookKernel, words: list[str]) -> tuple[str, LabClient, list[str]]:

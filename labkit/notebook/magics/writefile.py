@@ -15,7 +15,6 @@ if TYPE_CHECKING:
 
     from labkit.notebook.magics.line import NotebookKernel
 
-__all__ = ["ipythons_writefile", "run_writefile"]
 
 _CALLER_DEPTH = 4  # `_dispatch`, the magic, `run_cell_magic`, and the code that calls that
 _ESCAPE_OR_PYTHON = re.compile(r"!|[\w.]+\(|\w+ += ")

@@ -11,18 +11,18 @@ from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.commands.grammar.tree import Call
 from labkit.coursefiles.judged_by import is_added_since
 from labkit.coursefiles.notebook_file import serialize
-from labkit.judging.checks import CannotJudge, Verdict, expect
+from labkit.judging.checks import Verdict, expect
+from labkit.judging.state.errors import CannotJudge
 from labkit.judging.state.world import World
 from labkit.practice.drills.drill import MAX_FAULTS, Drill, choose_drill, verdict_of
+from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.session import say
-
-__all__ = ["assign", "exercise_files", "judge_assignment", "judge_drill"]
 
 _CHECKS = '''\
 """The check of an assigned drill. The student's seed determines the faults."""
 
 from labkit.checks import check
-from labkit.practice.drills.assignment import judge_assignment
+from labkit.exercises import judge_assignment
 
 
 @check(title="The shop meets its requirements", points=10, cell="repair", hint="%lab drill hint")
@@ -31,12 +31,9 @@ def repaired(world):
 '''
 _SOLUTION = """\
 # For the grader's self-check: the reference repair of whichever drill the seed selects.
-from pathlib import Path
+from labkit.solutions import repair_assignment
 
-from labkit.practice.drills.drill import choose_drill
-from labkit.practice.drills.runner import Runner
-
-Runner(choose_drill(seed, {topic!r}, {count}, assigned=True), Path.cwd()).repair()"""
+repair_assignment(seed, {topic!r}, {count})"""
 _SETTINGS = """\
 title = "Drill: {topic}"
 minutes = {minutes}
@@ -61,6 +58,11 @@ again starts over."""
 def judge_assignment(world: World, topic: str, count: int) -> list[Verdict]:
     """Return the verdicts of `judge_drill` on the assigned drill of the student's seed."""
     return judge_drill(world, choose_drill(world.seed, topic, count, assigned=True))
+
+
+def repair_assignment(seed: int, topic: str, count: int) -> None:
+    """Run the reference repair of the assigned drill that a seed selects."""
+    Runner(choose_drill(seed, topic, count, assigned=True), Path.cwd()).repair()
 
 
 def judge_drill(world: World, drill: Drill) -> list[Verdict]:

@@ -12,8 +12,8 @@ from labkit.base.paths import LabPaths
 from labkit.coursecopy.copy_seed import stored_seed
 from labkit.coursecopy.start_page import entries
 from labkit.coursefiles.course_copy import copy_around, last_copy
+from labkit.coursefiles.course_directory import course_files
 from labkit.coursefiles.editions import edition_folder
-from labkit.coursefiles.files import course_files
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.grading.exercise_lookup import find_exercise
 from labkit.grading.submissions.given_cells import notebook_seed
@@ -25,9 +25,8 @@ from labkit.practice.drills.catalog.starters import STARTER
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
 from labkit.practice.drills.incident import REPAIRED_VARIANTS, drill_of
 from labkit.practice.drills.model import Fault
-from labkit.practice.drills.session import DRILL_KEY
 from labkit.practice.drills.variants import find_offer
-from labkit.progress.review import cards
+from labkit.progress.review import DRILL_KEY, cards
 from labkit.progress.store import load_state
 
 _SOLVED_FOR_SEVERAL_FAULTS = 3

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import LabkitError, SystemFailure
+from labkit.base.listing import abbreviate
 from labkit.client import ownership
 from labkit.client.ownership.engine_guard import full_tag
 from labkit.client.ownership.engine_objects import (
@@ -36,8 +37,6 @@ from labkit.client.trash.files import FileTrash
 from labkit.commands.docker.swarm.routing import engine_managers
 from labkit.practice.drills.drill import Drill
 from labkit.recording.incident_restarts import is_named_after
-
-__all__ = ["file_entry", "owner_of", "remove_drill", "trash_edited"]
 
 _GROUP_LABELS = ("com.docker.compose.project", "com.docker.stack.namespace")
 
@@ -84,7 +83,7 @@ def _trash(owner: str, directory: Path, names: list[str]) -> None:
         return
     try:
         trash = FileTrash.of(directory)
-        paths = notice.abbreviate([f"{directory.name}/{name}" for name in names])
+        paths = abbreviate([f"{directory.name}/{name}" for name in names])
         notice.add(*trash_files(directory, names, trash, f"your version of {paths}", owner))
     except OSError as error:
         raise SystemFailure(

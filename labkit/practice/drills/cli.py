@@ -18,10 +18,10 @@ from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.surface import Table
 from labkit.commands.terminal import run_for_lab
+from labkit.coursefiles.course_directory import course_files
 from labkit.coursefiles.course_panel import DRILL_NOTEBOOK, PLAYGROUND
-from labkit.coursefiles.files import course_files
 from labkit.diagnosis.practice import set_unsolved_drill
-from labkit.judging.checks import NotGradableHere
+from labkit.judging.state.errors import NotGradableHere
 from labkit.practice.drills import choice, session
 from labkit.practice.drills.catalog import FAULTS, INCIDENT_OF
 from labkit.practice.drills.catalog.starters import STARTER
@@ -33,26 +33,13 @@ from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.scene import Scene
 from labkit.practice.drills.session import open_runner, program, say
 from labkit.practice.drills.solution import command, lesson, replay
-from labkit.progress.review import cards, due_cards
+from labkit.progress.review import DRILL_KEY, cards, due_cards
 from labkit.progress.store import TOPICS, change_state, load_state, save_state
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.commands.surface import Surface
 
-__all__ = [
-    "TABLE",
-    "begin",
-    "check",
-    "hint",
-    "list_kinds",
-    "run",
-    "run_in_terminal",
-    "show",
-    "solution",
-    "start",
-    "stop",
-]
 
 _NONE = (0, 0)
 TABLE = Tree(
@@ -165,7 +152,7 @@ def _requested(call: Call) -> Drill:
         return choice.other_variant(flags["like"], seed, is_repeatable=flags.given("seed"))
     if flags["review"]:
         missed = [card for card in cards(course_files()) if not card.was_right]
-        due = (c.key.removeprefix(session.DRILL_KEY) for c in (*due_cards(time.time()), *missed))
+        due = (c.key.removeprefix(DRILL_KEY) for c in (*due_cards(time.time()), *missed))
         if not (name := next(filter(_may_be_reviewed, due), "")):
             raise NotFound("no drill is due for review", hint=f"{program(call)} review")
         return Drill(seed, (name,))

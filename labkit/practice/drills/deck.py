@@ -22,8 +22,7 @@ from labkit.outline.lesson import Lesson, Step, learners_form, read_lesson
 from labkit.outline.question import QuestionText, parse_question
 from labkit.outline.why import Why
 from labkit.practice.drills.catalog import FAULTS
-from labkit.practice.drills.session import DRILL_KEY
-from labkit.progress.review import DAY_S, ReviewCard, cards, record_result, topic_results
+from labkit.progress.review import DAY_S, DRILL_KEY, ReviewCard, cards, record_result, topic_results
 from labkit.progress.store import steps_done
 
 _NEAREST_CELLS = 3

@@ -10,22 +10,15 @@ from itertools import combinations, permutations
 from pathlib import Path
 from random import Random
 
-from labkit._compat.old_marks import ASSIGNED_FAULTS
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
 from labkit.judging.checklist import Checklist, evaluate_all
-from labkit.judging.checks import (
-    CannotJudge,
-    Check,
-    CheckResult,
-    Verdict,
-    evaluate,
-    eventually,
-    expect,
-)
+from labkit.judging.checks import Check, CheckResult, Verdict, evaluate, eventually, expect
 from labkit.judging.state.commands import record_command
+from labkit.judging.state.errors import CannotJudge
 from labkit.judging.state.world import World
+from labkit.practice.drills.assigned_faults import ASSIGNED_FAULTS
 from labkit.practice.drills.catalog import FAULTS, INCIDENT_OF
 from labkit.practice.drills.catalog.shop import (
     COMPANIONS_RUN,
@@ -47,17 +40,6 @@ from labkit.practice.drills.model import (
 )
 from labkit.practice.drills.scene import Incident, Scene, Variant
 from labkit.progress.store import TOPICS
-
-__all__ = [
-    "DEPLOY_SCRIPT",
-    "MAX_FAULTS",
-    "Drill",
-    "Judgement",
-    "Problem",
-    "choose_drill",
-    "topic_of_fault",
-    "verdict_of",
-]
 
 MAX_FAULTS = 3
 _RECONNECT_S = 15.0

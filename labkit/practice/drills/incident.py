@@ -13,8 +13,9 @@ from functools import partial
 from pathlib import Path
 
 from labkit.coursefiles.course_panel import START_AGAIN
-from labkit.judging.checks import CannotJudge, Missing, NotGradableHere, Verdict, expect
+from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.commands import recording
+from labkit.judging.state.errors import CannotJudge, Missing, NotGradableHere
 from labkit.judging.state.world import World
 from labkit.lesson_labs.incident_records import (
     VariantRecord,
@@ -32,21 +33,6 @@ from labkit.practice.drills.scene import Evidence
 from labkit.practice.drills.variants import Offer, find_offer
 from labkit.progress.store import load_state, save_state
 from labkit.recording.incident_restarts import restart_line
-
-__all__ = [
-    "OTHER_ENGINE",
-    "REPAIRED_VARIANTS",
-    "debrief",
-    "describe_loss",
-    "drill_of",
-    "evidence_key",
-    "evidence_of",
-    "hint_texts",
-    "hints",
-    "judge_evidence",
-    "judge_repair",
-    "own_drill",
-]
 
 OTHER_ENGINE = "an incident breaks things on purpose, so it runs only in labkit's own lab"
 REPAIRED_VARIANTS = "incidents"

@@ -15,8 +15,6 @@ from labkit.grader_mode import is_grading
 from labkit.lesson_labs.incident_records import read_incident
 from labkit.sandbox.plan import STUDENT_HOME
 
-__all__ = ["exercise_with"]
-
 
 def exercise_with(incident: str) -> Path | None:
     """Return the directory that lists an incident's variants, if any. Raises InvalidParameter."""

@@ -13,8 +13,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.text_files import read_text
 from labkit.practice.drills.scene import Incident
 
-__all__ = ["load_incidents"]
-
 _MODULE = "labkit_own_incidents"
 _lock = threading.RLock()
 

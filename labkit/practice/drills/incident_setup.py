@@ -42,8 +42,6 @@ from labkit.practice.drills.variants import Offer, find_offer
 from labkit.recording.incident_restarts import Restart, note_restart, restart_line
 from labkit.targets.selection import is_lab_selected
 
-__all__ = ["start"]
-
 
 def start(call: Call) -> None:
     """Run `drill incident`. A second run shows the report again, and keeps the student's work."""

@@ -21,15 +21,6 @@ from labkit.practice.drills.scripts import command_lines
 from labkit.practice.drills.variants import Offer
 from labkit.targets.selection import is_lab_selected
 
-__all__ = [
-    "evidence_cells",
-    "find_evidence",
-    "model_explanation",
-    "repair",
-    "repair_cells",
-    "worked_variants",
-]
-
 _SETTLE_S = 60.0
 
 

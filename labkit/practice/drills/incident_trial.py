@@ -15,8 +15,6 @@ from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.incident import evidence_of, own_drill
 from labkit.practice.drills.runner import Runner
 
-__all__ = ["PROBLEM", "prove"]
-
 PROBLEM = "problem"
 """The key of the answer with which the result leaves the sandbox."""
 _SETTLE_S = 30.0

@@ -13,25 +13,12 @@ from random import Random
 from typing import Any, Literal, Protocol
 
 from labkit.judging.availability import expect_available
-from labkit.judging.checks import Check, Missing, Verdict, verdicts_of
+from labkit.judging.checks import Check, Verdict, verdicts_of
 from labkit.judging.state.commands import recording
-from labkit.judging.state.world import ExecResult, World
+from labkit.judging.state.engine_view import ExecResult
+from labkit.judging.state.errors import Missing
+from labkit.judging.state.world import World
 from labkit.practice.drills.instances import Platform, Shell, find_shells
-
-__all__ = [
-    "App",
-    "BuildTask",
-    "Companion",
-    "Disturbance",
-    "Fault",
-    "Goal",
-    "Need",
-    "Scenario",
-    "Shell",
-    "fill",
-    "goal",
-    "task",
-]
 
 Need = Literal["freezer", "gateway", "memory", "nodes", "upstream-kubernetes", "user-ids"]
 """What a lab must offer: `docker pause`, the Gateway API, memory limits, work on simulated nodes,

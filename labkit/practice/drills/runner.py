@@ -31,7 +31,7 @@ from labkit.commands.lab.locked_images import prefer_locked
 from labkit.commands.surface import BufferSurface
 from labkit.exercise.instant import local_world
 from labkit.judging.checklist import Checklist
-from labkit.judging.checks import CannotJudge
+from labkit.judging.state.errors import CannotJudge
 from labkit.judging.state.world import World
 from labkit.kubeapi.programs import find_program
 from labkit.lesson_labs.labs import current_lab
@@ -43,8 +43,6 @@ from labkit.practice.drills.relapse import RelapseRecord
 from labkit.practice.drills.scene import Variant
 from labkit.practice.drills.scripts import command_lines
 from labkit.recording.incident_restarts import is_named_after
-
-__all__ = ["Runner", "command_lines", "replacement_script"]
 
 _READY_S = 60.0
 _POLL_S = 0.2

@@ -14,8 +14,6 @@ from typing import NamedTuple
 from labkit.practice.drills.instances import Platform, Shell, find_shells
 from labkit.practice.drills.model import App, Disturbance, Draw, Goal, Need, Relapse
 
-__all__ = ["Evidence", "Incident", "Scene", "Variant"]
-
 
 class Evidence(NamedTuple):
     """A question that shows whether a student has investigated an incident.

@@ -13,8 +13,6 @@ import textwrap
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["command_lines"]
-
 _PROGRAMS = ("docker", "kubectl", "helm", "labkit", "sh")
 _QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*\"""")
 _SUPPORTED_END = re.compile(r"( \| grep \S+)?( > \S+)?$")

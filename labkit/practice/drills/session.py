@@ -24,10 +24,10 @@ from labkit.client.lab_selection import selected
 from labkit.commands.grammar.tree import Call
 from labkit.commands.surface import Table
 from labkit.coursecopy.learner_copy import refresh_start_page
-from labkit.coursefiles.files import course_files
+from labkit.coursefiles.course_directory import course_files
 from labkit.judging.card import Remark, printable
 from labkit.judging.checklist import Checklist
-from labkit.judging.checks import CannotJudge
+from labkit.judging.state.errors import CannotJudge
 from labkit.lesson_labs.labs import current_lab
 from labkit.outline.index import chapters
 from labkit.practice.drills.catalog import FAULTS, INCIDENT_OF
@@ -37,30 +37,6 @@ from labkit.practice.drills.incident_file import load_incidents
 from labkit.practice.drills.runner import Runner
 from labkit.progress.review import DRILL_KEY, ReviewCard, record_result
 from labkit.views.common.style import as_code, with_style
-
-__all__ = [
-    "DRILL_KEY",
-    "as_magics",
-    "as_typed",
-    "becomes_solved",
-    "build_lock",
-    "chapter_title",
-    "describe",
-    "fill_for_learner",
-    "from_outside",
-    "is_gone",
-    "is_known",
-    "open_runner",
-    "program",
-    "record_drill",
-    "removed_on_failure",
-    "say",
-    "seed_of",
-    "show_checklist",
-    "stored_drill",
-    "update_start_page",
-    "working_directory",
-]
 
 _RESTART_S = 20.0
 _LABEL = re.compile(r"^(Task|Report|Earlier report|Evidence):")

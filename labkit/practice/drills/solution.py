@@ -13,8 +13,6 @@ from labkit.practice.drills.runner import Runner, replacement_script
 from labkit.practice.drills.scene import Variant
 from labkit.practice.drills.session import say
 
-__all__ = ["command", "difference", "lesson", "replay", "run_diagnosis", "show_solution", "solve"]
-
 _OUTPUT_LINES = 14
 
 

@@ -8,7 +8,6 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from random import Random
 
-from labkit._compat.old_marks import VARIANTS_OF_0_8
 from labkit.base.errors import InvalidParameter, NotFound
 from labkit.coursefiles.incident_files import INCIDENTS_FILE, read_variant_lists, read_withdrawn
 from labkit.lesson_labs.incident_records import VariantRecord
@@ -16,8 +15,7 @@ from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident_file import load_incidents
 from labkit.practice.drills.scene import Incident
-
-__all__ = ["Offer", "find_offer"]
+from labkit.practice.drills.upgrade import VARIANTS_OF_0_8
 
 
 @dataclass(frozen=True)

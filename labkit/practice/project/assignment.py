@@ -20,8 +20,6 @@ from labkit.practice.project.findings import Findings, judge_here
 from labkit.practice.project.milestones import LIMITS, MILESTONES, Milestone
 from labkit.practice.project.trial import is_lab_disposable
 
-__all__ = ["examine", "judge_milestone", "write_exercise"]
-
 _INTRODUCTION = """\
 # Project, milestone {number}: {title}
 
@@ -36,7 +34,7 @@ _CHECKS = '''\
 """The check of a milestone of the project."""
 
 from labkit.checks import check
-from labkit.practice.project.assignment import judge_milestone
+from labkit.exercises import judge_milestone
 
 
 @check(title={title!r}, points=10, hint="labkit project check {number}")
@@ -107,7 +105,7 @@ def write_exercise(milestone: Milestone, directory: Path) -> None:
     """Write the exercise into a new directory. Raises LabkitError."""
     values = {"number": milestone.number, "title": milestone.title}
     intro = notebook_cell("markdown", "intro", _INTRODUCTION.format(**values))
-    call = f"from labkit.practice.project.assignment import examine\n\nexamine({milestone.number})"
+    call = f"from labkit.exercises import examine\n\nexamine({milestone.number})"
     given = [
         notebook_cell("code", "examine", call),
         notebook_cell("code", "check", "%load_ext labkit\n%check"),

@@ -15,8 +15,6 @@ from labkit.host.image.builder.dockerfile.instructions import origins_of
 from labkit.host.image.builder.dockerfile.parser import parse
 from labkit.host.image.builder.plan import find_stage, make_plan
 
-__all__ = ["BuildStep", "base_images", "build_steps", "download_failure", "valid_references"]
-
 _INSTALLER = re.compile(
     r"\b(pip[\d.]*|pipenv|poetry|pdm|uv|conda|npm|pnpm|yarn|bun|deno|bundle|gem|composer)"
     r"( +-\S+)* +(install|i|ci|add|sync|wheel)\b"

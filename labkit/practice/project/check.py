@@ -14,8 +14,6 @@ from labkit.practice.project.findings import Findings, judge
 from labkit.practice.project.milestones import MILESTONES, Milestone
 from labkit.sandbox.work_directory import WorkFolder
 
-__all__ = ["check_project"]
-
 _MAX_PROJECT_BYTES = 500 << 20
 _NOT_COPIED = {".git", ".venv", "venv", ".ipynb_checkpoints"}
 _Notify = Callable[[str], None]

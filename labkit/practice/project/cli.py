@@ -37,19 +37,6 @@ from labkit.progress.store import chosen_route, milestones_done, record_mileston
 if TYPE_CHECKING:
     from labkit.commands.surface import Surface
 
-__all__ = [
-    "TABLE",
-    "assign",
-    "catch_up",
-    "check",
-    "list_milestones",
-    "milestone_of",
-    "run",
-    "run_in_terminal",
-    "shell",
-    "solution",
-    "start",
-]
 
 _NOT_JUDGED = 3
 _DIRECTORY = (

@@ -8,11 +8,9 @@ from typing import Any
 
 import yaml
 
-from labkit.judging.state.world import Container
+from labkit.judging.state.engine_view import Container
 from labkit.practice.project.builds import base_images, valid_references
 from labkit.practice.project.trial import PORT, Trial, require, tail
-
-__all__ = ["ComposeTrial", "StackTrial"]
 
 _COMPOSE_FILES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 

@@ -9,10 +9,8 @@ from pathlib import Path
 from labkit.base.errors import LabkitError, SystemFailure
 from labkit.base.written_files import WrittenFiles, content_hash
 from labkit.commands.kubectl.serialization import read_yaml
-from labkit.coursecopy.learner_copy import MARK
+from labkit.coursefiles.course_copy import MARK
 from labkit.coursefiles.course_directory import builtin_course
-
-__all__ = ["catch_up", "default_directory", "files_after", "files_of"]
 
 
 def default_directory(cwd: Path) -> Path:

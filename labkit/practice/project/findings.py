@@ -17,8 +17,6 @@ from labkit.judging.checks import evaluate
 from labkit.practice.project.milestones import MILESTONES, Milestone
 from labkit.practice.project.trial import is_lab_disposable
 
-__all__ = ["Findings", "judge", "judge_here"]
-
 _MAX_PROBLEM = 2000
 
 

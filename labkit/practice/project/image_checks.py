@@ -8,33 +8,13 @@ import shutil
 from collections.abc import Callable
 from pathlib import Path
 
-from labkit.judging.checks import (
-    CannotJudge,
-    NotGradableHere,
-    Verdict,
-    check,
-    expect,
-    expect_all,
-)
+from labkit.judging.checks import Verdict, check, expect, expect_all
 from labkit.judging.state.commands import recording
+from labkit.judging.state.errors import CannotJudge, NotGradableHere
 from labkit.judging.state.image_archive import layers_holding
 from labkit.practice.project.builds import build_steps
 from labkit.practice.project.processes import server_processes
 from labkit.practice.project.trial import PORT, Trial, Unmet, tail
-
-__all__ = [
-    "builds",
-    "caches_dependencies",
-    "expect_page",
-    "expect_votes_survive",
-    "has_no_secret",
-    "has_own_greeting",
-    "is_not_root",
-    "serves",
-    "stops",
-    "volume_keeps_votes",
-    "votes_with_volume",
-]
 
 _STOP_S = 8
 _TERMINATED, _KILLED = 143, 137

@@ -14,16 +14,15 @@ from labkit.base.errors import LabkitError
 from labkit.client import LabClient
 from labkit.commands.kubectl.serialization import read_yaml
 from labkit.commands.lab import gateway
-from labkit.judging.checks import CannotJudge
 from labkit.judging.state.commands import recording
-from labkit.judging.state.world import Container, ExecResult, World
+from labkit.judging.state.engine_view import Container, ExecResult
+from labkit.judging.state.errors import CannotJudge
+from labkit.judging.state.world import World
 from labkit.kubeapi.crash_loop import is_crash_looping
 from labkit.kubeapi.programs import find_program
-from labkit.practice.drills.model import Shell
+from labkit.practice.drills.instances import Shell
 from labkit.practice.project.builds import valid_references
 from labkit.practice.project.trial import PORT, Trial, Unmet, require, tail
-
-__all__ = ["ChartTrial", "KubeTrial", "containers_in", "values_of"]
 
 _Object = dict[str, Any]
 _VISITOR = "check-visitor"

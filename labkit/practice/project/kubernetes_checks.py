@@ -11,34 +11,16 @@ from typing import Any
 from urllib.parse import urlencode
 
 from labkit.base.polling import wait_until
-from labkit.judging.checks import CannotJudge, Verdict, check, eventually, expect, expect_all
+from labkit.judging.checks import Verdict, check, eventually, expect, expect_all
 from labkit.judging.expectations import expect_output
 from labkit.judging.state.commands import recording
+from labkit.judging.state.errors import CannotJudge
 from labkit.judging.state.reachability import other_sources
 from labkit.practice.project.image_checks import expect_page
 from labkit.practice.project.kubernetes import ChartTrial, KubeTrial, containers_in, values_of
 from labkit.practice.project.processes import server_processes
 from labkit.practice.project.service_checks import REDIS_PING, expect_no_loss
 from labkit.practice.project.trial import PORT, START_S, require
-
-__all__ = [
-    "GATEWAY_IMAGE",
-    "drains",
-    "has_chart",
-    "has_greeting_value",
-    "has_image_value",
-    "has_manifests",
-    "has_no_token",
-    "has_replicas_value",
-    "holds_back_bad_release",
-    "is_read_only",
-    "is_redis_isolated",
-    "is_unprivileged",
-    "rolls_out",
-    "routes",
-    "routes_one_host",
-    "service_answers",
-]
 
 GATEWAY_IMAGE = "nginx"
 _HOST = "poll.test"

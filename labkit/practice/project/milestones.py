@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import InitVar, dataclass, field, replace
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
 
 from labkit.judging.checks import Check, check_of
 from labkit.judging.exercise import Limits
@@ -14,8 +14,6 @@ from labkit.practice.project import service_checks as service
 from labkit.practice.project.compose import ComposeTrial, StackTrial
 from labkit.practice.project.kubernetes import ChartTrial, KubeTrial
 from labkit.practice.project.trial import Trial
-
-__all__ = ["LIMITS", "MILESTONES", "Milestone"]
 
 LIMITS = Limits(cell_s=900, total_s=1000, memory_bytes=3 << 30, disk_bytes=2 << 30)
 """The limits of the disposable lab, for the learner's check and for the grader."""
@@ -29,14 +27,9 @@ class Milestone:
     chapter: str
     title: str
     trial: type[Trial]
-    requirements: InitVar[Sequence[Check]] = ()
-    checks: tuple[Check, ...] = field(init=False)
+    checks: tuple[Check, ...]
     added_after: Mapping[Callable[..., object], str] = field(default_factory=dict, compare=False)
     """The last release that lacked a requirement, by the requirement's function."""
-
-    def __post_init__(self, requirements: Sequence[Check]) -> None:
-        # The attribute `requirements` is a released name, with another type.
-        object.__setattr__(self, "checks", tuple(requirements))
 
     @property
     def tool_images(self) -> list[str]:

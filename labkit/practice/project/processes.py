@@ -7,8 +7,6 @@ from dataclasses import dataclass
 
 from labkit.practice.project.trial import Trial
 
-__all__ = ["Process", "server_processes"]
-
 _READ = """cd /proc/{pid} && cat status || exit
 echo Files: $(ls -l fd)
 echo Listening: $(cat net/tcp net/tcp6 | awk '$4 == "0A" {{ print $10 }}')

@@ -11,13 +11,12 @@ from pathlib import Path
 
 from labkit.base.paths import LabPaths
 from labkit.commands.lab.shell import wrappers_without
-from labkit.judging.checks import CannotJudge, Verdict, check, eventually, expect
+from labkit.judging.checks import Verdict, check, eventually, expect
 from labkit.judging.state.commands import record_command, recording
+from labkit.judging.state.errors import CannotJudge
 from labkit.kubeapi.programs import find_program
 from labkit.practice.project.kubernetes import ChartTrial
 from labkit.practice.project.trial import START_S, TIMED_OUT, require, tail
-
-__all__ = ["ReleaseTrial", "holds_back_broken_commit", "releases_commit", "releases_revert"]
 
 _HOOK = "hooks/post-receive"
 _MARK = "CHECKED_COMMIT"

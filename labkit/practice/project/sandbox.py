@@ -18,8 +18,6 @@ from labkit.sandbox.factory import open_factory
 from labkit.sandbox.interface import BaseLab
 from labkit.sandbox.outer_index import PACKAGES_NEED
 
-__all__ = ["judge_copy"]
-
 _Notify = Callable[[str], None]
 
 

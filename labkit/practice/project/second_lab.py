@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from labkit.base.paths import LabPaths
 from labkit.commands.lab.locked_images import prefer_locked
-from labkit.judging.checks import CannotJudge
+from labkit.judging.state.errors import CannotJudge
 from labkit.sandbox.temporary_lab import TemporaryLab, run_labkit
-
-__all__ = ["SecondLab"]
 
 
 class SecondLab(TemporaryLab):

@@ -8,30 +8,13 @@ from dataclasses import replace
 
 from labkit.base.types import JsonDict
 from labkit.judging.availability import expect_no_failures
-from labkit.judging.checks import CannotJudge, Verdict, check, eventually, expect
+from labkit.judging.checks import Verdict, check, eventually, expect
 from labkit.judging.probes import expect_failing_health_check
+from labkit.judging.state.errors import CannotJudge
 from labkit.practice.project.compose import ComposeTrial, StackTrial
 from labkit.practice.project.image_checks import expect_page, expect_votes_survive
 from labkit.practice.project.kubernetes import KubeTrial
 from labkit.practice.project.trial import PORT, START_S, Trial
-
-__all__ = [
-    "REDIS_PING",
-    "expect_no_loss",
-    "has_compose_file",
-    "has_no_bound_data",
-    "has_stack_file",
-    "is_redis_private",
-    "is_replicated",
-    "notices_outage",
-    "publishes",
-    "redis_keeps_votes",
-    "restarts",
-    "tests_redis",
-    "updates_stack",
-    "uses_redis",
-    "waits_for_redis",
-]
 
 REDIS_PING = r"(printf 'PING\r\nQUIT\r\n'; sleep 1) | timeout 3 nc {host} {port}"
 _HEALTH_TIMEOUT_S = 30.0

@@ -21,20 +21,20 @@ from labkit.base.types import JsonDict
 from labkit.client import LabClient
 from labkit.grader_mode import is_grading
 from labkit.judging.availability import REQUESTS, expect_available
-from labkit.judging.checks import CannotJudge, Missing, Verdict, eventually, expect
+from labkit.judging.checks import Verdict, eventually, expect
 from labkit.judging.error_excerpt import error_excerpt
 from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
 from labkit.judging.state.commands import record_command, recording
+from labkit.judging.state.engine_view import Container, ExecResult
+from labkit.judging.state.errors import CannotJudge, Missing
 from labkit.judging.state.images import image_ids
-from labkit.judging.state.world import Container, ExecResult, World
-from labkit.practice.drills.model import Shell
+from labkit.judging.state.world import World
+from labkit.practice.drills.instances import Shell
 from labkit.practice.project.builds import base_images, download_failure
 from labkit.practice.project.second_lab import SecondLab
 from labkit.sandbox.plan import LAB_HOME
 from labkit.sandbox.temporary_lab import lab_environment
 from labkit.targets.running_load import RunningLoad
-
-__all__ = ["PORT", "START_S", "TIMED_OUT", "Trial", "Unmet", "is_lab_disposable", "require", "tail"]
 
 PORT = 5000
 START_S = 60.0

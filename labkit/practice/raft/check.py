@@ -8,7 +8,8 @@ from functools import partial
 from pathlib import PurePath
 from typing import Any
 
-from labkit.judging.checks import CannotJudge, Missing, Verdict, expect
+from labkit.judging.checks import Verdict, expect
+from labkit.judging.state.errors import CannotJudge, Missing
 from labkit.judging.state.program import ProgramTimeout
 from labkit.judging.state.world import World
 from labkit.practice.raft.history import EDITION, PROPERTIES, History, RaftStage

@@ -12,8 +12,8 @@ from labkit.views.common.diagram import BAD, DATA, PLAIN, WORK, arrow, box
 from labkit.views.common.display import has_frontend, show_static
 from labkit.views.common.frames import WIDTH, Frame, FramesStory, Placed, ShapePool, still
 from labkit.views.common.svg import Shapes, fit
-from labkit.views.raft.messages import MESSAGE_COLOURS
-from labkit.views.raft.tour import ROLE_COLOURS, entry_box
+from labkit.views.raft.messages import MESSAGE_COLOURS, ROLE_COLOURS
+from labkit.views.raft.tour import entry_box
 
 _HEIGHT_MAX = 524
 _ROW_MIN, _ROW_MAX = 17, 30

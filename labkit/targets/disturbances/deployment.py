@@ -9,7 +9,8 @@ from http import HTTPStatus
 from labkit.base.polling import wait_until
 from labkit.base.types import JsonDict
 from labkit.client import LabClient
-from labkit.client.kube import KubeClient, KubeError
+from labkit.client.kube import KubeClient
+from labkit.client.kube_api import KubeError
 from labkit.kubeapi.timestamps import micro_stamp
 from labkit.load.record import Replica
 from labkit.targets.disturbances.field_owners import FIELD_MANAGER, owners_of, with_owners
@@ -21,8 +22,6 @@ from labkit.targets.disturbances.workload import (
     Workload,
     field_of,
 )
-
-__all__ = ["Deployment"]
 
 _ATTEMPTS = 20
 _NODES = "/api/v1/nodes"

@@ -13,8 +13,6 @@ from copy import deepcopy
 from labkit.base.types import JsonDict
 from labkit.targets.disturbances.workload import field_of
 
-__all__ = ["FIELD_MANAGER", "owners_of", "with_owners"]
-
 FIELD_MANAGER = "labkit-load"
 
 

@@ -17,8 +17,6 @@ from labkit.targets.disturbances.journal import DisturbanceJournal
 from labkit.targets.disturbances.selection import open_workload
 from labkit.targets.views import load_source
 
-__all__ = ["guarded"]
-
 
 @contextmanager
 def guarded(journal: DisturbanceJournal, *arguments: str) -> Iterator[None]:

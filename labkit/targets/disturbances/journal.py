@@ -13,8 +13,6 @@ from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 from labkit.base.types import JsonDict
 
-__all__ = ["DisturbanceJournal"]
-
 
 class DisturbanceJournal:
     """The journal of one cluster. Entering it excludes other runs, which would spoil this one."""

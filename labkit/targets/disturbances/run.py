@@ -15,8 +15,6 @@ from labkit.targets.disturbances.workload import BLOCKED_S, NotApplicable, Plan,
 from labkit.targets.running_load import RunningLoad
 from labkit.targets.source import PublicApiSource
 
-__all__ = ["disturb", "parse_disturbances"]
-
 # A drain crowds the replicas onto fewer nodes. It therefore follows the node's failure, and the
 # rollout spreads them again.
 _DISTURBANCES: dict[str, Callable[[Workload, Sequence[Replica]], Plan]] = {

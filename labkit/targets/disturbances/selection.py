@@ -12,8 +12,6 @@ from labkit.targets.disturbances.workload import Workload, node_engine
 from labkit.targets.selection import ClusterTarget
 from labkit.targets.source import PublicApiSource
 
-__all__ = ["open_workload"]
-
 
 def open_workload(source: LabClient, service: str, namespace: str, sender: str) -> Workload:
     """Return the workload that a run's summary calls `service`. Raises LabkitError."""

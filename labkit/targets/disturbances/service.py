@@ -11,8 +11,6 @@ from labkit.client.errors import ApiError
 from labkit.load.record import Replica
 from labkit.targets.disturbances.workload import NotApplicable, Plan, Workload, field_of
 
-__all__ = ["Service"]
-
 _ATTEMPTS = 5
 _FORCE_UPDATE = ("TaskTemplate", "ForceUpdate")
 

@@ -14,8 +14,6 @@ from labkit.client import Client, LabClient
 from labkit.load.record import Replica
 from labkit.targets.disturbances.journal import DisturbanceJournal
 
-__all__ = ["BLOCKED_S", "RESTORE_S", "NotApplicable", "Plan", "Workload", "field_of", "node_engine"]
-
 BLOCKED_S = 60.0
 """How long nothing may change before a workload counts as not recovering."""
 RESTORE_S = 120.0

@@ -17,8 +17,6 @@ from labkit.views.objects.records import kind_of
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["apply_state", "picture"]
-
 
 _STORE_W, _TIME_W, _HEAD_H, _BOX_H = 72, 96, 48, 22
 _LANE_W_MIN = 72

@@ -12,9 +12,6 @@ from typing import Any, NamedTuple
 from labkit.base.types import JsonDict
 from labkit.views.objects.records import actor_of, kind_of, name_of
 
-__all__ = ["ComponentAction", "lanes_of", "outcome", "steps_of"]
-
-
 _RUNTIME = ("sandbox", "pull", "create", "start", "stop")
 _ACTIONS = {
     "mount": "mount volumes",

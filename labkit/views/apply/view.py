@@ -12,8 +12,6 @@ from labkit.views.objects.view import WorkloadHistory
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["make"]
-
 
 def make(client: LabClient, words: list[str]) -> FramesView:
     """Return the view of the latest request for the named workload, or for any workload."""

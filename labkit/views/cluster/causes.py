@@ -9,8 +9,6 @@ from typing import NamedTuple
 
 from labkit.views.cluster.rows import STARTING, Row, Rows, node_name, of_kind, task_name
 
-__all__ = ["News", "news_of", "replaced_task"]
-
 _UPDATES = {
     "updating": "The leader began to update {}, because its definition changed",
     "paused": "The leader paused the update of {}",

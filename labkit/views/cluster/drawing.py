@@ -17,8 +17,6 @@ from labkit.views.common.frames import WIDTH
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Shapes, fit, fit_name
 
-__all__ = ["Piece", "describe", "draw", "piece_key"]
-
 _PAD, _GAP, _COLUMNS_MAX = 8, 10, 3
 _CARD_W_MIN, _WIDE_CARD_W = 180, 280
 _HEAD_H, _LINE_H, _TWO_H = 46, 19, 36

@@ -16,7 +16,6 @@ from labkit.views.common.frames import WIDTH, Frame, Placed, ShapePool, still
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["ClusterFrames", "picture"]
 
 _PLACES_MAX = 6000
 """The most pieces sent to a browser over all moments; the oldest moments are dropped."""

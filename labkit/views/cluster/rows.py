@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = ["STARTING", "Row", "Rows", "node_name", "of_kind", "task_name", "tasks_of"]
-
 Row = Mapping[str, Any]
 Rows = Mapping[str, Row]
 """Nodes, services and tasks by the keys they have in the store."""

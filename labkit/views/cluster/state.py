@@ -13,9 +13,7 @@ from typing import Any
 
 from labkit.base.listing import abbreviate, join_names
 from labkit.views.cluster.causes import News, news_of
-from labkit.views.cluster.rows import Row, Rows, node_name, of_kind, task_name, tasks_of
-
-__all__ = ["ClusterHistory", "Moment", "Row", "Rows", "of_kind", "task_name", "tasks_of"]
+from labkit.views.cluster.rows import Row, Rows, node_name, of_kind
 
 _COALESCE_S = 0.25
 _MOMENTS_MAX = 160

@@ -11,8 +11,6 @@ from labkit.views.common.frames import FramesView, still
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["ClusterView", "make"]
-
 
 class ClusterView(FramesView):
     """A widget that shows the latest state of a swarm until the user steps back."""

@@ -23,18 +23,6 @@ from labkit.commands.lab.shell import exec_line
 from labkit.commands.terminal import IN_CELL_VARIABLE
 from labkit.exam_journal import STEP_VARIABLE, VIEW_HOME_VARIABLE
 
-__all__ = [
-    "ActionResult",
-    "Effect",
-    "action",
-    "begin_action",
-    "finish_action",
-    "lesson",
-    "run_command",
-    "running",
-    "terminal_environment",
-]
-
 _PROGRAMS = ("docker", "kubectl", "labkit")
 _TIMEOUT_S = 120
 _TIMED_OUT = 124  # as timeout(1) reports it

@@ -27,7 +27,6 @@ if TYPE_CHECKING:
 
     from labkit.client import LabClient
 
-__all__ = ["LiveView", "Pane", "View", "end_views", "is_attended", "module_file", "view_module"]
 
 _POLL_S = 0.7
 _MIN_PAUSE_S = 0.02

@@ -10,8 +10,6 @@ from html import escape
 
 from labkit.views.common.svg import Shapes
 
-__all__ = ["icon_button", "text_button"]
-
 _ICONS = {
     "bin": "M-5.5 -3.5h11M-2 -3.5v-2h4v2M-4 -3.5l.7 9h6.6l.7 -9",
     "power": "M0 -6v5m3 -3.6a4.6 4.6 0 1 1 -6 0",

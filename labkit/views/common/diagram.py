@@ -10,21 +10,6 @@ import math
 
 from labkit.views.common.svg import Shapes
 
-__all__ = [
-    "BAD",
-    "CONTROL",
-    "DATA",
-    "NET",
-    "PLAIN",
-    "WORK",
-    "arrow",
-    "arrowhead",
-    "box",
-    "pill",
-    "pill_width",
-    "region",
-]
-
 WORK, CONTROL, DATA = "#009E73", "#2b8fd0", "#E69F00"
 NET, BAD, PLAIN = "#CC79A7", "#D55E00", "#888888"
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from labkit.views.common.still import picture_data, picture_metadata
 
-__all__ = ["has_frontend", "show_static"]
-
 
 def has_frontend() -> bool:
     """Return whether a browser is connected; papermill and nbclient disallow stdin."""

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-__all__ = ["docked", "docked_id", "undock"]
-
 docked: list[Any] = []
 """That view, if there is one."""
 

@@ -6,18 +6,6 @@ from collections.abc import Iterable
 
 from labkit.views.common.actions import Effect
 
-__all__ = [
-    "Link",
-    "cut",
-    "isolated",
-    "mended",
-    "paused",
-    "reconnected",
-    "resumed",
-    "switched_off",
-    "switched_on",
-]
-
 Link = tuple[str, str]
 
 

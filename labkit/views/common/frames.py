@@ -13,18 +13,6 @@ from typing import Any, NamedTuple
 from labkit.views.common.base import LiveView, View, view_module
 from labkit.views.common.svg import Drawing, Shapes
 
-__all__ = [
-    "WIDTH",
-    "Frame",
-    "FramesStory",
-    "FramesView",
-    "Placed",
-    "ShapePool",
-    "describe",
-    "show_frames",
-    "still",
-]
-
 WIDTH = 940
 _PAD = 14
 

@@ -16,8 +16,6 @@ from collections.abc import Callable, Iterator
 from labkit.base.errors import NotFound
 from labkit.commands.lab.shell import popen, send_signal
 
-__all__ = ["Job", "Jobs"]
-
 _KEPT_CHARACTERS = 64_000
 _CHUNK = 1 << 16
 _GRACE_S = 2.0

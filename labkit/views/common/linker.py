@@ -18,8 +18,6 @@ from pathlib import Path
 
 from labkit.views.common.style import read_css
 
-__all__ = ["link"]
-
 _IMPORT = re.compile(r'^import (\{(?:\s*\w+,)*\s*\w*\s*\}) from "(\.[^"]+)";', re.MULTILINE)
 _CSS_IMPORT = re.compile(r'^import (\w+) from "(\.[^"]+\.css)" with .*;', re.MULTILINE)
 _EXPORT = re.compile(r"^export ((?:const|class|function|async function) (\w+))", re.MULTILINE)

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from functools import lru_cache
 
-__all__ = ["NEEDS_TERMINAL", "VS_CODE_FILE", "in_vs_code", "show"]
-
 NEEDS_TERMINAL = "This command needs a terminal. Paste this line into one:"
 """The start of an output that a course's site replaces, because its reader has no lab."""
 VS_CODE_FILE = "__vsc_ipynb_file__"

@@ -16,7 +16,6 @@ from labkit.views.common.style import read_css
 if TYPE_CHECKING:
     from labkit.views.common.base import View
 
-__all__ = ["Scene", "page_of", "recording_page"]
 
 _PAGE = """<!doctype html>
 <html lang="en">

@@ -7,8 +7,6 @@ import importlib
 import io
 import re
 
-__all__ = ["png_of"]
-
 _ZOOM = 1.5
 _MEDIA = re.compile(r"@media[^{]*\{(?:[^{}]*\{[^}]*\})*\s*\}")
 _DEFINITION = re.compile(r"(--[\w-]+)\s*:\s*([^;}]+)")

@@ -6,8 +6,6 @@ import re
 
 from labkit.base.sanitize import for_terminal
 
-__all__ = ["picture_data", "picture_metadata"]
-
 
 def picture_data(svg: str, text: str) -> dict[str, str]:
     """Return a drawing's MIME bundle: SVG, text and, if possible, PNG."""

@@ -12,9 +12,6 @@ import re
 from html import escape
 from pathlib import Path
 
-__all__ = ["CARDS_CSS", "CSS", "OKABE_ITO", "as_code", "note_html", "read_css", "with_style"]
-
-
 OKABE_ITO = {
     "orange": "#E69F00",
     "sky": "#56B4E9",

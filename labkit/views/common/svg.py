@@ -9,8 +9,6 @@ from pathlib import Path
 
 from labkit.views.common.style import read_css
 
-__all__ = ["Drawing", "Shapes", "fit", "fit_name", "text_on", "without_details"]
-
 _STYLE = read_css(Path(__file__).with_suffix(".css"))
 
 _NO_XML = re.compile("[^\\t\\n\\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")

@@ -8,9 +8,6 @@ from typing import Any
 from labkit.base.types import JsonDict
 from labkit.views.compose.state import condition_of
 
-__all__ = ["details"]
-
-
 _PROBES_MAX = 5
 _OUTPUT_MAX = 300
 """The maximum number of characters shown of a probe's output."""

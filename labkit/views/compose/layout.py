@@ -11,8 +11,6 @@ from dataclasses import dataclass
 from itertools import pairwise
 from statistics import fmean
 
-__all__ = ["Layout", "lay_out"]
-
 _SWEEPS = 4
 
 Node = Hashable

@@ -26,7 +26,6 @@ from labkit.views.compose.state import OUTSIDE, compose_state
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["NARROW", "WIDE", "describe", "draw", "picture", "rate_key", "size_text"]
 
 WIDE, NARROW = 920, 480
 _PAD, _LINE, _PORT_W, _LABEL_W = 18, 21, 124, 66

@@ -13,9 +13,6 @@ from typing import Any
 
 from labkit.base.types import JsonDict
 
-__all__ = ["OUTSIDE", "compose_state", "layers_of", "links_of"]
-
-
 Link = tuple[str, str, str, int]
 """A connection: the project, the client service, the server service and its port."""
 

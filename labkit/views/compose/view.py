@@ -16,8 +16,6 @@ from labkit.views.compose.state import Link, compose_state, links_of
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["ComposeView", "LastCompleteState", "TrafficMeter", "make"]
-
 
 class TrafficMeter:
     """A meter that derives each service's bytes per second on each network from its counters."""

@@ -17,7 +17,6 @@ from labkit.views.common.svg import Drawing, fit
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["UsageCategory", "describe", "draw", "picture", "usage_categories"]
 
 _ROWS_MAX = 6
 _WIDTH, _PAD, _NAMES, _ROW = 920, 18, 300, 20

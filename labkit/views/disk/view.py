@@ -11,7 +11,6 @@ from labkit.views.disk.picture import picture
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["DiskView", "make"]
 
 _PAUSE_S = 5.0
 """The refresh interval; computing usage visits every file of containers and volumes."""

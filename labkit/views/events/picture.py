@@ -15,7 +15,6 @@ from labkit.views.events.state import EventFeed
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["describe", "draw", "picture"]
 
 _WIDTH, _LEFT, _RIGHT = 960, 190, 30
 _LANE_PX, _TOP = 40, 64

@@ -12,7 +12,6 @@ from labkit.views.common.style import OKABE_ITO
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["LANES_MAX", "EventFeed", "event_row", "events_state"]
 
 LANES_MAX = 14
 _BACK_S = 600

@@ -11,8 +11,6 @@ from labkit.views.events.state import EventFeed
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["EventFeed", "EventsView", "make"]
-
 
 class EventsView(LiveView):
     """The view of live engine events, arranged in lanes."""

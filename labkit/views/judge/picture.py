@@ -12,7 +12,6 @@ from labkit.views.common.svg import Shapes, fit
 if TYPE_CHECKING:
     from labkit.controller import Object, Turn, Verdict
 
-__all__ = ["judge_state"]
 
 _PANEL = 462
 _TOP = 74

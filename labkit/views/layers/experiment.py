@@ -19,8 +19,6 @@ from labkit.views.common.svg import Shapes, fit
 from labkit.views.layers.stack import MERGED_Y, draw_stack, extra_height, label_width, size_of
 from labkit.views.layers.steps import is_full_copy, read_rank, visible_files
 
-__all__ = ["Experiment", "Snapshot", "draw_experiment"]
-
 _COLUMNS, _CARD_H, _SNAPSHOTS_MAX = 3, 36, 12
 _HEADROOM = 20
 """The part of the stack's heading that a one-line heading leaves unused."""

@@ -11,8 +11,6 @@ from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH
 from labkit.views.common.svg import Shapes, fit, fit_name
 
-__all__ = ["draw_mounts", "mount_at", "mount_sentence", "own_mounts"]
-
 _STANDARD = {
     "/proc": "the kernel’s procfs",
     "/sys": "the kernel’s sysfs",

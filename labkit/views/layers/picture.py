@@ -16,7 +16,6 @@ from labkit.views.layers.state import directories_to_expand, layers_state
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["describe", "draw", "layers_state", "picture", "query_of"]
 
 _PAD, _ROW = 14, 21
 _WIDTH = WIDTH + 2 * _PAD

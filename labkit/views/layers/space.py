@@ -17,8 +17,6 @@ from labkit.views.common.frames import WIDTH
 from labkit.views.common.svg import Shapes, fit
 from labkit.views.layers.stack import size_of
 
-__all__ = ["draw_space", "space_lines", "space_state"]
-
 _RANKED_MAX, _HIDDEN_MAX, _LARGEST_MAX, _LAYERS_MAX = 10, 3, 8, 22
 _ROW, _RIGHT = 20, 410
 

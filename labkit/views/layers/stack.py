@@ -12,8 +12,6 @@ from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH
 from labkit.views.common.svg import Shapes, fit
 
-__all__ = ["MERGED_Y", "draw_sharing", "draw_stack", "extra_height", "label_width", "size_of"]
-
 MERGED_Y = 68
 """The middle of the band that shows the merged view."""
 _BAND_H, _THIN_H, _GAP, _GROWTH_MAX = 48, 24, 5, 70

@@ -18,8 +18,6 @@ from labkit.views.layers.space import space_state
 from labkit.views.layers.steps import read_steps
 from labkit.views.layers.story import layers_story
 
-__all__ = ["directories_to_expand", "layers_facts", "layers_state"]
-
 State = dict[str, Any]
 _COLOURS = [OKABE_ITO[name] for name in ("blue", "orange", "green", "purple", "sky", "yellow")]
 _WRITABLE_COLOUR = OKABE_ITO["vermillion"]

@@ -12,8 +12,6 @@ from typing import Any
 from labkit.base.quantities import format_size
 from labkit.views.layers.mounts import mount_at
 
-__all__ = ["changed_file", "is_full_copy", "read_rank", "read_steps", "visible_files"]
-
 State = dict[str, Any]
 Entry = Mapping[str, Any]
 

@@ -26,8 +26,6 @@ from labkit.views.layers.stack import (
 )
 from labkit.views.layers.steps import changed_file, is_full_copy, visible_files
 
-__all__ = ["layers_story"]
-
 _CARD_H, _COLUMNS_MAX = 36, 4
 _WIDE_PX, _COLUMN_PX = 780, 130
 _WASTEFUL_BYTES = 1_000_000

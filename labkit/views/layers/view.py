@@ -15,7 +15,6 @@ from labkit.views.layers.story import layers_story
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["LayersView", "make"]
 
 _OPEN_MAX = 60
 

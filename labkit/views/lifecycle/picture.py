@@ -17,7 +17,6 @@ from labkit.views.common.svg import Drawing, fit, fit_name, text_on
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["describe", "draw", "lifecycle_state", "picture"]
 
 WIDTH, HEIGHT = 960, 348
 _NODE_W, _NODE_H = 132, 56

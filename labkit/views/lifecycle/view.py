@@ -10,8 +10,6 @@ from labkit.views.lifecycle.picture import describe, draw, lifecycle_state
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["LifecycleView", "make"]
-
 
 class LifecycleView(LiveView):
     """A widget with the states, the transitions and each container's history."""

@@ -10,7 +10,6 @@ from labkit.views.common.svg import Drawing, fit
 if TYPE_CHECKING:
     from labkit.views.common.jobs import Job
 
-__all__ = ["describe", "draw", "panel_state"]
 
 _CONTROL = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
 _SHOWN_CHARACTERS = 24_000

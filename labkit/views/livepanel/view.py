@@ -13,8 +13,6 @@ from labkit.views.livepanel.picture import describe, draw, panel_state
 if TYPE_CHECKING:
     from labkit.views.common.jobs import Job
 
-__all__ = ["LivePanel"]
-
 
 class LivePanel(View):
     """A widget that shows one job's output. Its stop button interrupts the job."""

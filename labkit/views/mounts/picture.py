@@ -16,7 +16,6 @@ from labkit.views.common.svg import Drawing, fit, fit_name
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["describe", "draw", "mounts_state", "picture"]
 
 _COLOURS = {
     "volume": OKABE_ITO["blue"],

@@ -10,8 +10,6 @@ from labkit.views.mounts.picture import describe, draw, mounts_state
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["MountsView", "make"]
-
 
 class MountsView(LiveView):
     """A widget that links volumes, host directories and tmpfs mounts to containers."""

@@ -7,9 +7,8 @@ from typing import Any
 
 from labkit.base.listing import join_names
 from labkit.base.types import JsonDict
-from labkit.views.namespaces.walls import ROOT_KEY, WORDS, room_key
-
-__all__ = ["Changes"]
+from labkit.views.namespaces.contents import WORDS
+from labkit.views.namespaces.walls import ROOT_KEY, room_key
 
 _CONTENT_SENTENCES = {
     "uts": "A process called sethostname, which changed the name only in its own UTS namespace.",

@@ -9,15 +9,6 @@ from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH
 from labkit.views.common.svg import Shapes, fit, fit_name
 
-__all__ = [
-    "Aspect",
-    "ListingLine",
-    "aspects_of",
-    "comparison_lines",
-    "draw_comparison",
-    "draw_plumbing",
-]
-
 _ASPECTS = {"pid": "Processes", "uts": "Host name", "net": "Interfaces", "mnt": "Mounts"}
 _LINES_MAX = {"pid": 5, "uts": 1, "net": 3, "mnt": 3}
 _PAIRS_MAX = 3

@@ -11,8 +11,6 @@ from typing import Any
 
 from labkit.views.common.svg import Drawing
 
-__all__ = ["HEIGHT", "confinement_lines", "confinement_state", "draw_confinement"]
-
 HEIGHT = 134.0
 """Pixels that `draw_confinement` takes."""
 

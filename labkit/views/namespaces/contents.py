@@ -6,8 +6,6 @@ from collections.abc import Mapping, Sequence
 from textwrap import wrap
 from typing import Any
 
-__all__ = ["WORDS", "contents_of", "root_lines"]
-
 WORDS = {
     "uts": "name",
     "pid": "processes",

@@ -7,8 +7,6 @@ from typing import Any
 
 from labkit.views.common.actions import Effect, action
 
-__all__ = ["GUEST", "GUEST_KEY", "REMOVAL", "find_guest", "guest_actions"]
-
 GUEST = "guest"
 GUEST_KEY, REMOVAL = "guest slot", "remove guest"
 """The keys of the place where the guest would be, and of the button that removes it."""

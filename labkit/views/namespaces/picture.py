@@ -39,7 +39,6 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.views.common.base import Pane
 
-__all__ = ["describe", "draw", "picture", "plans", "scene"]
 
 _ROOT_PLACES = {
     "host": "the host’s",

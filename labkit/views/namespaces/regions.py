@@ -17,8 +17,6 @@ from labkit.views.common.frames import WIDTH, Placed, ShapePool
 from labkit.views.common.svg import Shapes, fit, fit_name
 from labkit.views.namespaces.state import KINDS
 
-__all__ = ["ROOMY_MAX", "Region", "draw_map", "draw_tiles", "nest", "title_of"]
-
 _WORDS = {"pid": "processes", "uts": "host name", "net": "network", "mnt": "mounts"}
 """The namespaces that a newcomer can observe, in words that need no introduction."""
 _OTHER_WORDS = {"ipc": "IPC", "cgroup": "cgroup", "user": "users"}

@@ -12,7 +12,6 @@ from labkit.base.types import JsonDict
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["ALL", "cases_of", "fetch_host", "is_named", "locate", "named_case", "started_last"]
 
 ALL = "all"
 _TOGETHER_S = 5

@@ -10,8 +10,6 @@ from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import text_on
 from labkit.views.namespaces.confinement import confinement_state
 
-__all__ = ["KINDS", "distinct_colours", "namespaces_state"]
-
 KINDS: dict[str, str] = {
     "mnt": "mount points",
     "pid": "process IDs",

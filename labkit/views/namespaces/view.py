@@ -21,7 +21,6 @@ from labkit.views.namespaces.state import namespaces_state
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["NamespacesView", "make"]
 
 _WIDE_PX = 780
 # Shared by all views of a notebook, so that a container has the same colour in each.

@@ -18,8 +18,6 @@ from labkit.views.common.svg import Shapes, fit, fit_name
 from labkit.views.namespaces.contents import WORDS, contents_of, root_lines
 from labkit.views.namespaces.guest import GUEST_KEY, REMOVAL, find_guest
 
-__all__ = ["ROOT_KEY", "WORDS", "describe_walls", "draw_walls", "room_key"]
-
 ROOT_KEY = "root directory"
 _SIDES = {"uts": (-1, -1), "pid": (-1, 1), "net": (1, -1), "mnt": (1, 1)}
 """Where the types with visible contents are: left or right, and up or down."""

@@ -14,8 +14,6 @@ from itertools import pairwise
 from labkit.views.objects.records import counted_pods, kind_of
 from labkit.views.objects.state import CHURN, Moment
 
-__all__ = ["DAY_S", "Day", "days_of"]
-
 DAY_S = 20.0
 _LAST_CHANGE_S = DAY_S - 2
 """A disturbance that comes later than this after a day's first belongs to the next day."""

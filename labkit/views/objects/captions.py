@@ -14,8 +14,6 @@ from labkit.views.objects.records import (
     pod_status_label,
 )
 
-__all__ = ["caption"]
-
 _Objects = Mapping[str, JsonDict]
 
 

@@ -12,17 +12,6 @@ from labkit.views.common.svg import Shapes, fit
 from labkit.views.objects.busy_day import DAY_S, Day
 from labkit.views.objects.records import kind_of, name_of, node_trouble, pod_status_label
 
-__all__ = [
-    "NOTE_H",
-    "OWNER_H",
-    "node_card",
-    "owner_card",
-    "pod_card",
-    "scores_card",
-    "small_pod_card",
-    "verdict_card",
-]
-
 OWNER_H, NOTE_H = 46, 46
 _POD_H, _SMALL_H, _CONTAINER_H = 44, 20, 18
 _SLOT, _SLOTS_MAX = 38, 14

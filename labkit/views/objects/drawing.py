@@ -26,8 +26,6 @@ from labkit.views.objects.records import counted_pods, kind_of, name_of
 from labkit.views.objects.related import links_of, place_related
 from labkit.views.objects.state import Moment
 
-__all__ = ["Layout"]
-
 _EDGE, _GAP = 5, 8
 _HEAD_H, _TRAY_H, _NODE_H = 30, 74, 84
 _POD_W, _SMALL_W, _NODE_W = 132, 56, 150

@@ -10,8 +10,6 @@ from labkit.views.common.actions import Effect, action
 from labkit.views.objects.records import kind_of, name_of
 from labkit.views.objects.state import Moment
 
-__all__ = ["moves"]
-
 
 def moves(now: Moment, namespace: str) -> list[JsonDict]:
     """Return what can be done now. Wrong moves are offered too: the judge explains them."""

@@ -21,8 +21,6 @@ from labkit.views.objects.state import moments
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["objects_state", "parse_workload_args", "picture"]
-
 
 _FRAMES_MAX = 600
 _FEW_DEPLOYMENTS = 3

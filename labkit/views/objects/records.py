@@ -7,8 +7,6 @@ from typing import Any
 
 from labkit.base.types import JsonDict
 
-__all__ = ["actor_of", "counted_pods", "kind_of", "name_of", "node_trouble", "pod_status_label"]
-
 _KINDS = {
     "deployments.apps": "Deployment",
     "statefulsets.apps": "StatefulSet",

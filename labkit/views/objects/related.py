@@ -15,9 +15,6 @@ from labkit.views.common.svg import Shapes, fit, fit_name
 from labkit.views.objects.records import kind_of, name_of
 from labkit.views.objects.state import Moment
 
-__all__ = ["RelatedObject", "links_of", "place_related"]
-
-
 _EDGE, _WIDTH, _HEIGHT, _GAP, _CHIP = 5, 156, 36, 8, 126
 
 

@@ -8,9 +8,7 @@ from typing import Any, NamedTuple
 
 from labkit.base.types import JsonDict
 from labkit.views.objects.captions import caption
-from labkit.views.objects.records import actor_of, kind_of, name_of, pod_status_label
-
-__all__ = ["CHURN", "Moment", "actor_of", "kind_of", "moments", "name_of", "pod_status_label"]
+from labkit.views.objects.records import kind_of, name_of
 
 CHURN = "labkit-churn"
 """The author of a busy day's disturbances."""

@@ -13,7 +13,6 @@ from labkit.views.objects.picture import large_namespace, objects_state, parse_w
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["WorkloadHistory", "make"]
 
 _EMPTY_HISTORY: dict[str, Any] = {"keys": [], "first": [], "changes": []}
 

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = ["OVERLAY_STEPS", "station_code"]
-
 _SET_UP = {
     "own": ["veth", "connect"],
     "bridge": ["bridge"],

@@ -9,8 +9,6 @@ from typing import Any
 from labkit.base.types import JsonDict
 from labkit.views.common.packet_ends import ends, reply_ends
 
-__all__ = ["best_flow", "ends", "exchange_of", "prepare_flows", "reply_ends"]
-
 
 def prepare_flows(data: Mapping[str, Any]) -> list[JsonDict]:
     """Return the flows to list. `is_reply` marks those of the side that accepted a connection."""

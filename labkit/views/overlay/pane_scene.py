@@ -19,8 +19,6 @@ from labkit.views.overlay.scene import (
     station_colour,
 )
 
-__all__ = ["PACKET_HEIGHT", "packet_parts", "pane_scene"]
-
 _TOP, _PITCH, _BOX_H, _GAP = 26, 31, 24, 10
 _MARKER_W, _UNDERLAY_H = 84, 24
 _TITLE_H, _HEADER_H, _INSET = 20, 48, 6

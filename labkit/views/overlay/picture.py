@@ -8,13 +8,12 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.views.common.svg import Drawing, fit, fit_name, text_on
 from labkit.views.overlay.scene import SCENE_HEIGHT, overlay_scene
-from labkit.views.overlay.selection import choose_capture, find_unbuilt, newest
+from labkit.views.overlay.selection import choose_capture, find_unbuilt
 from labkit.views.overlay.state import overlay_state, unbuilt_state
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["describe", "draw", "ladder_svg", "newest", "picture"]
 
 _WIDTH, _PAD = 920, 18
 _LOST, _NEW, _OUTER = "#D55E00", "#E69F00", "#0072B2"

@@ -12,17 +12,6 @@ from labkit.views.common.diagram import BAD, CONTROL, DATA, NET, PLAIN, WORK, re
 from labkit.views.common.frames import Placed, ShapePool
 from labkit.views.common.svg import Shapes, fit, fit_name
 
-__all__ = [
-    "PORT_KINDS",
-    "SCENE_HEIGHT",
-    "inner_title",
-    "is_unplugged",
-    "marker",
-    "outer_title",
-    "overlay_scene",
-    "station_colour",
-]
-
 _WIDTH, SCENE_HEIGHT = 920, 442
 _TINT = "29"
 _MARGIN, _NODE_GAP, _BYSTANDER_WIDTH = 4, 12, 104

@@ -12,15 +12,6 @@ from labkit.client import Client, LabClient
 from labkit.commands.docker.swarm.routing import list_on_manager
 from labkit.views.overlay.tunnel import TunnelPath, unbuilt_path
 
-__all__ = [
-    "choose_capture",
-    "find_unbuilt",
-    "later_captures",
-    "newest",
-    "send_request",
-    "wait_for_tasks",
-]
-
 _STARTING_S = 30
 
 

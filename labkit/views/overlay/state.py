@@ -11,11 +11,10 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from labkit.base.types import JsonDict
+from labkit.views.common.packet_ends import ends
 from labkit.views.overlay.code import station_code
-from labkit.views.overlay.exchange import best_flow, ends, exchange_of, prepare_flows
+from labkit.views.overlay.exchange import best_flow, exchange_of, prepare_flows
 from labkit.views.overlay.tunnel import DEFAULT_MAC, TunnelPath, path_between
-
-__all__ = ["UNBUILT", "overlay_state", "tunnel_journey", "tunnel_title", "unbuilt_state"]
 
 UNBUILT = "Each node has a bridge, and nothing connects the two."
 _LISTED_MAX = 200

@@ -11,15 +11,6 @@ from typing import NamedTuple
 
 from labkit.base.types import JsonDict
 
-__all__ = [
-    "DEFAULT_MAC",
-    "TunnelPath",
-    "default_hosts",
-    "path_between",
-    "settings_of",
-    "unbuilt_path",
-]
-
 DEFAULT_MAC = "00:00:00:00:00:00"
 
 

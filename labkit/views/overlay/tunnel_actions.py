@@ -10,8 +10,6 @@ from labkit.base.types import JsonDict
 from labkit.views.common.actions import Effect, action
 from labkit.views.overlay.tunnel import DEFAULT_MAC, TunnelPath, default_hosts, settings_of
 
-__all__ = ["PING", "piece_control", "tunnel_actions", "tunnel_change"]
-
 PING = "ping"
 """The name of the button that sends a ping along the path."""
 

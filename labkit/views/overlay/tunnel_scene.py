@@ -18,8 +18,6 @@ from labkit.views.overlay.scene import marker
 from labkit.views.overlay.tunnel import TunnelPath, default_hosts
 from labkit.views.overlay.tunnel_actions import PING, piece_control
 
-__all__ = ["tunnel_scene"]
-
 _GAP, _BOX_H, _VTEP_H, _CONTAINER_W, _CONTAINERS_MAX = 12, 26, 50, 96, 2
 _LOW, _HIGH = 232, 400
 """The height of the nodes and the underlay: above a packet's headers, and at most."""

@@ -33,7 +33,6 @@ from labkit.views.source.panel import panel_listings
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["OverlayView", "make"]
 
 _WIDE_PX = 780
 _MIN_SCENE_PX = 460  # below it, labels would overlap, so the picture is scaled down

@@ -12,15 +12,6 @@ from labkit.views.packets.state import FIELDS, newest, no_capture_error, packets
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = [
-    "WAY_HEIGHT",
-    "describe",
-    "draw",
-    "draw_path",
-    "path_svg",
-    "picture",
-    "station_positions",
-]
 
 _WIDTH, _PAD, WAY_HEIGHT = 920, 18, 118
 _LOST, _REWRITTEN, _GOOD = "#D55E00", "#E69F00", "#0072B2"

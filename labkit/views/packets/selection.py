@@ -8,8 +8,6 @@ from labkit.diagnosis.collect import Facts
 from labkit.views.packets.state import no_capture_error
 from labkit.views.subjects import docker_subjects
 
-__all__ = ["is_request_target", "send_request"]
-
 
 def is_request_target(word: str) -> bool:
     """Return whether `word` is NODE/CONTAINER or a published port."""

@@ -14,9 +14,6 @@ from labkit.base.errors import NotFound
 from labkit.base.types import JsonDict
 from labkit.views.common.packet_ends import ends, reply_ends
 
-__all__ = ["default_flow_id", "packets_state"]
-
-
 _LAB_HOST = "lab host"
 _LISTED_MAX = 300
 FIELDS = (("mac", "Ethernet"), ("source", "from"), ("target", "to"), ("ttl", "TTL"))

@@ -16,8 +16,6 @@ from labkit.views.packets.state import newest, packets_state
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["PacketsView", "make"]
-
 
 _SECONDS = 600
 

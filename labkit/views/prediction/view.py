@@ -7,8 +7,6 @@ import traitlets
 
 from labkit.views.common.base import view_module
 
-__all__ = ["PredictionWidget"]
-
 
 class PredictionWidget(anywidget.AnyWidget):
     """A question with radio buttons; `chosen` is the answer, or empty."""

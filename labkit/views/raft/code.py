@@ -11,8 +11,6 @@ from typing import Any
 from labkit.views.raft.messages import field_of
 from labkit.views.source.steps import STEPS
 
-__all__ = ["RAFT_STEPS", "RECEIVERS", "SENDERS", "TOUR_CODE", "event_code"]
-
 RAFT_STEPS = [step.name for step in STEPS.values() if step.topic == "raft"]
 RECEIVERS = {
     "Vote": "vote",

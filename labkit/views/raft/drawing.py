@@ -20,8 +20,6 @@ from labkit.views.raft.trace import (
     title_of,
 )
 
-__all__ = ["draw_moment"]
-
 ROLE_MARKS = {"leader": "★", "candidate": "?", "pre_candidate": "?", "follower": ""}
 
 _WIDTH, _PAD = 920, 18

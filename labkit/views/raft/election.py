@@ -13,8 +13,6 @@ from labkit.base.types import JsonDict
 from labkit.views.raft.messages import field_of, message_colour, message_name
 from labkit.views.raft.trace import Flight, RaftTrace, role_of
 
-__all__ = ["election_steps"]
-
 
 def election_steps(trace: RaftTrace) -> list[JsonDict]:
     """Return the steps of a trace that ends with its winner: event, sentence, code and arrows."""

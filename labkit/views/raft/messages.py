@@ -10,8 +10,6 @@ from typing import Any
 
 from labkit.views.common.diagram import BAD, CONTROL, DATA, PLAIN
 
-__all__ = ["MESSAGE_COLOURS", "ROLE_COLOURS", "field_of", "message_colour", "message_name"]
-
 ROLE_COLOURS = {"leader": CONTROL, "candidate": DATA, "follower": PLAIN, "down": BAD}
 MESSAGE_COLOURS = {
     "RequestVote": ROLE_COLOURS["candidate"],

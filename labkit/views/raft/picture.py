@@ -9,25 +9,14 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.views.raft.drawing import draw_moment
 from labkit.views.raft.election import election_steps
+from labkit.views.raft.messages import message_name
 from labkit.views.raft.saved import load_piece
 from labkit.views.raft.tour import describe_tour, draw_tour, is_tour
-from labkit.views.raft.trace import RaftTrace, in_flight, message_name, role_of, title_of
+from labkit.views.raft.trace import RaftTrace, in_flight, role_of, title_of
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = [
-    "PAGE_EVENTS",
-    "describe",
-    "draw",
-    "fetch_live",
-    "fetch_piece",
-    "fetch_tour",
-    "load_piece",
-    "parse_raft_args",
-    "picture",
-    "still",
-]
 
 _TERMS = 14
 PAGE_EVENTS = 2000

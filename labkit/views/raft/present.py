@@ -12,8 +12,6 @@ from labkit.views.common import faults
 from labkit.views.common.actions import Effect, action
 from labkit.views.raft.trace import quorum, role_of
 
-__all__ = ["Present"]
-
 _FAULTS = {
     "crash": "{} has stopped.",
     "boot": "{} has started.",

@@ -13,8 +13,6 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["load_piece"]
-
 _ROLES = ("follower", "pre_candidate", "candidate", "leader")
 _STATE = frozenset(
     {"applied", "commit", "config", "elapsed", "first", "log", "paused", "peers", "role", "term",

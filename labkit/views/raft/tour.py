@@ -20,8 +20,6 @@ from labkit.views.raft.code import TOUR_CODE
 from labkit.views.raft.messages import ROLE_COLOURS, field_of, message_colour, message_name
 from labkit.views.raft.trace import RaftTrace, role_of
 
-__all__ = ["ROLE_COLOURS", "describe_tour", "draw_tour", "is_tour", "tour_state"]
-
 _WIDTH, _HEIGHT = 920, 392
 _POSITIONS = {1: (290, 70), 2: (76, 296), 3: (504, 296)}
 _RADIUS, _RING_RADIUS = 48, 57

@@ -17,20 +17,6 @@ from labkit.base.types import JsonDict
 from labkit.views.raft.code import event_code
 from labkit.views.raft.messages import field_of, message_name
 
-__all__ = [
-    "Flight",
-    "RaftTrace",
-    "TraceNarrator",
-    "election_piece",
-    "in_flight",
-    "is_significant",
-    "message_name",
-    "quorum",
-    "role_of",
-    "title_of",
-]
-
-
 _QUIET = frozenset({"tick", "write", "apply", "change"})
 _SIGNIFICANT_FIELDS = ("role", "term", "vote", "up", "paused", "left")
 _MESSAGES_KEPT = 5000

@@ -29,7 +29,6 @@ from labkit.views.source.panel import panel_listings
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["RaftView", "make", "with_narration"]
 
 _RECORDED = (
     "This run is recorded. To stop servers and cut links yourself, choose the scenario "

@@ -15,8 +15,6 @@ from labkit.views.common.frames import Frame, Placed, ShapePool
 from labkit.views.common.svg import Shapes, fit, fit_name
 from labkit.views.request.state import Endpoint, Outcome, PathPoint
 
-__all__ = ["WIDTH", "path_frames"]
-
 WIDTH = 580
 _TOP, _HEAD_H, _ROW_H, _GAP = 40, 22, 52, 6
 _KERNEL_X, _KERNEL_W, _POD_X, _POD_W = 34, 222, 310, 260

@@ -45,8 +45,6 @@ from labkit.views.subjects import kube_subjects
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["picture", "read", "request_story"]
-
 
 _ENDPOINTS_MAX = 5
 _SETTLING_S, _RECENT_S = 2, 120

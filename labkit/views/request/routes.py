@@ -8,8 +8,6 @@ from labkit.base.types import Json
 from labkit.kubeapi.endpoint_slices import endpoints_in
 from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL
 
-__all__ = ["gateways_at", "routes_between"]
-
 
 def gateways_at(services: Sequence[Json], slices: Mapping[str, Sequence[Json]]) -> dict[str, str]:
     """Return the `namespace/name` of each Gateway, by the `address:port` of its proxy."""

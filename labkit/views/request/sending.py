@@ -21,8 +21,6 @@ from labkit.diagnosis.service_backends import backend_pods, other_backends, reso
 from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL, GATEWAYS
 from labkit.views.subjects import ROUTE_KINDS, Subject
 
-__all__ = ["plan_request", "service_of"]
-
 
 def service_of(cluster: Cluster, subject: Subject) -> Json | None:
     """Return the Service that a subject is, or one that stands in front of a workload."""

@@ -15,19 +15,6 @@ from labkit.base.types import Json, JsonDict
 from labkit.kubeapi.endpoint_slices import endpoints_in, group_by_service
 from labkit.views.common.packet_ends import ends, reply_ends
 
-__all__ = [
-    "Endpoint",
-    "PathPoint",
-    "endpoints_of",
-    "legs_of",
-    "missing_link",
-    "own_legs",
-    "receiver_of",
-    "services_at",
-    "steps_of",
-]
-
-
 _REQUEST = re.compile(r"(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) (/|\*|http)")
 _Addresses = tuple[str, int, str, int]
 _NODE, _RULE = "node", "rule"

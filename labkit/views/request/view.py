@@ -10,8 +10,6 @@ from labkit.views.request.picture import read
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["make"]
-
 
 def make(client: LabClient, words: list[str]) -> FramesStory:
     """Return the view of the newest captured request, or of a Service without endpoints."""

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = ["ROLLOUT_STEPS", "rollout_code"]
-
 _SWARM_PHASES = {
     "updating": ["swarm-update", "parallelism", "replace-task"],
     "paused": ["update-failure"],

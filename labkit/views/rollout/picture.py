@@ -16,7 +16,6 @@ from labkit.views.common.svg import Drawing, fit
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["describe", "draw", "newest", "picture"]
 
 _WIDTH, _LEFT, _RIGHT = 600, 64, 18
 _TOP, _REPLICAS, _GAP, _REQUESTS = 92, 150, 40, 84

@@ -15,8 +15,6 @@ from labkit.views.source.panel import panel_listings
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["RolloutView", "make"]
-
 
 class RolloutView(LiveView):
     """A widget that shows one load run."""

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = ["FILTER_CODE", "SCHEDULER_STEPS", "SCORE_CODE", "scheduler_code"]
-
 FILTER_CODE = {
     "NodeUnschedulable": "filter-cordon",
     "NodeName": "filter-name",

@@ -17,8 +17,6 @@ from labkit.views.scheduler.code import scheduler_code
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["picture", "read", "scheduler_state"]
-
 
 _FILTER_X, _SCORES_X, _TOTAL_X = 104, 176, 848
 _HEAD_H, _ROW_H = 112, 52

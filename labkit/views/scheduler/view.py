@@ -12,8 +12,6 @@ from labkit.views.source.panel import panel_listings
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["make"]
-
 
 def make(client: LabClient, words: list[str]) -> FramesView:
     """Return the live view of the named pod, or else of a pending one or the newest."""

@@ -17,8 +17,6 @@ from labkit.views.common.style import read_css
 from labkit.views.source.listing import as_ansi, as_html, read_listing, upstream_text
 from labkit.views.source.steps import STEPS, SourceStep, spoiler_warning
 
-__all__ = ["TABLE", "TOPICS", "main", "run"]
-
 TOPICS = tuple(dict.fromkeys(step.topic for step in STEPS.values()))
 TABLE = Command(
     "",

@@ -15,8 +15,6 @@ from typing import NamedTuple
 from labkit.base.errors import NotFound
 from labkit.views.source.steps import SourceStep
 
-__all__ = ["Listing", "as_ansi", "as_html", "read_listing", "upstream_text"]
-
 _PACKAGE = Path(__file__).parents[2]
 _ANSI_COLOURS = {"keyword": "35", "string": "32", "comment": "36"}
 _HTML_TAGS = {"keyword": "b", "string": "samp", "comment": "i"}

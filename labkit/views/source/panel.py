@@ -10,8 +10,6 @@ from labkit.diagnosis.practice import is_advice_paused
 from labkit.views.source.listing import as_html, read_listing, upstream_text
 from labkit.views.source.steps import STEPS, spoiler_warning
 
-__all__ = ["panel_listings"]
-
 
 def panel_listings(names: Iterable[str]) -> dict[str, JsonDict]:
     """Return the listings of these steps by name, or none during an exam.

@@ -10,8 +10,6 @@ from typing import NamedTuple
 from labkit.base.listing import join_names
 from labkit.coursefiles.check_scores import latest_scores
 
-__all__ = ["BUILD_STAGES", "STEPS", "SourceStep", "spoiler_warning"]
-
 BUILD_STAGES: dict[str, dict[str, float]] = {
     "build-runtime": {
         "pull": 1, "layers": 2, "root": 2, "namespaces": 1, "cgroups": 1, "network": 2,

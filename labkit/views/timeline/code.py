@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = ["REQUESTS", "STEP_CODE", "step_code"]
-
 REQUESTS = {
     "look for the image": "inspect-image",
     "pull the image": "pull",

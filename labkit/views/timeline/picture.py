@@ -9,8 +9,6 @@ from labkit.base.quantities import format_duration
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Drawing, fit
 
-__all__ = ["COLOURS", "describe", "draw", "format_elapsed", "prepare"]
-
 COLOURS = {
     "client": OKABE_ITO["sky"],
     "daemon": OKABE_ITO["purple"],

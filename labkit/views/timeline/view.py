@@ -9,8 +9,6 @@ from labkit.views.common.base import View, view_module
 from labkit.views.source.panel import panel_listings
 from labkit.views.timeline.picture import describe, draw, prepare
 
-__all__ = ["TimelineView"]
-
 
 class TimelineView(View):
     """A static widget that shows a finished measurement."""

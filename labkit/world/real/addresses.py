@@ -10,8 +10,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-__all__ = ["SocketMaker", "TcpAddress", "UnixAddress"]
-
 SocketMaker = Callable[[], socket.socket]
 """A factory of stream sockets. A socket belongs to the network namespace in which it is created."""
 

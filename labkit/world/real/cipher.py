@@ -8,8 +8,6 @@ from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["KEY_BYTES", "AesGcm", "stored_key"]
-
 KEY_BYTES = 32
 _NONCE_BYTES = 12
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import time
 
-__all__ = ["MonotonicClock"]
-
 
 class MonotonicClock:
     """The monotonic system clock. It stops during suspend, and its zero is arbitrary."""

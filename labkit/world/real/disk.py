@@ -13,8 +13,6 @@ from pathlib import Path
 
 from labkit.base.errors import SystemFailure
 
-__all__ = ["DiskFull", "SqliteDisk"]
-
 _INSERT = "INSERT INTO journal (record) VALUES (?)"
 
 

@@ -20,8 +20,6 @@ from labkit.base.errors import LabkitError
 from labkit.base.tasks import supervise
 from labkit.base.types import JsonDict
 
-__all__ = ["FRAME_BYTES_MAX", "PeerAddress", "Transport", "TransportHandler", "frame"]
-
 FRAME_BYTES_MAX = 64 << 20
 """The largest frame accepted; a longer one ends the connection."""
 _BACKLOG_BYTES_MAX = 8 << 20

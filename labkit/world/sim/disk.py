@@ -7,8 +7,6 @@ from typing import Any
 
 from labkit.world.interfaces import Rng
 
-__all__ = ["SimDisk"]
-
 
 class SimDisk:
     """A journal in memory. A crash keeps what was synced and some of what was not.

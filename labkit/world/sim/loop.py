@@ -10,8 +10,6 @@ import heapq
 from collections.abc import Callable
 from typing import Any
 
-__all__ = ["Loop"]
-
 
 class Loop:
     """The virtual clock and event queue of a simulation. Time is in nanoseconds and starts at 0."""

@@ -13,8 +13,6 @@ from typing import Any
 from labkit.world.interfaces import Rng
 from labkit.world.sim.loop import Loop
 
-__all__ = ["Link", "Network"]
-
 
 @dataclass(frozen=True, slots=True)
 class Link:

@@ -6,8 +6,6 @@ import random
 
 from labkit.world.interfaces import Rng
 
-__all__ = ["seeded"]
-
 
 def seeded(seed: int) -> Rng:
     """Return a generator that depends only on `seed` (Mersenne Twister)."""

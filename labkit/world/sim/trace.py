@@ -17,8 +17,6 @@ from typing import Any, NamedTuple
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["Divergence", "Event", "Trace", "diff"]
-
 FORMAT = 1
 
 

@@ -13,7 +13,7 @@ import pytest
 from labkit.coursefiles.notebook_file import parse_notebook
 from labkit.grading.reports.result import Result
 from labkit.grading.runner import Grader
-from labkit.grading.submissions.discovery import Submission
+from labkit.grading.submissions.attempts import Submission
 from labkit.judging.exercise import Exercise
 from labkit.sandbox.lab import LabFactory
 from labkit.sandbox.launcher import Zygote

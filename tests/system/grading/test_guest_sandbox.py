@@ -11,7 +11,7 @@ from labkit.base.shared_packages import shared_package_directory
 from labkit.base.uml_installation import installed_kernel
 from labkit.coursefiles.notebook_file import parse_notebook
 from labkit.grading.runner import Grader
-from labkit.grading.submissions.discovery import Submission
+from labkit.grading.submissions.attempts import Submission
 from labkit.sandbox.factory import open_factory
 
 from . import tiny

@@ -15,7 +15,7 @@ import pytest
 from labkit.authoring.exercise.release import release_exercise
 from labkit.coursefiles.notebook_file import parse_notebook
 from labkit.grading.runner import Grader
-from labkit.grading.submissions.discovery import Submission
+from labkit.grading.submissions.attempts import Submission
 from labkit.judging.exercise import Exercise
 from labkit.practice.drills.assignment import exercise_files
 from labkit.sandbox.lab import LabFactory

@@ -12,9 +12,9 @@ ROOT = Path(__file__).resolve().parents[3]
 LOAD = """
 import sys
 from pathlib import Path
-from labkit.base.bytecode import keep_bytecode
+from labkit.base.bytecode import enable_bytecode_cache
 sys.path.insert(0, sys.argv[1])
-keep_bytecode(Path(sys.argv[2]))
+enable_bytecode_cache(Path(sys.argv[2]))
 import module
 print(module.word)
 """

@@ -15,7 +15,7 @@ from labkit.client.kubeconfig import read_config
 from labkit.commands.compose_file.document import parse
 from labkit.commands.compose_file.locate import read_source
 from labkit.commands.compose_file.nodes import Source
-from labkit.commands.docker.context.commands import set_current
+from labkit.commands.docker.context.store import set_current
 from labkit.commands.docker.options.container import _read_lines
 from labkit.commands.docker.registry.credentials import Credentials, erase, store
 from labkit.commands.docker.swarm.secrets_configs import _read as read_secret

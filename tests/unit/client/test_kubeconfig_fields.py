@@ -15,7 +15,8 @@ from labkit.base.errors import CommandError
 from labkit.base.paths import LabPaths
 from labkit.client.kube import KubeClient
 from labkit.client.kubeconfig import read_context
-from labkit.daemon.http.certificates import Authority, Subject
+from labkit.daemon.http.certificates import Authority
+from labkit.daemon.http.tls import Subject
 from tests.unit.client.test_transports import V1, script, serving
 
 # From tools/clientcmd/api/v1/types.go and pkg/apis/clientauthentication/v1/types.go, July 2026.

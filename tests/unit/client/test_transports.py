@@ -15,10 +15,12 @@ import pytest
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.paths import LabPaths
 from labkit.client import Client, ConnectFailed
-from labkit.client.kube import KubeClient, KubeError
+from labkit.client.kube import KubeClient
+from labkit.client.kube_api import KubeError
 from labkit.client.kubeconfig import read_context
 from labkit.client.ssh import ssh_command
-from labkit.daemon.http.certificates import Authority, Subject
+from labkit.daemon.http.certificates import Authority
+from labkit.daemon.http.tls import Subject
 from labkit.notebook.magics.session import KernelSession
 
 V1 = "client.authentication.k8s.io/v1"

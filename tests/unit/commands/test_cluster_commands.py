@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-from labkit._compat.commands_names import GROUPS
 from labkit.base.errors import InvalidParameter
 from labkit.base.node_platform import DEFAULT_PLATFORM
 from labkit.commands.surface import BufferSurface
@@ -196,7 +195,7 @@ def test_the_chaos_record_shows_actors_actions_and_active_faults() -> None:
     assert "the chaos monkey is running: every 5 s" in surface.stdout
 
 
-@pytest.mark.parametrize("group", sorted(GROUPS))
+@pytest.mark.parametrize("group", ["chaos", "clock", "nodes", "raft", "swarm"])
 def test_help_sends_no_request(group: str) -> None:
     lab, surface = ran(group, "--help")
     assert not lab.asked

@@ -17,7 +17,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from labkit.commands import compose, docker, kubectl
+from labkit.commands import compose, docker, docker_cli, kubectl
 from labkit.commands.grammar.tree import Call
 from labkit.commands.kubectl.commands import GLOBAL
 from labkit.commands.kubectl.completion import complete
@@ -58,7 +58,7 @@ def parse(monkeypatch, tmp_path):
     monkeypatch.setattr("labkit.commands.docker.dispatch.select_client", lambda *_: None)
     monkeypatch.setattr("labkit.commands.docker.dispatch.client_for", lambda *_: None)
     programs = {
-        "docker": functools.partial(docker.main, client=Mock()),
+        "docker": functools.partial(docker_cli.main, client=Mock()),
         "compose": functools.partial(compose.main, client=Mock()),
         "kubectl": functools.partial(kubectl.main, paths=None),
     }

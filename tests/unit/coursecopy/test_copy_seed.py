@@ -8,7 +8,8 @@ import pytest
 
 from labkit.authoring.course.cli import main
 from labkit.coursecopy.copy_seed import SEED_FILE, stored_seed
-from labkit.coursecopy.learner_copy import MARK, copy_course, given_cells
+from labkit.coursecopy.learner_copy import copy_course, given_cells
+from labkit.coursefiles.course_copy import MARK
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.coursefiles.seed_cell import DRAWN_SEEDS, with_seed
 from labkit.grading.submissions.given_cells import notebook_seed, restore_given_cells

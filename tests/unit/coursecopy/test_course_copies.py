@@ -6,9 +6,12 @@ import re
 import pytest
 
 from labkit.coursecopy.cheat_sheet import cheat_sheet
-from labkit.coursecopy.learner_copy import MARK, copy_course, refresh_start_page
-from labkit.coursefiles.files import chapter_document, course_files
-from labkit.outline.lesson import read_lesson, source_of
+from labkit.coursecopy.learner_copy import copy_course, refresh_start_page
+from labkit.coursefiles.course_copy import MARK
+from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.files import chapter_document
+from labkit.coursefiles.markup import source_of
+from labkit.outline.lesson import read_lesson
 from labkit.progress.store import chosen_route, record_route, record_step
 
 

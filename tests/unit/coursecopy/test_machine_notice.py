@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from labkit.coursecopy import learner_copy
-from labkit.coursecopy.learner_copy import MARK, refresh_start_page, set_machine_notice
+from labkit.coursecopy.learner_copy import refresh_start_page, set_machine_notice
 from labkit.coursecopy.machine_notice import machine_notice
+from labkit.coursefiles.course_copy import MARK
 
 
 def failed(name):

@@ -11,7 +11,7 @@ import pytest
 
 from labkit import exam_journal
 from labkit.cli import main
-from labkit.commands.advice.exam_mode import is_advice_paused
+from labkit.diagnosis.practice import is_advice_paused
 from labkit.exam.definition import Exam
 from labkit.exam.grader import ExamGrader, with_exam_doubts
 from labkit.exam.recorder import Recorder

@@ -8,7 +8,7 @@ import pytest
 from labkit import cli
 from labkit.base.errors import Unavailable
 from labkit.checks import CannotJudge, Check, evaluate_all
-from labkit.coursefiles.files import course_files
+from labkit.coursefiles.course_directory import course_files
 from labkit.exam import cli as exam
 from labkit.practice.drills import session
 from labkit.practice.drills.assignment import judge_assignment
@@ -107,14 +107,3 @@ def test_an_ingress_controller_without_its_image_is_not_the_learners_fault():
     world = SimpleNamespace(objects=lambda *_: [{"status": {"containerStatuses": [status]}}])
     checklist = Drill(1, ("kube-add-ingress",)).evaluate(world, [INGRESS])
     assert "cannot pull nginx" in checklist.first_not_judged.problem
-
-
-def test_a_requirement_in_the_released_form_is_still_judged():
-    from labkit.practice.drills.catalog.shop import unless
-    from labkit.practice.drills.model import Requirement
-
-    drill = Drill(1, ("volume-name",))
-    requirement = Requirement("It is up", "Down.", lambda app: unless(app.world, "<web> is down"))
-    assert drill.judge(requirement, True).passed
-    [finding] = drill.outcome(False, [requirement], 0).findings
-    assert (finding.symptom, finding.problem) == ("Down.", drill.fill("<web> is down"))

@@ -1,7 +1,8 @@
 """Who gets which mark: "The roster" in docs/gradebook.md."""
 
 from labkit.gradebook.marks import Mark
-from labkit.gradebook.merging import DRAFT, MARKED, assign, merge
+from labkit.gradebook.merging import DRAFT, assign, merge
+from labkit.grading.reports.result import MARKED
 from labkit.grading.submissions.origin import Origin
 from tests.unit.gradebook.test_grade_sheets import ADAS, MOODLE, roster, submitted
 from tests.unit.gradebook.test_gradebook import result

@@ -12,7 +12,7 @@ from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import ResultStore
 from labkit.grading.reports.student_view import student_view
 from labkit.grading.runner import Grader
-from labkit.grading.submissions.discovery import Submission
+from labkit.grading.submissions.attempts import Submission
 from labkit.judging.exercise import Exercise
 from tests.unit.gradebook.test_gradebook import result
 from tests.unit.grading.test_submissions import NAME, exercise
@@ -100,7 +100,7 @@ def test_limits_and_every_file_of_the_exercise_decide_whether_to_regrade(exercis
 
 
 def test_missing_papermill_is_reported_with_the_install_command(monkeypatch, capsys, tmp_path):
-    from labkit.coursefiles.files import course_files
+    from labkit.coursefiles.course_directory import course_files
     from labkit.gradebook import grade_cli as cli
 
     exercise = course_files() / "exercises" / "07-volumes"

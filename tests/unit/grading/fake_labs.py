@@ -6,7 +6,7 @@ from pathlib import Path
 
 from labkit.coursefiles.notebook_file import parse_notebook
 from labkit.grading.runner import Grader
-from labkit.grading.submissions.discovery import Submission
+from labkit.grading.submissions.attempts import Submission
 from labkit.judging.exercise import Exercise
 from labkit.judging.state.world import World
 from labkit.sandbox.session import CellOutcome

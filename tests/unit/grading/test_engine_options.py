@@ -7,7 +7,8 @@ from types import SimpleNamespace
 import nbformat.v4 as v4
 import pytest
 
-from labkit.grading.papermill_engine import ExecutionJournal, LabkitEngine
+from labkit.grading.cell_runner import ExecutionJournal
+from labkit.grading.papermill_engine import LabkitEngine
 from labkit.sandbox.session import CellOutcome
 
 PRINTED = [

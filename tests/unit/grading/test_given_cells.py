@@ -7,11 +7,12 @@ from pathlib import Path
 import pytest
 
 from labkit.authoring.exercise.editions import editions_text
-from labkit.coursefiles.files import course_files
+from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.editions import EDITIONS_FILE
 from labkit.coursefiles.notebook_file import Cell, Notebook, parse_notebook
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.grading.submissions.given_cells import notebook_seed, restore_given_cells
-from labkit.judging.exercise import EDITIONS_FILE, Exercise
+from labkit.judging.exercise import Exercise
 from labkit.judging.similarity import is_same_code
 from tests.support.releases import LAST_RELEASE, since
 

@@ -14,7 +14,7 @@ from labkit.grading import runner
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.runner import Cancelled, open_grader
-from labkit.grading.submissions.discovery import Submission
+from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.receipt import Receipt
 from labkit.judging.report import MIME_TYPE
 from labkit.judging.state.world import World

@@ -17,7 +17,8 @@ with warnings.catch_warnings():
     import papermill
     from papermill.exceptions import PapermillExecutionError
 
-from labkit.grading.papermill_engine import ExecutionJournal, register
+from labkit.grading.cell_runner import ExecutionJournal
+from labkit.grading.papermill_engine import register
 
 
 def notebook(path: Path, *sources: str, **metadata: Any) -> str:

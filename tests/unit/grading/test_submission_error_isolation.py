@@ -22,7 +22,7 @@ from labkit.grading.reports.result import (
     slug,
     submission_digest,
 )
-from labkit.grading.submissions.discovery import Submission
+from labkit.grading.submissions.attempts import Submission
 from tests.unit.gradebook.test_gradebook import result
 from tests.unit.grading.test_submissions import NAME, by_student, exercise, notebook, put
 

@@ -11,9 +11,10 @@ from pathlib import Path
 import pytest
 
 from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.files import course_files
+from labkit.coursefiles.course_directory import course_files
 from labkit.grading.reports.result import submission_digest
-from labkit.grading.submissions.discovery import Submission, find_submissions
+from labkit.grading.submissions.attempts import Submission
+from labkit.grading.submissions.discovery import find_submissions
 from labkit.judging.exercise import Exercise
 
 FOLDERS = sorted(path.parent for path in course_files().glob("exercises/*/checks.py"))

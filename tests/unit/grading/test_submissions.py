@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.grading.submissions.discovery import Submission, find_submissions
+from labkit.grading.submissions.attempts import Submission
+from labkit.grading.submissions.discovery import find_submissions
 from labkit.judging.exercise import Exercise
 
 NAME = "03-walls"

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from labkit.base.errors import CommandError
-from labkit.coursefiles.files import course_files
+from labkit.coursefiles.course_directory import course_files
 from labkit.exercise import instant
 from labkit.judging.checks import Check, CheckResult
 from labkit.judging.report import Report

@@ -5,11 +5,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from labkit.coursefiles.files import course_files
+from labkit.coursefiles.course_directory import course_files
 from labkit.daemon.labkitd.status import one_id_warning
 from labkit.grading.self_check import run_self_check, unmet_needs
-from labkit.judging.checks import NotGradableHere
 from labkit.judging.exercise import Exercise
+from labkit.judging.state.errors import NotGradableHere
 from labkit.judging.state.world import World
 
 

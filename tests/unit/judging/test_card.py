@@ -8,7 +8,7 @@ from labkit.judging.card import Card, Remark, RequirementRow
 from labkit.judging.checklist import Checklist, evaluate_all
 from labkit.judging.checks import Check, CheckResult, Verdict
 from labkit.judging.expectations import expect_output
-from labkit.judging.state.world import ExecResult
+from labkit.judging.state.engine_view import ExecResult
 from labkit.tutor.feedback import wrong_answer_card
 from labkit.tutor.obstacles import missing_package
 from tests.unit.gradebook.pages.pages import parse, texts

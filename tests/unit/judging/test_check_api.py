@@ -1,7 +1,5 @@
 """What the author of a checks file relies on, in an exercise, a chapter or a drill."""
 
-import ast
-from importlib import import_module
 from types import SimpleNamespace
 
 import pytest
@@ -18,12 +16,10 @@ from labkit.checks import (
     expect_equal,
     expect_in,
 )
-from labkit.coursefiles.files import course_files
 from labkit.judging.checks import replaced_checks, total_weight
 from labkit.practice.drills.model import Goal
 
 # test_docs.py ensures that the manual has each name that these modules export.
-PUBLIC = ("labkit", "labkit.checks", "labkit.controller", "labkit.incidents", "labkit.isolation")
 SERVICE = {"Spec": {"TaskTemplate": {"ContainerSpec": {"Image": "redis"}}}}
 WORLD = SimpleNamespace(
     find=lambda _: None,
@@ -151,23 +147,3 @@ def test_a_check_whose_name_is_used_again_is_reported(tmp_path, rest, lost):
     first = "from labkit.checks import check\n@check(title='first')\ndef runs(world): ...\n"
     (tmp_path / "checks.py").write_text(first + rest)
     assert [entry.title for entry in replaced_checks(tmp_path)] == lost
-
-
-@pytest.mark.parametrize("pattern", ["notebooks/*.checks.py", "exercises/*/checks.py"])
-def test_our_checks_files_import_only_public_names(pattern):
-    """Instructors get copies of them from `labkit course edit`."""
-    public = {f"{module}.{name}" for module in PUBLIC for name in import_module(module).__all__}
-    # Each of these judges one exercise, so the manual has no use for it. Copies still import it.
-    public.add("labkit.practice.raft.check.expect_raft")
-    public.add("labkit.practice.scheduler.stages.expect_stage")
-    public.add("labkit.practice.drills.incident")  # it judges only the course's own incidents
-    paths = sorted(course_files().glob(pattern))
-    assert paths
-    for path in paths:
-        names = set()
-        for node in ast.walk(ast.parse(path.read_text())):
-            if isinstance(node, ast.ImportFrom):
-                names.update(f"{node.module}.{alias.name}" for alias in node.names)
-            elif isinstance(node, ast.Import):
-                names.update(alias.name for alias in node.names)
-        assert not {name for name in names if name.startswith("labkit.")} - {*public, *PUBLIC}, path

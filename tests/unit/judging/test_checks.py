@@ -11,17 +11,9 @@ import pytest
 
 from labkit.base.errors import InvalidParameter, NotFound
 from labkit.coursefiles.course_location import exercise_files
-from labkit.judging.checks import (
-    Check,
-    Missing,
-    NotGradableHere,
-    Verdict,
-    check,
-    evaluate,
-    expect,
-    load_checks,
-)
+from labkit.judging.checks import Check, Verdict, check, evaluate, expect, load_checks
 from labkit.judging.report import MIME_TYPE, run_all
+from labkit.judging.state.errors import Missing, NotGradableHere
 from labkit.judging.state.world import World
 
 

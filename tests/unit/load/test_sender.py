@@ -11,10 +11,11 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from labkit.load.exchange import Target
 from labkit.load.record import LoadRecord
 from labkit.load.responses import why_untested
 from labkit.load.run import Load
-from labkit.load.sender import Bucket, Target, count
+from labkit.load.sender import Bucket, count
 from labkit.load.subject import Observation
 
 CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"

@@ -5,14 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from labkit.coursefiles.files import course_files
-from labkit.outline.lesson import (
-    BLANK,
-    learners_form,
-    other_engines_note,
-    read_lesson,
-    source_of,
-)
+from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.markup import source_of
+from labkit.outline.lesson import BLANK, learners_form, other_engines_note, read_lesson
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.journal import ChapterJournal
 

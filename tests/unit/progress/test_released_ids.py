@@ -4,7 +4,8 @@ import pytest
 
 from labkit.authoring.course.check import check_course
 from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.files import chapter_document, course_files
+from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.files import chapter_document
 from labkit.outline.index import chapters
 from labkit.outline.lesson import read_lesson
 from labkit.progress.store import complete_step, finished, parts_done

@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 
 from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.files import chapter_document, course_files
+from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.files import chapter_document
 from labkit.outline.lesson import read_lesson
 from labkit.outline.navigation import Navigation
 from labkit.progress import released

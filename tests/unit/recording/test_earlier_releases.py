@@ -10,6 +10,7 @@ from IPython.core.inputtransformer2 import TransformerManager
 
 from labkit.cli import main
 from labkit.client.ownership import record
+from labkit.coursefiles.upgrade_imports import upgrade_imports
 from labkit.exam.attempt import ExamAttempt
 from labkit.exam.definition import Exam
 from labkit.exam.replay import Replay
@@ -49,7 +50,7 @@ def run(cells):
 
     names = {"get_ipython": lambda: SimpleNamespace(run_line_magic=magic)}
     for cell in cells:
-        exec(TransformerManager().transform_cell(cell), names)
+        exec(TransformerManager().transform_cell(upgrade_imports(cell)), names)
     return calls
 
 

@@ -307,7 +307,7 @@ def test_a_kill_leaves_the_students_files_as_they_are(short_tmp):
     for name in ("file", "draft"):
         Path(name).write_text("current")
     script = (
-        "import os; from labkit.commands.recording import repeat\n"
+        "import os; from labkit import repeat\n"
         "with repeat.as_typed(files={'file': 'old'}, absent=['draft']): os.kill(os.getpid(), 9)"
     )
     environment = {**os.environ, "TMPDIR": str(short_tmp)}

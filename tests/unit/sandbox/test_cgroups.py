@@ -49,7 +49,7 @@ def test_the_usable_controllers_are_detected(tmp_path, monkeypatch, files, versi
     write(tmp_path, {**files, "cgroup.subtree_control": ""})
     monkeypatch.setattr(cgroups, "_ROOT", tmp_path)
     assert CgroupHierarchies.find().version == version
-    assert cgroups.usable_controllers() == controllers
+    assert CgroupHierarchies.find().controllers == controllers
 
 
 @pytest.mark.parametrize(("can_move", "version"), [(True, "v2"), (False, "none")])

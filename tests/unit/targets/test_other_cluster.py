@@ -10,7 +10,8 @@ import pytest
 import yaml
 
 from labkit.base.errors import Conflict
-from labkit.client.kube import KubeClient, KubeError
+from labkit.client.kube import KubeClient
+from labkit.client.kube_api import KubeError
 from labkit.commands.lab import kube, load
 from labkit.commands.surface import BufferSurface
 from labkit.notebook.explain_command import explain, report_text

@@ -10,8 +10,8 @@ import re
 import pytest
 
 from labkit.checks import load_checks
-from labkit.coursefiles.files import course_files
-from labkit.outline.lesson import source_of
+from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.markup import source_of
 from labkit.toolbox.samples import SAMPLES
 from labkit.tutor.chapter_checks import load_lesson
 

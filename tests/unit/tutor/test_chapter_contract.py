@@ -10,8 +10,10 @@ from types import SimpleNamespace
 import pytest
 from IPython.core.inputtransformer2 import TransformerManager
 
-from labkit.coursefiles.files import chapter_document, chapter_path, course_files
-from labkit.outline.lesson import Gap, other_engines_note, read_lesson, source_of
+from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.files import chapter_document, chapter_path
+from labkit.coursefiles.markup import source_of
+from labkit.outline.lesson import Gap, other_engines_note, read_lesson
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.needs import describe_need

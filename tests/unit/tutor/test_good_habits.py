@@ -8,10 +8,10 @@ import tomllib
 import pytest
 from IPython.core.inputtransformer2 import TransformerManager
 
-from labkit.coursefiles.files import course_files
+from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.judging.exercise import Exercise
-from labkit.outline.lesson import source_of
 from labkit.toolbox.samples import SAMPLES
 
 COURSE = course_files()

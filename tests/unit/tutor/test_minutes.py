@@ -3,7 +3,7 @@
 import pytest
 
 from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.files import course_files
+from labkit.coursefiles.course_directory import course_files
 from labkit.outline.index import chapters, exercise_minutes
 from labkit.outline.project import milestone_steps
 from labkit.tutor.chapter_checks import load_lesson

@@ -8,8 +8,10 @@ import re
 import pytest
 from IPython.core.inputtransformer2 import TransformerManager
 
-from labkit.coursefiles.files import chapter_document, course_files
-from labkit.outline.lesson import source_of, without_task_label
+from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.files import chapter_document
+from labkit.coursefiles.markup import source_of
+from labkit.outline.lesson import without_task_label
 from labkit.tutor.chapter_checks import load_lesson
 
 NUMBERS = sorted(path.name[:2] for path in (course_files() / "notebooks").glob("[0-9]*.ipynb"))

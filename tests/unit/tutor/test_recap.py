@@ -5,7 +5,8 @@ import pytest
 from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.course_directory import builtin_course
 from labkit.coursefiles.files import chapter_document
-from labkit.outline.lesson import learners_form, source_of
+from labkit.coursefiles.markup import source_of
+from labkit.outline.lesson import learners_form
 from labkit.outline.navigation import Navigation
 from labkit.progress.store import (
     complete_step,

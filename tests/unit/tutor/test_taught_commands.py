@@ -17,7 +17,7 @@ from labkit.coursefiles.course_directory import builtin_course
 from labkit.coursefiles.files import chapter_document
 from labkit.coursefiles.markup import OPTIONAL, is_on_route, source_of
 from labkit.practice.drills.catalog import INCIDENTS
-from labkit.practice.drills.runner import command_lines
+from labkit.practice.drills.scripts import command_lines
 from tests.notebooks.incidents import EXERCISES, incidents_of
 
 COURSE = load_course(builtin_course())

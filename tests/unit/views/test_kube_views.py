@@ -15,8 +15,9 @@ from labkit.views.apply.picture import apply_state
 from labkit.views.apply.state import lanes_of, steps_of
 from labkit.views.common.frames import describe, still
 from labkit.views.objects.picture import objects_state, parse_workload_args
+from labkit.views.objects.records import kind_of, pod_status_label
 from labkit.views.objects.related import links_of
-from labkit.views.objects.state import kind_of, moments, pod_status_label
+from labkit.views.objects.state import moments
 from labkit.views.objects.view import WorkloadHistory
 
 RECORDED = json.loads(Path(__file__).with_name("kube_recorded.json").read_text(encoding="utf-8"))

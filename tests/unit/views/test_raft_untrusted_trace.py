@@ -9,7 +9,8 @@ import pytest
 
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.raft_simulation.scenarios import play
-from labkit.views.raft.picture import describe, draw, load_piece, still
+from labkit.views.raft.picture import describe, draw, still
+from labkit.views.raft.saved import load_piece
 from labkit.views.raft.trace import RaftTrace
 
 MARKUP = "<img src=x onerror=alert(1)>"

@@ -17,15 +17,10 @@ from labkit.cluster.raft import types
 from labkit.cluster.raft_simulation.scenarios import SCENARIOS, play
 from labkit.cluster.raft_simulation.tour import play_tour
 from labkit.views.raft import view as raft_view
-from labkit.views.raft.messages import FIELDS
-from labkit.views.raft.picture import (
-    describe,
-    draw,
-    load_piece,
-    parse_raft_args,
-    picture,
-)
-from labkit.views.raft.trace import RaftTrace, in_flight, is_significant, message_name
+from labkit.views.raft.messages import FIELDS, message_name
+from labkit.views.raft.picture import describe, draw, parse_raft_args, picture
+from labkit.views.raft.saved import load_piece
+from labkit.views.raft.trace import RaftTrace, in_flight, is_significant
 from labkit.world.trace_pages import RollingTrace, recorded
 
 
@@ -115,19 +110,6 @@ def test_a_message_is_in_flight_from_send_to_delivery_or_loss() -> None:
         "AppendEntries",
         "heartbeat",
     }
-
-
-def test_lamport_clocks_rise_along_a_server_and_along_a_message() -> None:
-    trace = RaftTrace.of(story("split-vote"))
-    clocks = trace.clocks()
-    last: dict[int, int] = {}
-    for number, event in enumerate(trace.events):
-        if event["node"]:
-            assert clocks[number] > last.get(event["node"], 0)
-            last[event["node"]] = clocks[number]
-    for flight in trace.flights():
-        if flight.end is not None and not flight.lost:
-            assert clocks[flight.end] > clocks[flight.start]
 
 
 def test_the_split_vote_has_captions() -> None:

@@ -29,8 +29,6 @@ from labkit.kubeapi.programs import installed_programs
 from labkit.outline.index import ChapterInfo, chapters_of, lesson_of
 from labkit.sandbox.temporary_lab import TemporaryLab
 
-__all__ = ["SiteBuild", "build_course_site", "site_build"]
-
 _RECORD = ".labkit-site.json"
 """In the site's directory: the hash of each file that a build wrote, and may therefore replace."""
 

@@ -22,8 +22,6 @@ from labkit.tutor.why_question import why_html
 from labkit.views.common.output import NEEDS_TERMINAL
 from labkit.views.common.style import as_code
 
-__all__ = ["RUN_IT", "Cell", "ChapterText", "code_block"]
-
 Cell = Mapping[str, Any]
 RUN_IT = "run-it-for-real"
 """The anchor of a page's last section."""

@@ -23,8 +23,6 @@ from labkit.coursefiles.schedule import week_dates
 from labkit.outline.index import ChapterInfo, exercise_title, lesson_of
 from labkit.outline.navigation import Navigation
 
-__all__ = ["CoursePages"]
-
 _RECORDED = (
     "**This page is a recording** of a real run, on {date}. You can answer its questions, and step "
     "through its views. Where the text asks you to run or change something, the page shows what "

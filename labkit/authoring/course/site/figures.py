@@ -17,8 +17,6 @@ from labkit.coursefiles.action_marks import matches
 from labkit.outline.lesson import Step
 from labkit.views.common.page import Scene, recording_page
 
-__all__ = ["Figures", "OpeningScene"]
-
 _MAX_DELAY_MS = 1000
 _OPENING = "views/opening.html"
 _ACTIONS_BELOW = "The buttons that change the lab appear further down, at the steps that use them."

@@ -8,8 +8,6 @@ from labkit.authoring.course.site.course_pages import CoursePages
 from labkit.base.text_files import read_text
 from labkit.coursefiles.course_config import Course
 
-__all__ = ["home_page"]
-
 _PAGE = """\
 ---
 title: Home

@@ -22,8 +22,6 @@ from labkit.commands.surface import BufferSurface
 from labkit.lesson_labs.disk_usage import pulled_names
 from labkit.sandbox.temporary_lab import lab_environment
 
-__all__ = ["fetch_with_login", "link_downloads"]
-
 
 def link_downloads(source: Path, target: Path) -> None:
     """Give the image cache `target` the downloads that it lacks and `source` has."""

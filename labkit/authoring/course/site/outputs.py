@@ -10,8 +10,6 @@ from labkit.authoring.course.site.recorder import without_colours
 from labkit.base.types import JsonDict
 from labkit.views.common.style import CSS
 
-__all__ = ["output_html"]
-
 _PHONE_COLUMNS, _MAX_LINES = 35, 18
 _LAB_LINK = re.compile(r"<a href='[^']*'[^>]*>(.*?)</a>")
 # The page came from a container. It may load nothing, and the sandbox stops its scripts and links.

@@ -17,8 +17,6 @@ from labkit.base.errors import CommandError
 from labkit.views.common.linker import link
 from labkit.views.common.style import CSS
 
-__all__ = ["HOME", "Menu", "Pages"]
-
 HOME = "index.md"
 Menu = list[Any]
 """Zensical's `nav`: paths of pages, and tables of one title with a page or another menu."""

@@ -21,8 +21,6 @@ import labkit
 from labkit.authoring.course.site.run import Moment, Run
 from labkit.commands.lab.anonymize import DIRECTORY, HOST, USER, identifying_names
 
-__all__ = ["MachineMask"]
-
 _MOUNTS = Path("/proc/self/mounts")
 _HOME, _FIRST_USER_ID = "/home/student", 1000
 _REPLACEMENTS = {HOST: "lab-host", USER: "student", "~": _HOME}

@@ -22,8 +22,6 @@ from labkit.base.types import JsonDict
 from labkit.coursefiles.markup import source_of
 from labkit.sandbox.temporary_lab import TemporaryLab
 
-__all__ = ["WIDGET", "record_notebook", "without_colours"]
-
 WIDGET = "application/vnd.jupyter.widget-view+json"
 _TIMEOUT_S = 400
 # For a phone and a laptop. A chapter's text describes a docked view as a narrow pane shows it.

@@ -10,8 +10,6 @@ from labkit.authoring.course.site.chapter import Cell
 from labkit.coursefiles.markup import source_of
 from labkit.outline.lesson import Lesson
 
-__all__ = ["cells_of_parts"]
-
 _BEFORE_SECTION = re.compile(r"^(?=## )", re.MULTILINE)
 
 

@@ -14,8 +14,6 @@ from labkit.base.version import __version__
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_document
 
-__all__ = ["Moment", "Run", "has_changed", "keep_run", "kept_run"]
-
 _FORMAT = "2"
 """Runs of the first format have the names of the machine that made them."""
 

@@ -12,15 +12,6 @@ from labkit.cluster.kube.ingress.routes import INGRESS_CLASS
 from labkit.cluster.kube.system_pods import CLUSTER_DNS_IP, COREFILE, COREFILE_KEY, DNS_LABELS
 from labkit.cluster.kube.volumes import PROVISIONER
 
-__all__ = [
-    "CLUSTER_DNS_IP",
-    "NAMESPACES",
-    "PRIORITY_CLASSES",
-    "bootstrap_objects",
-    "maintained_objects",
-    "upgrade_writes",
-]
-
 _DNS_SERVICE = "services/kube-system/kube-dns"
 NAMESPACES = ("default", "kube-node-lease", "kube-public", "kube-system")
 PRIORITY_CLASSES = {

@@ -13,14 +13,6 @@ from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.custom_schema import SchemaValidator
 from labkit.kubeapi.errors import Cause
 
-__all__ = [
-    "CRD_CLEANUP_FINALIZER",
-    "CustomResourceInfo",
-    "resource_fields_of_crd",
-    "with_cleanup_finalizer",
-]
-
-
 CRD_CLEANUP_FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
 """The finalizer that keeps a CRD until its custom resources are deleted."""
 _STANDARD_FIELDS = frozenset({"apiVersion", "kind", "metadata"})

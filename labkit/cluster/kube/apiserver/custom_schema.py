@@ -17,8 +17,6 @@ import orjson
 from labkit.base.types import Json, JsonDict
 from labkit.kubeapi.errors import Cause
 
-__all__ = ["SCHEMA_TYPES", "SchemaValidator"]
-
 SCHEMA_TYPES = ("array", "boolean", "integer", "number", "object", "string")
 _TYPE_NAMES: Mapping[type, str] = {
     bool: "boolean",

@@ -8,16 +8,6 @@ from typing import Any
 from labkit.cluster.kube.apiserver.resources import Catalog, Resource
 from labkit.kubeapi import version as release
 
-__all__ = [
-    "AGGREGATED",
-    "VERSION",
-    "aggregated",
-    "group_versions",
-    "groups",
-    "resources",
-    "routes_of",
-]
-
 VERSION = {
     "major": "1",
     "minor": str(release.MINOR),

@@ -10,8 +10,6 @@ from collections.abc import Iterable
 from labkit.cluster.control import View, Write
 from labkit.cluster.control.controller import NEW
 
-__all__ = ["API_PORT", "SKIP_MIRROR_LABEL", "reconcile_api_endpoints"]
-
 API_PORT = 6443
 SKIP_MIRROR_LABEL = "endpointslice.kubernetes.io/skip-mirror"
 """The label that excludes an Endpoints object from EndpointSlice mirroring."""

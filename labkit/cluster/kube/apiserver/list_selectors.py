@@ -13,9 +13,6 @@ from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.kubeapi.errors import bad_request
 from labkit.kubeapi.label_selector import matches_expressions, parse_label_selector
 
-__all__ = ["ObjectFilter", "parse_label_selector", "selected_name", "selector_filter"]
-
-
 ObjectFilter: TypeAlias = Callable[[Json], bool]
 
 

@@ -13,9 +13,6 @@ from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Object, View
 from labkit.kubeapi.timestamps import stamp
 
-__all__ = ["GROUP", "Usage", "metrics_objects", "node_summary", "stats_summary"]
-
-
 GROUP = "metrics.k8s.io"
 _PODS = "pods.metrics.k8s.io"
 

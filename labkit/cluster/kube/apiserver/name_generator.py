@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from labkit.world.interfaces import Rng
 
-__all__ = ["SUFFIX_LETTERS", "new_uid", "suffix"]
-
 SUFFIX_LETTERS = "bcdfghjklmnpqrstvwxz2456789"
 """The alphabet of generated names: no vowels, so that they never spell a word, and no
 look-alikes.

@@ -17,9 +17,6 @@ from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
 from labkit.kubeapi.schema_types import definition_name
 from labkit.kubeapi.version import VERSION
 
-__all__ = ["document", "encode_protobuf"]
-
-
 _REF = "#/definitions/"
 _META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 _QUERY = ("dryRun", "fieldManager", "fieldValidation")

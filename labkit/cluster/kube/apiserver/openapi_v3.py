@@ -12,8 +12,6 @@ from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
 from labkit.kubeapi.schema_types import definition_name
 from labkit.kubeapi.version import VERSION
 
-__all__ = ["document", "standard_fields"]
-
 _REF = "#/components/schemas/"
 _META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 

@@ -11,8 +11,6 @@ from typing import NamedTuple
 
 from labkit.cluster.kube.apiserver.crd import CustomResourceInfo
 
-__all__ = ["BUILT_IN", "BUILT_IN_NAMES", "Catalog", "Resource"]
-
 _VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
 
 

@@ -14,13 +14,6 @@ from labkit.cluster.kube.system_pods import COREFILE_KEY, ignored_plugins
 from labkit.cluster.kube.volumes import UNSUPPORTED_SOURCES
 from labkit.kubeapi.schema_types import SchemaType, type_of
 
-__all__ = [
-    "UNIMPLEMENTED_FIELDS",
-    "UNIMPLEMENTED_KINDS",
-    "unimplemented_on_node",
-    "unimplemented_warnings",
-]
-
 _CEL = " (CEL)"
 UNIMPLEMENTED_KINDS = frozenset(
     {

@@ -20,12 +20,10 @@ from labkit.cluster.control.view import IndexOf, kind_of
 from labkit.cluster.kube.conditions import condition, with_condition
 from labkit.cluster.kube.controllers.owners import RESOURCES
 from labkit.cluster.kube.pods import has_ended, is_ready, is_terminating, phase
-from labkit.cluster.kube.selectors import matches, selector_of
+from labkit.cluster.kube.selectors import selector_of
+from labkit.kubeapi.label_selector import matches
 from labkit.kubeapi.quantity import amount, canonical, exact
 from labkit.kubeapi.timestamps import seconds_of, stamp
-
-__all__ = ["HorizontalPodAutoscalerController", "MetricUnavailableError", "replicas_for"]
-
 
 _TOLERANCE = 0.1
 _CPU_INITIALIZATION_PERIOD_S = 300

@@ -8,9 +8,7 @@ from typing import ClassVar
 from labkit.base.types import Json
 from labkit.cluster.control import Update, View, Write
 from labkit.cluster.control.view import IndexOf, kind_of
-from labkit.cluster.kube.selectors import matches
-
-__all__ = ["ClusterRoleAggregationController"]
+from labkit.kubeapi.label_selector import matches
 
 _RESOURCE = "clusterroles.rbac.authorization.k8s.io"
 

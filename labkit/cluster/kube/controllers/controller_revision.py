@@ -8,9 +8,6 @@ from labkit.cluster.control import Object, View, Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.kube.controllers.owners import claim_children, controller_reference, text_hash
 
-__all__ = ["REVISION_HASH_LABEL", "current_revision"]
-
-
 REVISION_HASH_LABEL = "controller-revision-hash"
 _RESOURCE = "controllerrevisions.apps"
 _DEFAULT_HISTORY_LIMIT = 10

@@ -11,8 +11,6 @@ from labkit.cluster.kube.apiserver.crd import CRD_CLEANUP_FINALIZER, resource_fi
 from labkit.cluster.kube.apiserver.resources import BUILT_IN_NAMES
 from labkit.cluster.kube.conditions import with_condition
 
-__all__ = ["CustomResourceDefinitionController"]
-
 _KIND = "customresourcedefinitions.apiextensions.k8s.io"
 
 

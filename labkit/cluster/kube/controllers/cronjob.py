@@ -20,9 +20,6 @@ from labkit.cluster.kube.controllers.owners import (
 from labkit.cluster.kube.cron import parse, zone
 from labkit.kubeapi.timestamps import seconds_of, stamp
 
-__all__ = ["CronJobController"]
-
-
 _RESOURCE = "cronjobs.batch"
 _MISSED_MAX = 100
 _FORBIDDEN = "Not starting job because prior execution is running and concurrency policy is Forbid"

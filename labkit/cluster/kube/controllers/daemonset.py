@@ -27,9 +27,6 @@ from labkit.cluster.kube.pods import has_ended, is_active, is_available, is_read
 from labkit.cluster.kube.selectors import matches_node_terms
 from labkit.cluster.kube.taints import tolerates
 
-__all__ = ["DaemonSetController"]
-
-
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _RESOURCE = "daemonsets.apps"
 _DEFAULT_TOLERATIONS = (

@@ -29,28 +29,6 @@ from labkit.cluster.kube.controllers.owners import (
 from labkit.cluster.kube.pods import has_ended, is_active, is_available
 from labkit.kubeapi.timestamps import seconds_of, stamp
 
-__all__ = [
-    "HASH_LABEL",
-    "REVISION",
-    "DeploymentController",
-    "ReplicaSetSize",
-    "RolloutLimits",
-    "annotations_for",
-    "current_set",
-    "deadline_at",
-    "deployment_status",
-    "free_hash",
-    "is_complete",
-    "new_set",
-    "recreate_step",
-    "resolve_limits",
-    "revision_of",
-    "rolling_update_step",
-    "scale_proportionally",
-    "sizes",
-    "surplus_history",
-]
-
 
 class ReplicaSetSize(NamedTuple):
     """The desired and the available replicas of one ReplicaSet in a rollout."""

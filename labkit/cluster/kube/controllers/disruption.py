@@ -12,10 +12,7 @@ from labkit.cluster.control.view import IndexOf, kind_of
 from labkit.cluster.kube.conditions import with_condition
 from labkit.cluster.kube.controllers.owners import controller_key, owned_by
 from labkit.cluster.kube.pods import is_active, is_ready
-from labkit.cluster.kube.selectors import matches
-
-__all__ = ["DisruptionController", "allows_eviction", "budget_status"]
-
+from labkit.kubeapi.label_selector import matches
 
 _KIND = "poddisruptionbudgets.policy"
 _CONDITION = "DisruptionAllowed"

@@ -30,13 +30,6 @@ from labkit.cluster.kube.service_pods import (
 )
 from labkit.kubeapi.endpoint_slices import SERVICE_NAME_LABEL, SLICES, service_of
 
-__all__ = [
-    "EndpointSliceController",
-    "EndpointSliceMirroringController",
-    "SliceEntry",
-    "slice_writes",
-]
-
 _MANAGED_BY = "endpointslice.kubernetes.io/managed-by"
 _CONTROLLER = "endpointslice-controller.k8s.io"
 _MIRROR = "endpointslicemirroring-controller.k8s.io"

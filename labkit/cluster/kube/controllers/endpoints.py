@@ -23,8 +23,6 @@ from labkit.cluster.kube.service_pods import (
     services_affected_by,
 )
 
-__all__ = ["EndpointsController"]
-
 _MANAGED = {"endpoints.kubernetes.io/managed-by": "endpoint-controller"}
 
 

@@ -13,8 +13,6 @@ from labkit.cluster.kube.controllers.owners import controller_reference
 from labkit.cluster.kube.pods import is_terminating
 from labkit.cluster.kube.volumes import CLAIMS, claim_name_of, foreign_claim_error
 
-__all__ = ["EphemeralVolumeController"]
-
 
 def _claim_templates(pod: Json) -> dict[str, Json]:
     """Return the templates of a pod's ephemeral volumes, by the key of their claim."""

@@ -9,8 +9,6 @@ from labkit.cluster.control import Outcome, Update, View, Write
 from labkit.cluster.control.view import IndexOf
 from labkit.kubeapi.timestamps import stamp
 
-__all__ = ["EventTtlController"]
-
 _TTL_S = 3600.0
 _SYNC_PERIOD_S = 60.0
 _BATCH_SIZE = 500

@@ -15,9 +15,6 @@ from labkit.cluster.control.view import IndexOf, kind_of
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.controllers.owners import delete_gracefully
 
-__all__ = ["GarbageCollector"]
-
-
 _BURST = 500
 _BURST_DELAY_S = 0.05
 _WAIT_S = 0.2

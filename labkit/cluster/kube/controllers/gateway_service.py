@@ -17,8 +17,6 @@ from labkit.cluster.kube.ingress.manifests import SERVICE
 from labkit.cluster.kube.service_pods import slices_of
 from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL
 
-__all__ = ["is_owned_by", "nginx_endpoints", "service_key", "service_writes"]
-
 _MANAGER = "gateway-controller.labkit.io"
 
 

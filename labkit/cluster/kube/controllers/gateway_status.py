@@ -23,8 +23,6 @@ from labkit.kubeapi.endpoint_slices import endpoints_in
 from labkit.kubeapi.gateway_api import CONTROLLER_NAME, GATEWAY_GROUP
 from labkit.kubeapi.timestamps import stamp
 
-__all__ = ["release_write", "status_writes"]
-
 _MESSAGE_MAX = 2000
 
 

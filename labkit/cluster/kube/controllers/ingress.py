@@ -41,9 +41,6 @@ from labkit.cluster.kube.service_pods import slices_of
 from labkit.kubeapi.endpoint_slices import SLICES
 from labkit.kubeapi.gateway_api import GATEWAY_CLASSES, GATEWAY_RESOURCES, GATEWAYS
 
-__all__ = ["IngressController"]
-
-
 _KIND = "ingresses.networking.k8s.io"
 _WATCHED_RESOURCES = (_KIND, "services", SLICES, "secrets", "namespaces", "deployments.apps")
 

@@ -30,9 +30,6 @@ from labkit.cluster.kube.index_set import IndexSet
 from labkit.cluster.kube.pods import has_ended, is_active, is_ready, is_terminating, phase
 from labkit.kubeapi.timestamps import seconds_of, stamp
 
-__all__ = ["JOB_TRACKING_FINALIZER", "JobController"]
-
-
 JOB_TRACKING_FINALIZER = "batch.kubernetes.io/job-tracking"
 _INDEX = "batch.kubernetes.io/job-completion-index"
 _INDEX_FAILURES = "batch.kubernetes.io/job-index-failure-count"

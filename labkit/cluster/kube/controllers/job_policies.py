@@ -8,8 +8,6 @@ from labkit.base.types import Json
 from labkit.cluster.kube.conditions import condition
 from labkit.cluster.kube.index_set import IndexSet
 
-__all__ = ["FailureAction", "failure_action", "success_message"]
-
 
 class FailureAction(NamedTuple):
     """What a failed pod means for its Job: Count, Ignore, FailIndex or FailJob, and why."""

@@ -19,15 +19,6 @@ from labkit.cluster.kube.kubelet.hollow import HOLLOW_LABEL
 from labkit.cluster.kube.service_pods import slices_of
 from labkit.kubeapi.endpoint_slices import endpoints_in
 
-__all__ = [
-    "LOAD_BALANCER_POOL",
-    "LoadBalancerController",
-    "announcing_nodes",
-    "load_balancer_ip",
-    "nodes_of",
-]
-
-
 LOAD_BALANCER_POOL = LOAD_BALANCERS
 """The last part of the node network, which no node uses (see the underlay network)."""
 

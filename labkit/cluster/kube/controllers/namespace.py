@@ -16,9 +16,6 @@ from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.conditions import with_condition
 from labkit.cluster.kube.controllers.owners import delete_gracefully, namespace_of, status_write
 
-__all__ = ["NamespaceController"]
-
-
 _REQUEUE_S = 0.2
 _ROOT_CA_CONFIGMAP = "kube-root-ca.crt"
 _WITHOUT_FAILURES = (

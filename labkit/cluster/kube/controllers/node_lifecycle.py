@@ -19,9 +19,6 @@ from labkit.cluster.kube.pods import is_terminating
 from labkit.cluster.kube.taints import tolerates
 from labkit.kubeapi.timestamps import seconds_of, stamp
 
-__all__ = ["GRACE_S", "NodeLifecycleController", "TaintEvictionController"]
-
-
 GRACE_S = 40.0
 """The time without a heartbeat after which a node is unreachable (node-monitor-grace-period)."""
 _MONITOR_PERIOD_S = 2.0

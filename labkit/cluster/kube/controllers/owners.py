@@ -10,26 +10,9 @@ from labkit.base.types import Json
 from labkit.cluster.control import Object, Update, View, Write, merged
 from labkit.cluster.kube.apiserver.crd import with_cleanup_finalizer
 from labkit.cluster.kube.pods import grace_s, has_ended, node_of, with_disruption
-from labkit.cluster.kube.selectors import matches, selector_of
+from labkit.cluster.kube.selectors import selector_of
+from labkit.kubeapi.label_selector import matches
 from labkit.kubeapi.timestamps import stamp
-
-__all__ = [
-    "RESOURCES",
-    "affected_owners",
-    "child_names",
-    "claim_children",
-    "controller_key",
-    "controller_reference",
-    "delete_gracefully",
-    "disrupted",
-    "key_of",
-    "namespace_of",
-    "orphan_in",
-    "owned_by",
-    "status_write",
-    "text_hash",
-]
-
 
 _LETTERS = "bcdfghjklmnpqrstvwxz2456789"
 

@@ -37,9 +37,6 @@ from labkit.cluster.kube.volumes import (
 )
 from labkit.kubeapi.quantity import amount
 
-__all__ = ["ExternalProvisioner", "PersistentVolumeController", "provisioned_path"]
-
-
 _PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 _STORAGE_PROVISIONER = "volume.kubernetes.io/storage-provisioner"
 

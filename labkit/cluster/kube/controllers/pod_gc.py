@@ -10,8 +10,6 @@ from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.pods import has_ended, is_terminating, node_of
 from labkit.kubeapi.timestamps import seconds_of
 
-__all__ = ["PodGcController"]
-
 _SYNC_PERIOD_S = 60.0
 _TERMINATED_POD_THRESHOLD = 12_500
 """The number of finished pods that are kept, as in Kubernetes."""

@@ -32,16 +32,6 @@ from labkit.cluster.kube.pods import (
     restarts,
 )
 
-__all__ = [
-    "BURST",
-    "ReplicaSetController",
-    "creation_failed",
-    "next_available",
-    "pod_from",
-    "sort_for_scale_down",
-]
-
-
 BURST = 500
 """The maximum number of pods that one reconciliation creates or deletes."""
 FAILURE = "ReplicaFailure"

@@ -9,8 +9,6 @@ from labkit.cluster.control import Update, View, Write
 from labkit.cluster.control.view import IndexOf, kind_of
 from labkit.cluster.kube.apiserver.admission.resource_quota import quota_usage
 
-__all__ = ["ResourceQuotaController"]
-
 _KIND = "resourcequotas"
 
 

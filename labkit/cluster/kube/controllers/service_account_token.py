@@ -11,8 +11,6 @@ from labkit.cluster.control import Update, View, Write, merged
 from labkit.cluster.control.view import IndexOf, kind_of
 from labkit.cluster.kube.controllers.owners import delete_gracefully
 
-__all__ = ["TokenController"]
-
 _TYPE = "kubernetes.io/service-account-token"
 _NAME, _UID = "kubernetes.io/service-account.name", "kubernetes.io/service-account.uid"
 

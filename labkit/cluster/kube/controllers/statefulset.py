@@ -30,8 +30,6 @@ from labkit.cluster.kube.controllers.owners import (
 from labkit.cluster.kube.controllers.replicaset import next_available, pod_from
 from labkit.cluster.kube.pods import has_ended, is_active, is_available, is_ready, is_terminating
 
-__all__ = ["StatefulSetController", "claim_key", "claim_owners", "update_claim_owners"]
-
 
 def claim_key(owner: Object, template: Json, number: int) -> str:
     """Return the key of the claim for one pod and one claim template, such as `data-db-0`."""

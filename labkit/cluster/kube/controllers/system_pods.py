@@ -12,8 +12,6 @@ from labkit.cluster.kube.conditions import condition
 from labkit.cluster.kube.pods import is_built_in, is_terminating, node_of
 from labkit.cluster.kube.system_pods import COMPONENTS, system_pod
 
-__all__ = ["SystemPodController"]
-
 _LEASES = "leases.coordination.k8s.io/kube-node-lease/"
 
 

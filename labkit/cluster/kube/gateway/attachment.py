@@ -19,8 +19,6 @@ from labkit.cluster.kube.gateway.references import Problem, by_age, is_hostname,
 from labkit.cluster.kube.gateway.rules import Rule, rules_of
 from labkit.kubeapi.gateway_api import GATEWAY_GROUP, GATEWAYS, HTTP_ROUTES
 
-__all__ = ["Attachments", "Route", "Server", "attach_routes"]
-
 _CONFIG_BYTES_MAX = 400_000
 """The Gateways' share of the Secret that holds nginx's files, which is limited to 1 MiB."""
 _KEY_PAIR_BYTES_MAX = 32_000

@@ -17,19 +17,8 @@ from labkit.cluster.kube.gateway.references import (
     unsupported_fields,
 )
 from labkit.cluster.kube.ingress.certificates import key_pair
-from labkit.cluster.kube.selectors import matches
 from labkit.kubeapi.gateway_api import CONTROLLER_NAME, GATEWAY_CLASSES, GATEWAY_GROUP, GATEWAYS
-
-__all__ = [
-    "Gateway",
-    "Listener",
-    "admits_namespace",
-    "certificate_of",
-    "class_problem",
-    "gateways_of",
-    "managed_classes",
-    "route_kinds",
-]
+from labkit.kubeapi.label_selector import matches
 
 _NGINX_PORTS = range(20000, 30000)
 _LISTENERS_MAX = 256

@@ -19,8 +19,6 @@ from labkit.cluster.kube.gateway.attachment import Route, Server, covers
 from labkit.cluster.kube.gateway.rules import Backend, Match, Rule
 from labkit.cluster.kube.ingress.nginx import CONFIG_DIR, PROXY_HEADERS, upstream_block
 
-__all__ = ["gateway_files"]
-
 _VARIABLES = """\
     geo $dollar { default "$"; }
     geo $empty { default ""; }

@@ -10,8 +10,6 @@ from labkit.base.types import Json
 from labkit.cluster.control import Object, View
 from labkit.kubeapi.gateway_api import GATEWAY_GROUP, REFERENCE_GRANTS
 
-__all__ = ["Problem", "by_age", "is_hostname", "resolve_reference", "unsupported_fields"]
-
 _LABEL = r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
 _HOSTNAME = re.compile(rf"(?:\*\.)?{_LABEL}(?:\.{_LABEL})*")
 

@@ -19,8 +19,6 @@ from labkit.cluster.kube.ingress.routes import ready_addresses
 from labkit.cluster.kube.service_pods import slices_of
 from labkit.kubeapi.gateway_api import DURATION_PATTERN
 
-__all__ = ["Backend", "Match", "Rule", "rules_of"]
-
 _PATH = re.compile(r"/(?:[-\w/.~!$&'()*+,;=:@]|%[0-9a-fA-F]{2})*", re.ASCII)
 _NAME = re.compile(r"[A-Za-z0-9-]{1,256}")
 """The header names that nginx has variables for."""

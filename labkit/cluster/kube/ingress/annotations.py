@@ -11,16 +11,6 @@ from typing import Any, NamedTuple
 
 from labkit.base.types import Json
 
-__all__ = [
-    "ANNOTATION_PREFIX",
-    "IMPLEMENTED_ANNOTATIONS",
-    "CanaryRule",
-    "LocationOptions",
-    "annotation_of",
-    "canary_rule_of",
-    "location_options_of",
-]
-
 ANNOTATION_PREFIX = "nginx.ingress.kubernetes.io/"
 _URL = r"https?://(?:[\w.:/~%?&=#+-]|\$request_uri$)+"
 _NUMBER = "[0-9]{1,6}"

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import base64
 
-__all__ = ["key_pair"]
-
 
 def key_pair(certificate_data: str, key_data: str) -> tuple[str, str]:
     """Decode a TLS Secret to PEM. Raises ValueError if it would keep nginx from loading."""

@@ -9,18 +9,6 @@ from typing import Any
 
 from labkit.cluster.kube.ingress.nginx import CONFIG_DIR, STATUS_PORT
 
-__all__ = [
-    "ADDON",
-    "DEPLOYMENT",
-    "IMAGE",
-    "NAMESPACE",
-    "SECRET",
-    "SERVICE",
-    "UNUSED",
-    "nginx_objects",
-    "template_of",
-]
-
 IMAGE = "nginx"
 """The kubelet provides it at the version of the image lock."""
 NAMESPACE = "ingress-nginx"

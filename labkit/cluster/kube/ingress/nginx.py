@@ -16,8 +16,6 @@ from labkit.cluster.kube.ingress.routes import (
     backends_of,
 )
 
-__all__ = ["CONFIG_DIR", "PROXY_HEADERS", "STATUS_PORT", "configuration", "upstream_block"]
-
 CONFIG_DIR = "/etc/ingress"
 """The directory of the configuration files in the pod."""
 STATUS_PORT = 10254

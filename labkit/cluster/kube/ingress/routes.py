@@ -18,18 +18,6 @@ from labkit.cluster.kube.ingress.annotations import (
 )
 from labkit.kubeapi.endpoint_slices import endpoints_at_port
 
-__all__ = [
-    "INGRESS_CLASS",
-    "IngressBackend",
-    "IngressHost",
-    "IngressRoute",
-    "backends_of",
-    "hosts_of",
-    "is_managed_ingress",
-    "ready_addresses",
-]
-
-
 Lookup: TypeAlias = Callable[[str], Any]
 SlicesOf: TypeAlias = Callable[[str], Iterable[Json]]
 

@@ -11,33 +11,6 @@ from typing import NamedTuple
 
 from labkit.base.types import Json
 
-__all__ = [
-    "INSUFFICIENT_MEMORY",
-    "ActionFailure",
-    "ConfirmDeletion",
-    "ContainerExit",
-    "CreateContainer",
-    "Evicted",
-    "InspectImage",
-    "MountVolumes",
-    "NetworkLost",
-    "PullImage",
-    "PulledImage",
-    "RecordEvent",
-    "RecoveredContainer",
-    "RecoveredPod",
-    "RemoveContainers",
-    "RemovePod",
-    "ResizePod",
-    "RunPostStartHook",
-    "RunProbe",
-    "RunSandbox",
-    "SandboxStatus",
-    "StartContainer",
-    "StopContainer",
-    "StopSandbox",
-]
-
 INSUFFICIENT_MEMORY = "InsufficientMemory"
 """The reason of an ActionFailure after which the container waits instead of failing."""
 

@@ -14,15 +14,6 @@ from labkit.cluster.kube.kubelet.actions import ActionFailure
 from labkit.kubeapi.pod_resources import pod_totals
 from labkit.kubeapi.quantity import exact
 
-__all__ = [
-    "POD_LEVEL",
-    "Allocation",
-    "desired_allocation",
-    "lack_of_room",
-    "reported_allocation",
-    "with_allocation",
-]
-
 Allocation: TypeAlias = Mapping[str, Json]
 """The `resources` of each container by its name, and those of the pod under POD_LEVEL."""
 POD_LEVEL = ""

@@ -36,15 +36,6 @@ from labkit.cluster.kube.kubelet.container_state import (
 from labkit.cluster.kube.kubelet.pod_state import PodSync
 from labkit.cluster.kube.pods import grace_s
 
-__all__ = [
-    "handle_container_result",
-    "pull_policy",
-    "restart_changed_containers",
-    "restart_container",
-    "run_due_probes",
-    "start_containers",
-]
-
 _PULL_ERROR_SHOWN_S = 2.0
 """How long the status shows ErrImagePull after a failed pull, before ImagePullBackOff."""
 _EXIT_SHOWN_MAX_S = 15.0

@@ -10,23 +10,6 @@ from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.actions import ActionFailure, ContainerExit
 from labkit.kubeapi.timestamps import stamp
 
-__all__ = [
-    "ALIVE_STAGES",
-    "BACKOFF_MAX_S",
-    "BACKOFF_S",
-    "STARTING_STAGES",
-    "ContainerKind",
-    "ContainerStage",
-    "ContainerState",
-    "ProbeState",
-    "after_probe",
-    "initial_containers",
-    "next_probe",
-    "started",
-    "terminated",
-]
-
-
 BACKOFF_S = 10.0
 BACKOFF_MAX_S = 300.0
 _BACKOFF_RESET_S = 600.0

@@ -12,18 +12,6 @@ from labkit.base.errors import InvalidParameter, NotFound
 from labkit.base.types import Json
 from labkit.kubeapi.quantity import millis
 
-__all__ = [
-    "Lookup",
-    "PodPlacement",
-    "command_line",
-    "environment",
-    "field_of",
-    "resource_of",
-    "sub_path_of",
-    "text_of",
-]
-
-
 Lookup: TypeAlias = Callable[[str, str], Json | None]
 """A function that returns an object of the pod's namespace: `("configmaps", "conf")`."""
 

@@ -10,9 +10,6 @@ from labkit.base.types import Json
 from labkit.cluster.kube.pods import is_active
 from labkit.kubeapi.quantity import InvalidQuantity, amount, exact
 
-__all__ = ["ANNOTATION", "Shortage", "empty_dir_eviction_message", "select_victim", "shortages"]
-
-
 ANNOTATION = "labkit.io/eviction-hard"
 """The node annotation with its thresholds, in the format of the kubelet's `--eviction-hard`."""
 _DEFAULT = "memory.available<100Mi"

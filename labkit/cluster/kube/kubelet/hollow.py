@@ -29,9 +29,6 @@ from labkit.cluster.kube.kubelet.status import status_of, with_times
 from labkit.cluster.kube.pods import has_ended, is_built_in, is_terminating, node_of, phase
 from labkit.kubeapi.timestamps import seconds_of
 
-__all__ = ["HOLLOW_LABEL", "HollowKubelets", "hollow_node", "on_node"]
-
-
 HOLLOW_LABEL = "labkit.io/hollow"
 _UNCACHEABLE_FIELDS = ("initContainers", "ephemeralContainers", "readinessGates", "resources")
 _STATUS_CACHE_MAX = 64

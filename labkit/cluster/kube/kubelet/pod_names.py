@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from labkit.base.errors import InvalidParameter
 from labkit.base.types import Json
 
-__all__ = ["dns_settings", "hosts_file", "kernel_hostname"]
-
 _DOMAIN = "cluster.local"
 _KERNEL_HOSTNAME_MAX = 64
 _LOCAL_HOSTS = """127.0.0.1\tlocalhost

@@ -16,8 +16,6 @@ from labkit.cluster.kube.kubelet.container_state import (
 )
 from labkit.cluster.kube.pods import is_terminating
 
-__all__ = ["REJECTED", "PodState", "PodSync"]
-
 REJECTED = "Pod was rejected: "
 """The start of a rejected pod's status message."""
 

@@ -63,9 +63,6 @@ from labkit.cluster.kube.kubelet.status import status_of
 from labkit.cluster.kube.pods import grace_s, has_ended, is_terminating
 from labkit.kubeapi.timestamps import seconds_of
 
-__all__ = ["PodLifecycle"]
-
-
 _RETRY_DELAY_S = 2.0
 _REJECTION_DELAY_S = 2.0
 """How long a rejected pod stays Pending. A controller replaces it at once, in an endless loop."""

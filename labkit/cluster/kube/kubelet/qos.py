@@ -5,9 +5,6 @@ from __future__ import annotations
 from labkit.base.types import Json
 from labkit.kubeapi.quantity import millis
 
-__all__ = ["qos_class"]
-
-
 _COUNTED = ("cpu", "memory")
 
 

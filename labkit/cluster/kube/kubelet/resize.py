@@ -12,8 +12,6 @@ from labkit.cluster.kube.kubelet.container_start import restart_container
 from labkit.cluster.kube.kubelet.container_state import STARTING_STAGES, ContainerStage
 from labkit.cluster.kube.kubelet.pod_state import PodSync
 
-__all__ = ["handle_resize_result", "start_resize"]
-
 _RETRY_DELAY_S = 5.0
 
 

@@ -16,9 +16,6 @@ from labkit.cluster.kube.kubelet.pod_state import PodState
 from labkit.cluster.kube.kubelet.qos import qos_class
 from labkit.kubeapi.timestamps import stamp
 
-__all__ = ["phase_of", "readiness_gates", "status_of", "with_times"]
-
-
 _KUBELET_CONDITIONS = (
     "PodReadyToStartContainers",
     "Initialized",

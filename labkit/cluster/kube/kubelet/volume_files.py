@@ -17,18 +17,6 @@ from labkit.cluster.kube.kubelet.environment import (
 )
 from labkit.cluster.kube.volumes import claim_name_of
 
-__all__ = [
-    "File",
-    "files_of",
-    "mount_path",
-    "mount_sources",
-    "nested_mount_points",
-    "referenced_objects",
-    "shows_changed_metadata",
-    "token_audiences",
-]
-
-
 _KINDS = {"configMap": "configmaps", "secret": "secrets"}
 _MISSING_KEY = {
     "configmaps": "configmap references non-existent config key",

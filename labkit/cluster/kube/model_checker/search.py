@@ -22,8 +22,6 @@ from labkit.cluster.kube.model_checker.world import (
     first_world,
 )
 
-__all__ = ["Fault", "Reconcile", "Turn", "Verdict", "judge"]
-
 Reconcile: TypeAlias = Callable[[View, str, float], Any]
 
 _NOW = 1_700_000_000.0

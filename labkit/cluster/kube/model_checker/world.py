@@ -20,9 +20,6 @@ from labkit.cluster.kube.pods import has_ended, is_active, is_terminating, node_
 from labkit.cluster.kube.simulation import admitted
 from labkit.kubeapi.timestamps import stamp
 
-__all__ = ["HAPPENINGS", "KEY", "KIND", "RESOURCE", "InvalidWriteError", "World", "first_world"]
-
-
 Objects: TypeAlias = Mapping[str, Object]
 
 KIND = "PodSet"

@@ -13,11 +13,9 @@ from typing import NamedTuple
 from labkit.base.types import Json
 from labkit.cluster.kube.pods import is_active
 from labkit.cluster.kube.scheduler.node_info import NodeInfo
-from labkit.cluster.kube.selectors import matches, matches_node_terms
+from labkit.cluster.kube.selectors import matches_node_terms
 from labkit.cluster.kube.taints import tolerates
-
-__all__ = ["AffinityState", "affinity_state_of", "anti_affinity_index", "has_pod_affinity"]
-
+from labkit.kubeapi.label_selector import matches
 
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"

@@ -32,9 +32,6 @@ from labkit.cluster.kube.scheduler.volumes import claims_pending_reason, volume_
 from labkit.cluster.kube.volumes import CLAIMS, CLASSES, VOLUMES, claim_names_of
 from labkit.cluster.scheduler import FitError, evaluate_nodes, place
 
-__all__ = ["SCHEDULER_NAME", "Scheduler", "explain_scheduling"]
-
-
 SCHEDULER_NAME = "default-scheduler"
 _BATCH_MAX = 500
 """The maximum number of pods that one pass schedules."""

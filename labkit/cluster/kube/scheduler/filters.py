@@ -10,8 +10,6 @@ from labkit.cluster.kube.selectors import matches_node_terms
 from labkit.cluster.kube.taints import tolerates
 from labkit.cluster.scheduler import Filter
 
-__all__ = ["FILTERS", "RESOLVABLE"]
-
 RESOLVABLE = frozenset({"NodePorts", "NodeResourcesFit", "PodAffinity"})
 """The filters that preemption can make pass."""
 

@@ -15,8 +15,6 @@ from labkit.cluster.kube.scheduler.node_info import NodeInfo, node_info_of, with
 from labkit.cluster.kube.scheduler.requirements import requirements_of
 from labkit.cluster.kube.taints import tolerates
 
-__all__ = ["rejections", "sysctl_name"]
-
 _CRITICAL_PRIORITY = 2_000_000_000
 _STANDARD_RESOURCES = ("pods", "cpu", "memory", "ephemeral-storage")
 _SAFE_SYSCTLS = frozenset(

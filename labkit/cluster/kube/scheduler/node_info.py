@@ -10,17 +10,6 @@ from labkit.base.types import Json
 from labkit.cluster.kube.pods import has_ended
 from labkit.kubeapi.quantity import millis
 
-__all__ = [
-    "NodeInfo",
-    "controller_uid_of",
-    "host_ports",
-    "node_info_of",
-    "non_zero_requests",
-    "pod_requests",
-    "with_bound_pod",
-]
-
-
 Amounts: TypeAlias = Mapping[str, int]
 Port: TypeAlias = tuple[str, str, int]
 

@@ -12,8 +12,6 @@ from labkit.cluster.kube.scheduler.filters import FILTERS, RESOLVABLE
 from labkit.cluster.kube.scheduler.node_info import NodeInfo, node_info_of
 from labkit.cluster.kube.scheduler.requirements import PodRequirements
 
-__all__ = ["PreemptionCandidate", "find_victims", "preemption_message", "priority"]
-
 
 class PreemptionCandidate(NamedTuple):
     """A node, and the pods that must be evicted from it."""

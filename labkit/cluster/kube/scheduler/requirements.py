@@ -15,8 +15,6 @@ from labkit.cluster.kube.scheduler.node_info import (
 )
 from labkit.cluster.kube.scheduler.volumes import VolumeConstraint
 
-__all__ = ["PodRequirements", "requirements_of"]
-
 
 @dataclass(frozen=True, slots=True)
 class PodRequirements:

@@ -9,8 +9,6 @@ from labkit.cluster.kube.selectors import matches_node_terms
 from labkit.cluster.kube.taints import tolerates
 from labkit.cluster.scheduler import Policy, Score, weighted
 
-__all__ = ["POLICY", "SCORES"]
-
 
 def _utilization(pod: PodRequirements, node: NodeInfo) -> list[float]:
     """Return the shares of the node's CPU and memory that would be requested with the pod on it."""

@@ -21,8 +21,6 @@ from labkit.cluster.kube.volumes import (
     waits_for_first_consumer,
 )
 
-__all__ = ["VolumeConstraint", "claims_pending_reason", "volume_constraints_of"]
-
 
 class VolumeConstraint(NamedTuple):
     """The constraint of one claim: a node must match the terms of one volume. None matches any

@@ -9,8 +9,6 @@ from labkit.base.types import Json
 from labkit.cluster.swarm.errors import invalid
 from labkit.cluster.swarm.objects import EMPTY
 
-__all__ = ["complete_swarm_spec"]
-
 _SECOND = 10**9
 _EXPIRY_LEAST = 3600 * _SECOND
 _DEFAULTS: Json = {

@@ -11,8 +11,6 @@ from labkit.cluster.swarm.errors import invalid, out_of_sequence, precondition
 from labkit.cluster.swarm.objects import Node, Task
 from labkit.cluster.swarm.states import TaskState
 
-__all__ = ["check_quorum_without", "remove_node", "update_node"]
-
 _ROLES = ("worker", "manager")
 _AVAILABILITIES = ("active", "pause", "drain")
 

@@ -13,8 +13,6 @@ from labkit.cluster.control.controller import NEW
 from labkit.cluster.swarm.errors import exists, invalid, out_of_sequence
 from labkit.cluster.swarm.objects import EMPTY, Claim, Config, Secret, key_of
 
-__all__ = ["CONFIG", "SECRET", "FileKind", "create_file", "remove_file", "update_file"]
-
 _NAME = re.compile(r"[a-zA-Z0-9]+(?:[a-zA-Z0-9\-_.]*[a-zA-Z0-9])?\Z")
 
 

@@ -16,8 +16,6 @@ from labkit.cluster.swarm.ports import is_ingress, publish
 from labkit.cluster.swarm.specs import is_job, mode_of
 from labkit.cluster.swarm.updater import rolled_back
 
-__all__ = ["create_service", "remove_service", "update_service"]
-
 
 def create_service(
     view: View, identifier: str, spec: Json, now: float, login: Json | None = None

@@ -19,8 +19,6 @@ from labkit.cluster.swarm.overlays import ingress_network
 from labkit.cluster.swarm.specs import MAX_REPLICAS, mode_of
 from labkit.cluster.swarm.templates import expand, render
 
-__all__ = ["check_service"]
-
 _CPU_LEAST = 10**6
 _MEMORY_LEAST = 4 << 20
 _PORT_MAX = 65535

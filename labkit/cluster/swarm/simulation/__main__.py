@@ -12,8 +12,6 @@ from functools import partial
 
 from labkit.cluster.swarm.simulation.explore import Outcome, explore
 
-__all__ = ["main"]
-
 
 def _outcomes(jobs: int, seeds: Iterable[int], run_seed: partial[Outcome]) -> Iterable[Outcome]:
     if jobs == 1:

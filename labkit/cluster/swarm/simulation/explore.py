@@ -24,8 +24,6 @@ from labkit.cluster.swarm.specs import mode_of, specs_equal
 from labkit.cluster.swarm.states import TaskState
 from labkit.world.sim.rng import seeded
 
-__all__ = ["Outcome", "explore"]
-
 _HISTORY_SHOWN = 12
 
 

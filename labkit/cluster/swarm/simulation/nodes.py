@@ -17,8 +17,6 @@ from labkit.cluster.swarm.objects import Assignment, TaskStatus
 from labkit.cluster.swarm.states import TaskState
 from labkit.cluster.swarm.tasks import INDEXES
 
-__all__ = ["Agent", "Fleet", "Host"]
-
 _BEAT_S = 1.0
 _ONCE_S = 1.0
 """The run time of a job's task."""

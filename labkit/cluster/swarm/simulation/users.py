@@ -14,8 +14,6 @@ from labkit.cluster.swarm.api.services import create_service, remove_service, up
 from labkit.cluster.swarm.simulation.nodes import Fleet
 from labkit.world.interfaces import Rng
 
-__all__ = ["NETWORK", "SECRETS", "SimulatedUsers"]
-
 NETWORK = "net-shop"
 SECRETS = ("key", "password", "token")
 _SECOND = 10**9

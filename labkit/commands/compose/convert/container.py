@@ -15,8 +15,6 @@ from labkit.commands.compose.convert.mounts import mounts
 from labkit.commands.compose.planning.plan import STARTED
 from labkit.commands.compose_file.model import Project
 
-__all__ = ["CreateOptions", "create_body", "depends_on_label", "networks_by_priority"]
-
 
 @dataclass(frozen=True, slots=True)
 class CreateOptions:

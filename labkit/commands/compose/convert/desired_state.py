@@ -13,8 +13,6 @@ from labkit.commands.compose.planning.plan import STARTED, Container, Dependency
 from labkit.commands.compose_file import service_hash
 from labkit.commands.compose_file.model import Project
 
-__all__ = ["hashes", "joins", "orphans", "scale_of", "service_goal"]
-
 _MAX_SCALE = 200
 """Compose starts every container at once; unlike a swarm it cannot leave some pending."""
 

@@ -12,8 +12,6 @@ from labkit.base.quantities import parse_bytes
 from labkit.base.text_files import read_text
 from labkit.base.types import JsonDict
 
-__all__ = ["PASSTHROUGH_FIELDS", "host_config", "joined_service", "ulimits"]
-
 _RESTART = {"none": "no", "any": "always"}
 
 

@@ -11,8 +11,6 @@ from labkit.base.quantities import parse_bytes
 from labkit.base.types import JsonDict
 from labkit.commands.compose_file.model import Project
 
-__all__ = ["CopiedFile", "copied_files", "mounts"]
-
 _RECURSIVE = {
     "disabled": {"NonRecursive": True},
     "writable": {"ReadOnlyNonRecursive": True},

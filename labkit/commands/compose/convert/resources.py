@@ -11,9 +11,6 @@ from labkit.commands.compose.planning.plan import Resource
 from labkit.commands.compose_file import object_hash
 from labkit.commands.compose_file.model import Project
 
-__all__ = ["network_body", "resources", "volume_body"]
-
-
 Section = Literal["networks", "volumes"]
 
 

@@ -14,7 +14,6 @@ from labkit.commands.compose.planning.plan import COMPLETED, HEALTHY, READY, Wai
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["last_probe", "wait_for"]
 
 _INITIAL_POLL_S = 0.02
 _MAX_POLL_S = 0.25

@@ -30,14 +30,6 @@ from labkit.commands.compose_file.model import Project
 if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall
 
-__all__ = [
-    "CreatedServices",
-    "UpOptions",
-    "converge",
-    "create_services",
-    "ensure_networks_and_volumes",
-    "start_services",
-]
 
 _CONFLICT_RETRY_DELAY_S = 0.2
 

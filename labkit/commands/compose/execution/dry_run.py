@@ -24,8 +24,6 @@ from labkit.commands.compose.planning.plan import (
     Wait,
 )
 
-__all__ = ["DryRunExecutor"]
-
 _FINAL_STATUS = {COMPLETED: "Exited", STARTED: "Started"}
 
 

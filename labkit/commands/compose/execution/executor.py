@@ -46,7 +46,6 @@ if TYPE_CHECKING:
     from labkit.client import Client
     from labkit.commands.compose.output.progress import ProgressWriter
 
-__all__ = ["PlanExecutor", "copy_in"]
 
 _MULTI_ENDPOINT_API_VERSION = (1, 44)  # the API version from which `create` takes several networks
 

@@ -11,8 +11,6 @@ from labkit.base.types import JsonDict
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["run_hooks"]
-
 
 def run_hooks(client: Client, container: str, hooks: Iterable[JsonDict]) -> None:
     """Run hooks in order. Raises CommandError, with the hook's output, if one fails."""

@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall
     from labkit.commands.surface import Surface
 
-__all__ = ["build_service", "ensure_images", "find_image", "pull_task"]
 
 _PERIODS = {"daily": "every_24h", "weekly": "every_7d"}
 _DURATION_TERM = re.compile(r"(\d+)([wdhms])")

@@ -18,8 +18,6 @@ if TYPE_CHECKING:
     from labkit.commands.compose.execution.task_runner import ReportProgress
     from labkit.commands.compose_file.model import Project
 
-__all__ = ["PreStartHooks"]
-
 
 class PreStartHooks:
     """The runner of a project's hooks for one command, in which replicas start in parallel."""

@@ -10,8 +10,6 @@ from labkit.base.errors import CommandError
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["ReadOnlyClient"]
-
 
 class ReadOnlyClient:
     """A proxy for a client that passes reads on and refuses writes.

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from labkit.commands.compose.output.progress import ProgressWriter
 
-__all__ = ["ParallelTask", "ReportProgress", "run_parallel", "run_tasks"]
 
 # A callback with the signature of `ProgressWriter.report`.
 ReportProgress = Callable[..., None]

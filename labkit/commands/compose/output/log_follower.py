@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from labkit.commands.compose.output.log_printer import LogPrinter
     from labkit.commands.compose.planning.plan import Container
 
-__all__ = ["ContainerExit", "LogFollower"]
 
 _POLL_INTERVAL_S = 0.2
 _QUEUE_SIZE = 256

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from labkit.commands.surface import Surface
 
-__all__ = ["LogPrinter", "wants_colour"]
 
 # Cyan, yellow, green, magenta, blue, then their bright variants: Compose's order.
 _COLOURS = tuple(f"{weight}{code}" for weight in ("", "1;") for code in (36, 33, 32, 35, 34))

@@ -17,7 +17,6 @@ from labkit.base.sanitize import for_terminal
 if TYPE_CHECKING:
     from labkit.commands.surface import Surface
 
-__all__ = ["DONE", "FAILED", "WARNING", "WORKING", "ProgressRow", "ProgressWriter"]
 
 WORKING, DONE, WARNING, FAILED = "working", "done", "warning", "failed"
 

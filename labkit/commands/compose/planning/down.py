@@ -15,8 +15,6 @@ from labkit.commands.compose.planning.plan import (
     topological_order,
 )
 
-__all__ = ["plan_down", "stop_in_order"]
-
 
 def plan_down(
     containers: Sequence[Container],

@@ -11,8 +11,6 @@ from labkit.commands.compose.planning.plan import Container, State
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["containers_of", "observe", "read_container"]
-
 
 def observe(client: Client, project: str, *, volumes: bool = True) -> State:
     """Return the containers of `project`, all networks and, if `volumes` is true, all volumes."""

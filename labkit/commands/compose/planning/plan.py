@@ -13,35 +13,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-__all__ = [
-    "COMPLETED",
-    "HEALTHY",
-    "READY",
-    "STARTED",
-    "Action",
-    "Container",
-    "Create",
-    "CreateNetwork",
-    "CreateVolume",
-    "Dependency",
-    "Plan",
-    "Remove",
-    "RemoveImage",
-    "RemoveNetwork",
-    "RemoveVolume",
-    "Rename",
-    "Resource",
-    "ServiceGoal",
-    "Start",
-    "State",
-    "Step",
-    "Stop",
-    "Wait",
-    "dependency_closure",
-    "dependents",
-    "topological_order",
-]
-
 STARTED = "service_started"
 HEALTHY = "service_healthy"
 COMPLETED = "service_completed_successfully"

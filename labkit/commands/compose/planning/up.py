@@ -37,8 +37,6 @@ from labkit.commands.compose.planning.plan import (
     topological_order,
 )
 
-__all__ = ["Goal", "plan_up"]
-
 
 @dataclass(frozen=True, slots=True)
 class Goal:

@@ -15,8 +15,6 @@ if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall
     from labkit.commands.compose_file.model import Project
 
-__all__ = ["build", "publish", "pull", "push"]
-
 
 def build(call: ComposeCall) -> int:
     """Build the images of services that have a `build` section."""

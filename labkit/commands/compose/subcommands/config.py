@@ -25,8 +25,6 @@ from labkit.commands.grammar.formatting import tabulate
 if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall
 
-__all__ = ["config"]
-
 
 def config(call: ComposeCall) -> int:
     """Write the resolved configuration to standard output or to a file."""

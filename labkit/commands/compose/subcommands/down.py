@@ -20,8 +20,6 @@ if TYPE_CHECKING:
     from labkit.commands.compose.planning.plan import Container
     from labkit.commands.compose_file.model import Project
 
-__all__ = ["down", "executor_for"]
-
 
 def executor_for(call: ComposeCall, project: Project | None, name: str) -> PlanExecutor:
     """Return an executor for stopping and removing containers. `project` may be None."""

@@ -37,7 +37,6 @@ from labkit.commands.docker.interactive import needs_keyboard
 if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall
 
-__all__ = ["attach", "commit", "copy", "docker_exec_args", "execute", "export", "run"]
 
 _START_TIMEOUT_S = 120
 # Programs that read from the keyboard when they are run without arguments.

@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from labkit.base.types import JsonDict
     from labkit.commands.compose.invocation import ComposeCall
 
-__all__ = ["generate"]
 
 _COMPOSE_LABEL_PREFIX = "com.docker.compose."
 # Container Config fields and the corresponding service keys.

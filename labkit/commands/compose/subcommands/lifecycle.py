@@ -37,8 +37,6 @@ if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall
     from labkit.commands.compose_file.model import Project
 
-__all__ = ["kill", "pause", "remove", "restart", "start", "stop", "unpause", "wait"]
-
 
 def _execute_plan(call: ComposeCall, project: Project | None, name: str, plan: Plan) -> int:
     board = call.board()

@@ -25,7 +25,6 @@ from labkit.commands.surface import Table
 if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall
 
-__all__ = ["images", "ls", "port", "ps", "top", "volumes"]
 
 _PS = ListingFormat(
     type_name="*formatter.ContainerContext",

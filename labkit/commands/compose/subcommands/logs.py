@@ -11,8 +11,6 @@ from labkit.commands.docker.container.logs import timestamp
 if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall
 
-__all__ = ["logs"]
-
 
 def logs(call: ComposeCall) -> int:
     """Print the logs of services, and keep streaming them with --follow."""

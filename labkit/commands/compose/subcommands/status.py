@@ -11,8 +11,6 @@ from labkit.commands.docker.container.logs import timestamp
 if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall
 
-__all__ = ["events", "stats", "version"]
-
 
 def events(call: ComposeCall) -> int:
     """Stream the events of the project's containers."""

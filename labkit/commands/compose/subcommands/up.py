@@ -15,7 +15,6 @@ if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall
     from labkit.commands.compose_file.model import Project
 
-__all__ = ["create", "read_scales", "scale", "up"]
 
 _POLICIES = ("always", "missing", "never", "policy", "build", "if_not_present")
 _NEED_ATTACHING = (

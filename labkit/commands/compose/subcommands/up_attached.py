@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from labkit.commands.compose.subcommands.watch import Watcher
     from labkit.commands.compose_file.model import Project
 
-__all__ = ["up_attached"]
 
 _INTERRUPTED = 130
 _POLL_INTERVAL_S = 0.5

@@ -13,8 +13,6 @@ if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall
     from labkit.commands.compose_file.model import Project
 
-__all__ = ["viz"]
-
 
 def viz(call: ComposeCall) -> None:
     """Print the graph; `docker compose alpha viz | dot -Tsvg` draws it."""

@@ -31,7 +31,6 @@ from labkit.dockerapi.dockerignore import IgnoreRules
 if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall
 
-__all__ = ["Watcher", "watch", "with_fresh_images"]
 
 _POLL_INTERVAL_S = 0.3
 _DEBOUNCE_MAX_S = 3.0

@@ -22,7 +22,6 @@ from labkit.commands.docker.image.extraction import ONLY_CONTENT, extract_archiv
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["copy"]
 
 _DIRECTORY = 1 << 31  # Go's os.ModeDir
 _LINK = 1 << 27  # Go's os.ModeSymlink

@@ -20,8 +20,6 @@ from labkit.commands.docker.options.container import read_environment
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["execute"]
-
 
 def execute(call: Call) -> int:
     """Run a command in a running container and return its exit code."""

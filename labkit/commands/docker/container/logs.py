@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
     from labkit.commands.surface import Surface
 
-__all__ = ["logs", "timestamp", "write_lines"]
 
 _TIME_FORMATS = (
     "%Y-%m-%dT%H:%M:%S",

@@ -9,8 +9,6 @@ from labkit.commands.docker.formatter.rows import CONTAINERS, container_row, lis
 from labkit.commands.grammar.formatting import check_fields, check_format, filters_of, show
 from labkit.commands.grammar.tree import Call
 
-__all__ = ["list_containers"]
-
 
 def _mentions_size(template: str) -> bool:
     """Return whether the template shows container sizes, which the engine must compute first."""

@@ -15,21 +15,6 @@ from labkit.commands.surface import Table
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = [
-    "diff",
-    "kill",
-    "pause",
-    "port",
-    "remove",
-    "rename",
-    "restart",
-    "stop",
-    "top",
-    "unpause",
-    "update",
-    "wait",
-]
-
 
 def _for_each_container(call: Call, names: Sequence[str], act: Callable[[str], str | None]) -> int:
     """Run `act` on all names concurrently and print the results or errors in order.

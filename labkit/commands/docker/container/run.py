@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from labkit.client import HijackedStream, StreamResponse
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["attach", "create", "run", "start"]
 
 # Warnings that this process has already shown. A terminal repeats them, like the Docker CLI. A
 # notebook does not, because repeated red warnings teach students to ignore red text.

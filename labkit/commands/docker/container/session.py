@@ -18,19 +18,6 @@ if TYPE_CHECKING:
     from labkit.client.errors import ApiError
     from labkit.commands.surface import Surface
 
-__all__ = [
-    "DETACH_KEYS",
-    "DETACH_MESSAGE",
-    "Detached",
-    "check_terminal",
-    "forward_signals",
-    "not_upgraded",
-    "parse_detach_keys",
-    "proxy_interrupts",
-    "pump",
-    "raw_terminal",
-    "stop_on_interrupt",
-]
 
 DETACH_KEYS = b"\x10\x11"  # ctrl-p ctrl-q
 # The error of `attach` and `exec` on detach; `run` and `start` exit silently with 0.

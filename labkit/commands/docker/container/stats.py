@@ -14,7 +14,6 @@ from labkit.commands.grammar.formatting import ListingFormat, listing, show
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["memory_usage", "sample_row", "stats"]
 
 _VIEW = ListingFormat(
     type_name="*container.statsContext",

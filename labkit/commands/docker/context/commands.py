@@ -18,7 +18,6 @@ from labkit.commands.grammar.formatting import ListingFormat, show
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["inspect", "listing", "set_current", "show_current", "use"]
 
 _IN_MEMORY = {"MetadataPath": "<IN MEMORY>", "TLSPath": "<IN MEMORY>"}
 _VIEW = ListingFormat(

@@ -18,8 +18,6 @@ from labkit.base.stored_file import locked, replace_file
 from labkit.client.endpoint import docker_config_dir, load_config
 from labkit.client.node_contexts import NODE_MARK, node_contexts
 
-__all__ = ["hides_own_config", "write_lab_config"]
-
 _MAY_HOLD_SECRETS = ("auths", "proxies", "HttpHeaders")
 _LINKED = ("cli-plugins", "*.pem", "contexts/meta/*/meta.json", "contexts/tls/*/docker/*")
 

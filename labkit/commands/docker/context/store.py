@@ -34,18 +34,6 @@ from labkit.commands.docker.registry.credentials import config_lock, write_confi
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = [
-    "all_contexts",
-    "context_dirs",
-    "create",
-    "current_name",
-    "export",
-    "import_context",
-    "is_node",
-    "load_context",
-    "remove",
-    "update",
-]
 
 _NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.+-]+\Z")
 _FILES = {"ca": "ca.pem", "cert": "cert.pem", "key": "key.pem"}

@@ -11,8 +11,6 @@ from typing import Any
 from labkit.base.gotemplate import GO_NIL, GoMap, GoNil, GoNilMap, GoStruct
 from labkit.commands.docker.formatter.swarm_types import as_swarm_type, swarm_type_of
 
-__all__ = ["as_go"]
-
 # Fields that are maps, not structs: a key that is missing there is no error.
 _MAPS = frozenset(
     (

@@ -15,27 +15,6 @@ from labkit.client.endpoint import load_config
 from labkit.commands.grammar.formatting import ListingFormat, ellipsis
 from labkit.commands.grammar.tree import Call
 
-__all__ = [
-    "CONTAINERS",
-    "CONTAINER_HEADINGS",
-    "IMAGES",
-    "IMAGES_DIGESTS",
-    "NETWORKS",
-    "VOLUMES",
-    "ago",
-    "container_row",
-    "go_time",
-    "image_rows",
-    "join_labels",
-    "listing_template",
-    "natural_sort_key",
-    "network_row",
-    "ports_text",
-    "rfc_to_go",
-    "volume_row",
-]
-
-
 CONTAINER_HEADINGS = {
     "Image": "IMAGE",
     "Command": "COMMAND",

@@ -12,8 +12,6 @@ from labkit.base.gotemplate import GO_NIL, GoMap, GoNil, GoNilMap, GoStruct
 from labkit.base.gotemplate.values import GoBytes
 from labkit.base.quantities import format_duration
 
-__all__ = ["as_swarm_type", "swarm_type_of"]
-
 _META = "ID Version:Version CreatedAt:time UpdatedAt:time"
 _NAMED = "Name Labels:map"
 # The fields of each struct in Go's order, as NAME:TYPE. A field without a type is a string.

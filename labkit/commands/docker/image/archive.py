@@ -13,7 +13,6 @@ from labkit.commands.progress import show_progress
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["CHUNK_BYTES", "chunks_of", "export", "import_image", "load", "save", "stdin_of"]
 
 CHUNK_BYTES = 1 << 16
 

@@ -31,7 +31,6 @@ if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
     from labkit.commands.surface import Surface
 
-__all__ = ["build", "prune", "send", "write_id"]
 
 Count = Callable[[int], None]
 

@@ -21,8 +21,6 @@ from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.text_files import decode
 from labkit.dockerapi.dockerignore import IgnoreRules
 
-__all__ = ["LocalContext", "archive", "local_context", "single_file"]
-
 _CHUNK = 1 << 18
 _BLOCK = 512
 _END = bytes(2 * _BLOCK)

@@ -16,7 +16,6 @@ from labkit.commands.output_file import output_file
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["BuildOutputs"]
 
 Report = Callable[[Mapping[str, Any]], None]
 

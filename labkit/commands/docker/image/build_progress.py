@@ -15,8 +15,6 @@ from typing import Any
 
 from labkit.base.sanitize import for_terminal
 
-__all__ = ["BuildProgress", "LiveProgress", "PlainProgress"]
-
 _ERROR_LOG_LINES = 10
 _LIVE_LOG_LINES = 6
 _MAX_LINE = 1 << 16

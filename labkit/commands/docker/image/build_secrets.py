@@ -16,7 +16,6 @@ from labkit.base.errors import CommandError
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["secret_header"]
 
 _BYTES_MAX = 4096
 """The total size limit of a build's secrets, so that they fit into an 8 KB header."""

@@ -23,7 +23,6 @@ from labkit.commands.docker.image.build_progress import BuildProgress, LiveProgr
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["build"]
 
 _BUILDX_FLAGS = (
     *("build-context", "cache-to", "call", "check", "load", "no-cache-filter", "output"),

@@ -14,7 +14,6 @@ from labkit.base.extraction import extracting_to
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["ONLY_CONTENT", "extract_archive"]
 
 ONLY_CONTENT = (".", "/")
 """The names of an archive's root that stand for a directory's content."""

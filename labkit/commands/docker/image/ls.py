@@ -22,8 +22,6 @@ from labkit.commands.grammar.formatting import filters_of, show
 from labkit.commands.grammar.tree import Call
 from labkit.commands.surface import Table
 
-__all__ = ["list_images"]
-
 _COLUMNS = ("IMAGE", "ID", "DISK USAGE", "CONTENT SIZE", "EXTRA")
 
 

@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
     from labkit.commands.surface import Surface
 
-__all__ = ["commit", "history", "pull", "pull_image", "push", "remove", "search", "tag"]
 
 _HISTORY = ListingFormat(
     type_name="*image.historyContext",

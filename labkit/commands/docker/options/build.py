@@ -8,8 +8,6 @@ from labkit.commands.docker.options.validators import VALIDATORS as RUN_VALIDATO
 from labkit.commands.docker.options.validators import validate_environment
 from labkit.commands.grammar.flags import Validators
 
-__all__ = ["VALIDATORS"]
-
 
 def _tag(text: str) -> str:
     try:

@@ -19,8 +19,6 @@ from labkit.commands.docker.options.networks import endpoints
 from labkit.commands.docker.options.ports import exposed, published
 from labkit.commands.grammar.flags import Flags
 
-__all__ = ["create_body", "parse_key_values", "parse_restart", "read_environment", "read_labels"]
-
 _DEVICE_MODE = re.compile(r"[rwm]+\Z")
 
 _SOCKET = "/var/run/docker.sock"

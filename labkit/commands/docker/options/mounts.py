@@ -9,8 +9,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.go_strconv import parse_bool
 from labkit.base.quantities import parse_bytes
 
-__all__ = ["parse_mount", "parse_network"]
-
 _SOURCE_KEYS = frozenset({"source", "src"})
 _TARGET_KEYS = frozenset({"target", "dst", "destination"})
 _VALUELESS = frozenset({"readonly", "ro", "volume-nocopy", "bind-nonrecursive"})

@@ -7,8 +7,6 @@ from typing import Any
 from labkit.base.errors import CommandError
 from labkit.commands.grammar.flags import Flags
 
-__all__ = ["EMPTY_ENDPOINT_STATE", "endpoints"]
-
 EMPTY_ENDPOINT_STATE: dict[str, Any] = {
     "NetworkID": "",
     "EndpointID": "",

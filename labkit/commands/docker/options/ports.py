@@ -10,8 +10,6 @@ from typing import Any
 from labkit.base.errors import CommandError
 from labkit.base.go_strconv import go_quote, parse_uint
 
-__all__ = ["exposed", "published"]
-
 _PROTOCOLS = frozenset({"tcp", "udp", "sctp"})
 
 

@@ -9,8 +9,6 @@ from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.go_strconv import go_quote
 from labkit.base.image_reference import Reference, parse
 
-__all__ = ["check_platform", "parse_image_name", "platform_query"]
-
 
 def parse_image_name(text: str) -> Reference:
     """Parse an image reference. Raises CommandError with the Docker CLI's message."""

@@ -11,8 +11,6 @@ from labkit.base.types import JsonDict
 from labkit.commands.docker.options.mounts import parse_mount, parse_network
 from labkit.commands.docker.options.validators import VALIDATORS as RUN_VALIDATORS
 
-__all__ = ["VALIDATORS", "parse_file", "parse_generic", "parse_port", "parse_preference"]
-
 
 def _fields(text: str) -> list[tuple[str, str]]:
     pairs = []

@@ -16,8 +16,6 @@ from labkit.base.quantities import parse_bytes
 from labkit.commands.docker.options.mounts import parse_mount, parse_network
 from labkit.commands.grammar.flags import Validators
 
-__all__ = ["VALIDATORS", "parse_ulimit", "validate_environment"]
-
 _STREAMS = frozenset({"stdin", "stdout", "stderr"})
 _CGROUP_RULE = re.compile(r"[acb] (?:[0-9]+|\*):(?:[0-9]+|\*) [rwm]{1,3}\Z")
 _DOMAIN = re.compile(

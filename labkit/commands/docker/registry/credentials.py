@@ -23,26 +23,6 @@ from labkit.base.errors import CommandError, LabkitError
 from labkit.base.stored_file import locked, replace_file
 from labkit.client.endpoint import defaults_to_lab, docker_config_dir, load_config, read_config
 
-__all__ = [
-    "INDEX_SERVER",
-    "Credentials",
-    "add_proxy_variables",
-    "all_credentials",
-    "auth_header",
-    "auth_headers",
-    "config_lock",
-    "credentials_for",
-    "encode_header",
-    "erase",
-    "header_fields",
-    "plaintext_store_path",
-    "proxy_arguments",
-    "registry_key",
-    "registry_login",
-    "store",
-    "write_config",
-]
-
 INDEX_SERVER = "https://index.docker.io/v1/"
 _TOKEN_USER = "<token>"  # noqa: S105 - the name under which helpers keep identity tokens
 _MISSING = "credentials not found in native keychain"

@@ -12,7 +12,6 @@ from labkit.exam_journal import note
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["login", "logout"]
 
 _NO_TERMINAL = "Error: Cannot perform an interactive login from a non TTY device"
 _UNENCRYPTED_WARNING = """

@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["inspect"]
 
 _NOT_FOUND = 404
 _OCI = "application/vnd.oci."

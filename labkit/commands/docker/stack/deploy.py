@@ -33,7 +33,6 @@ from labkit.commands.docker.swarm.lookup import id_resolver
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["config", "deploy", "remove"]
 
 _DETACH_NOTICE = (
     "Since --detach=false was not specified, tasks will be created in the background.\n"

@@ -15,7 +15,6 @@ from labkit.commands.grammar.formatting import ListingFormat, show
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["services", "stacks", "tasks"]
 
 _VIEW = ListingFormat(
     type_name="*formatter.stackContext",

@@ -19,15 +19,6 @@ from labkit.commands.docker.stack.schema import FORBIDDEN, validate
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = [
-    "LABEL",
-    "as_stack_file",
-    "content_of",
-    "find_ignored_keys",
-    "read",
-    "request_of",
-    "scoped_name",
-]
 
 LABEL = "com.docker.stack.namespace"
 _PROJECT = "labkit-stack"

@@ -21,8 +21,6 @@ from labkit.commands.compose_file.nodes import (
 )
 from labkit.commands.compose_file.schema import FILE, SERVICE
 
-__all__ = ["FORBIDDEN", "validate"]
-
 _LATEST = 13
 _RESOURCES = "Set resource limits using deploy.resources"
 FORBIDDEN = {

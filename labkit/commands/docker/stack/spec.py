@@ -14,8 +14,6 @@ from labkit.base.types import JsonDict
 from labkit.commands.compose_file.model import Project
 from labkit.commands.docker.stack.loader import LABEL, scoped_name
 
-__all__ = ["IMAGE_LABEL", "service_spec"]
-
 IMAGE_LABEL = "com.docker.stack.image"
 Find = Callable[[str, str], str]
 """A function that returns the ID of a secret or config, given its kind and name."""

@@ -17,8 +17,6 @@ from labkit.commands.grammar.tree import help_text
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["ca", "init", "join", "join_token", "leave", "unlock", "unlock_key", "update"]
-
 
 _SETTINGS = {
     "cert-expiry": ("CAConfig", "NodeCertExpiry"),

@@ -12,8 +12,6 @@ from labkit.base.types import JsonDict
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["converge"]
-
 
 _POLL_INTERVAL_S = 0.2
 _STABLE_S = 5.0

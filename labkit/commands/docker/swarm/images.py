@@ -13,8 +13,6 @@ from labkit.commands.unpushed_images import note_unpushed_images
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["display_image", "note_if_unpushed", "pin_image_digest", "registry_auth_header"]
-
 
 def registry_auth_header(call: Call, image: str) -> dict[str, str]:
     """Return the header with this client's registry credentials, if --with-registry-auth is set."""

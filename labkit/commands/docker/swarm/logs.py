@@ -11,7 +11,6 @@ from labkit.commands.docker.swarm.tasks import NameResolver
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["logs"]
 
 _TASK, _NODE = "com.docker.swarm.task.id", "com.docker.swarm.node.id"
 _INTERNAL = (_TASK, _NODE, "com.docker.swarm.service.id")

@@ -11,8 +11,6 @@ from labkit.commands.docker.swarm.spec import Find
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["for_each_operand", "get_object", "id_resolver", "self_id"]
-
 
 def get_object(call: Call, kind: str, reference: str) -> dict[str, Any]:
     """Return the Swarm object at GET /KIND/REFERENCE."""

@@ -15,8 +15,6 @@ from labkit.commands.grammar.formatting import ListingFormat, filters_of, show
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["demote", "listing", "promote", "remove", "update"]
-
 
 _VIEW = ListingFormat(
     type_name="*node.nodeContext",

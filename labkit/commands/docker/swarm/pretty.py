@@ -16,8 +16,6 @@ from labkit.commands.docker.system.inspect import inspect_objects
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["configs", "nodes", "secrets", "services"]
-
 
 Lines = Iterator[str]
 

@@ -17,14 +17,6 @@ if TYPE_CHECKING:
     from labkit.commands.grammar.flags import Flags
     from labkit.commands.surface import Surface
 
-__all__ = [
-    "choose_manager",
-    "client_for",
-    "engine_managers",
-    "list_on_manager",
-    "managers_elsewhere",
-    "note_swarm_networks",
-]
 
 _LISTING_TIMEOUT_S = 3
 _MANAGER_GROUPS = ("service ", "node ", "secret ", "config ", "stack ")

@@ -17,14 +17,6 @@ from labkit.commands.grammar.formatting import ListingFormat, filters_of, show
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = [
-    "create_config",
-    "create_secret",
-    "list_configs",
-    "list_secrets",
-    "remove_configs",
-    "remove_secrets",
-]
 
 _HEADINGS = {"ID": "ID", "Name": "NAME", "CreatedAt": "CREATED", "UpdatedAt": "UPDATED",
              "Labels": "LABELS"}  # fmt: skip

@@ -24,8 +24,6 @@ from labkit.commands.grammar.formatting import ListingFormat, filters_of, show
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["create", "listing", "remove", "rollback", "scale", "show_services", "update"]
-
 
 _VIEW = ListingFormat(
     type_name="*service.serviceContext",

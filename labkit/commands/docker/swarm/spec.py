@@ -14,16 +14,6 @@ from labkit.base.types import JsonDict
 from labkit.commands.docker.options.container import parse_key_values, read_environment
 from labkit.commands.grammar.flags import Flags
 
-__all__ = [
-    "Find",
-    "apply_settings",
-    "ensure_path",
-    "file_references",
-    "network_references",
-    "new_spec",
-]
-
-
 Find = Callable[[str, str], str]
 """A function that returns the ID of a named secret, config or network, or raises CommandError."""
 

@@ -19,8 +19,6 @@ from labkit.commands.docker.swarm.spec import (
 )
 from labkit.commands.grammar.flags import Flags
 
-__all__ = ["changed_spec", "with_replicas"]
-
 
 def with_replicas(spec: JsonDict, replicas: int) -> JsonDict:
     """Return the spec with a new replica count. Raises CommandError for a global service."""

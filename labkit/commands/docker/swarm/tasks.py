@@ -19,8 +19,6 @@ from labkit.commands.grammar.formatting import ListingFormat, ellipsis, filters_
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["NameResolver", "of_nodes", "of_services", "show_tasks"]
-
 
 _ERROR_MAX = 30
 _VIEW = ListingFormat(

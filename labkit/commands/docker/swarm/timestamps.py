@@ -6,8 +6,6 @@ from datetime import datetime
 
 from labkit.commands.docker.formatter.rows import rfc_to_go
 
-__all__ = ["pretty_time", "seconds_of"]
-
 
 def seconds_of(text: str) -> float:
     """Convert an RFC 3339 time to seconds since the epoch."""

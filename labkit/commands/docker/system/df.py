@@ -32,7 +32,6 @@ from labkit.commands.grammar.formatting import (
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["disk_usage"]
 
 _SUMMARY = ListingFormat(
     type_name="*formatter.diskUsageContext",

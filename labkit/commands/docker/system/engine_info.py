@@ -15,7 +15,6 @@ from labkit.base.sanitize import for_terminal
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["info", "version"]
 
 _SYNTAX = 64
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}

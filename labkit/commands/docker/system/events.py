@@ -23,8 +23,6 @@ from labkit.commands.grammar.formatting import filters_of
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["events"]
-
 
 def _format_timestamp(nanoseconds: int) -> str:
     """Format a time as RFC 3339 with nanoseconds, in the local time zone."""

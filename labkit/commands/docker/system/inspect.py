@@ -21,7 +21,6 @@ from labkit.commands.docker.formatter.go_types import as_go
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["any_object", "containers", "images", "inspect_objects", "networks", "volumes"]
 
 Fetch = Callable[[str], Any]
 

@@ -13,7 +13,6 @@ from labkit.commands.grammar.formatting import filters_of
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["containers", "images", "networks", "system", "volumes"]
 
 _QUESTION = "Are you sure you want to continue? [y/N] "
 

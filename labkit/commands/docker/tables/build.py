@@ -9,8 +9,6 @@ from __future__ import annotations
 
 from labkit.commands.grammar.tree import Command
 
-__all__ = ["BUILD_COMMANDS"]
-
 BUILD_COMMANDS = (
     Command(
         "image build",

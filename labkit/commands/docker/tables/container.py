@@ -9,8 +9,6 @@ from __future__ import annotations
 
 from labkit.commands.grammar.tree import Command
 
-__all__ = ["CONTAINER_COMMANDS"]
-
 CONTAINER_COMMANDS = (
     Command(
         "container attach",

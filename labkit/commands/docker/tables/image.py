@@ -9,8 +9,6 @@ from __future__ import annotations
 
 from labkit.commands.grammar.tree import Command
 
-__all__ = ["IMAGE_COMMANDS"]
-
 IMAGE_COMMANDS = (
     Command(
         "image history",

@@ -9,8 +9,6 @@ from __future__ import annotations
 
 from labkit.commands.grammar.tree import Command
 
-__all__ = ["RESOURCE_COMMANDS"]
-
 RESOURCE_COMMANDS = (
     Command(
         "network connect",

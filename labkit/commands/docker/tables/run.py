@@ -9,8 +9,6 @@ from __future__ import annotations
 
 from labkit.commands.grammar.tree import Command
 
-__all__ = ["RUN_COMMANDS"]
-
 _COMMON_FLAGS = """
     --add-host list                  | Add an entry to /etc/hosts, such as db:10.0.0.5
     --annotation map                 | Annotation for the OCI runtime, as name=value (default map[])

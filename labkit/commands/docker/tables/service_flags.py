@@ -4,8 +4,6 @@
 
 from __future__ import annotations
 
-__all__ = ["CREATE_FLAGS", "UPDATE_FLAGS"]
-
 _COMMON_FLAGS = """
     --cap-add list                     | Grant Linux capabilities to the tasks
     --cap-drop list                    | Remove Linux capabilities from the tasks

@@ -6,8 +6,6 @@ from __future__ import annotations
 
 from labkit.commands.grammar.tree import Command, Group
 
-__all__ = ["STACK_COMMANDS", "STACK_GROUP"]
-
 STACK_GROUP = Group("stack", "Manage Swarm applications defined in Compose files")
 
 _FILES = (

@@ -10,8 +10,6 @@ from __future__ import annotations
 from labkit.commands.docker.tables.service_flags import CREATE_FLAGS, UPDATE_FLAGS
 from labkit.commands.grammar.tree import Command, Group
 
-__all__ = ["SWARM_COMMANDS", "SWARM_GROUPS"]
-
 SWARM_GROUPS = (
     Group("config", "Manage configuration files for services"),
     Group("node", "Manage the nodes of a swarm"),

@@ -9,8 +9,6 @@ from __future__ import annotations
 
 from labkit.commands.grammar.tree import Command
 
-__all__ = ["SYSTEM_COMMANDS"]
-
 
 def _context_help(summary: str, subcommand: str) -> str:
     return f"""{summary}

@@ -7,9 +7,6 @@ from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.options import UPDATE_FLAGS
 from labkit.commands.kubectl.updates import update_metadata
 
-__all__ = ["COMMANDS", "annotate"]
-
-
 COMMANDS = (
     Command(
         "annotate",

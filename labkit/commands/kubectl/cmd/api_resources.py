@@ -8,9 +8,6 @@ from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.options import OUTPUT
 from labkit.commands.kubectl.printers.formats import columns
 
-__all__ = ["COMMANDS", "api_resources", "api_versions"]
-
-
 COMMANDS = (
     Command(
         "api-resources",

@@ -6,7 +6,7 @@ import json
 
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
-from labkit.client.kube import KubeError
+from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.deletion import recreate
@@ -26,9 +26,6 @@ from labkit.commands.kubectl.updates import (
 )
 from labkit.kubeapi.errors import StatusError
 from labkit.kubeapi.label_selector import matches_expressions, parse_label_selector
-
-__all__ = ["COMMANDS", "apply"]
-
 
 COMMANDS = (
     Command(

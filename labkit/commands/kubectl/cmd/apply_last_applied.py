@@ -15,9 +15,6 @@ from labkit.commands.kubectl.serialization import read_yaml
 from labkit.commands.kubectl.three_way_merge import LAST_APPLIED, last_applied
 from labkit.commands.kubectl.updates import MERGE, print_write_result, send_patch
 
-__all__ = ["COMMANDS", "edit_last_applied", "set_last_applied", "view_last_applied"]
-
-
 COMMANDS = (
     Command(
         "apply view-last-applied",

@@ -8,9 +8,6 @@ from labkit.commands.kubectl.options import AT_LEAST_ONE
 from labkit.commands.kubectl.pod_selection import resolve_pod, select_container
 from labkit.commands.kubectl.streams import stream_session
 
-__all__ = ["COMMANDS", "attach"]
-
-
 COMMANDS = (
     Command(
         "attach",

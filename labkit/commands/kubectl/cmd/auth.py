@@ -11,9 +11,6 @@ from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.printers.formats import columns
 
-__all__ = ["COMMANDS", "can_i", "whoami"]
-
-
 COMMANDS = (
     Command(
         "auth can-i",

@@ -8,7 +8,7 @@ from itertools import product
 from labkit.base.errors import CommandError
 from labkit.base.shapes import shape_error
 from labkit.base.types import JsonDict
-from labkit.client.kube import KubeError
+from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.deletion import recreate
@@ -16,9 +16,6 @@ from labkit.commands.kubectl.discovery import Kind
 from labkit.commands.kubectl.manifests import each_manifest
 from labkit.commands.kubectl.options import DRY_RUN, FILES, OUTPUT
 from labkit.commands.kubectl.updates import print_write_result
-
-__all__ = ["COMMANDS", "reconcile"]
-
 
 COMMANDS = (
     Command(

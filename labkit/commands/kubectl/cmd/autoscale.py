@@ -13,9 +13,6 @@ from labkit.commands.kubectl.manifests import target_objects
 from labkit.commands.kubectl.options import CREATE_FLAGS, FILES
 from labkit.kubeapi.quantity import InvalidQuantity, canonical
 
-__all__ = ["COMMANDS", "autoscale"]
-
-
 COMMANDS = (
     Command(
         "autoscale",

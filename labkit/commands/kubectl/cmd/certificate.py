@@ -8,9 +8,6 @@ from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.options import AT_LEAST_ONE
 
-__all__ = ["COMMANDS", "approve", "deny"]
-
-
 COMMANDS = (
     Command(
         "certificate approve",

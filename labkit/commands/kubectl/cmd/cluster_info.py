@@ -5,13 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from labkit.base.errors import CommandError
-from labkit.client.kube import KubeError
+from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.printers.formats import format_object
-
-__all__ = ["COMMANDS", "cluster_info", "dump"]
-
 
 COMMANDS = (
     Command(

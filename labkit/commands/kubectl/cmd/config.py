@@ -28,26 +28,6 @@ from labkit.commands.kubectl.options import OUTPUT, TEMPLATE
 from labkit.commands.kubectl.printers.formats import columns, format_object, is_object_format
 from labkit.commands.kubectl.serialization import as_yaml
 
-__all__ = [
-    "COMMANDS",
-    "current_context",
-    "delete_cluster",
-    "delete_context",
-    "delete_user",
-    "get_clusters",
-    "get_contexts",
-    "get_users",
-    "rename_context",
-    "set_cluster",
-    "set_context",
-    "set_credentials",
-    "set_property",
-    "unset_property",
-    "use_context",
-    "view",
-]
-
-
 COMMANDS = (
     Command(
         "config current-context",

@@ -17,9 +17,6 @@ from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.pod_selection import get_pod, select_container
 from labkit.commands.kubectl.remote_command import ContainerStream, StreamError
 
-__all__ = ["COMMANDS", "copy"]
-
-
 COMMANDS = (
     Command(
         "cp",

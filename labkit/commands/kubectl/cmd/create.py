@@ -8,7 +8,7 @@ from typing import Any
 
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
-from labkit.client.kube import KubeError
+from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.generators import container_spec, create_object, required_flag
@@ -16,18 +16,6 @@ from labkit.commands.kubectl.manifests import manifests
 from labkit.commands.kubectl.options import CREATE_FLAGS, FILES, OUTPUT, RECORD
 from labkit.commands.kubectl.printers.formats import format_object, is_object_format
 from labkit.commands.kubectl.suggestions import report_error
-
-__all__ = [
-    "COMMANDS",
-    "create",
-    "create_cronjob",
-    "create_deployment",
-    "create_job",
-    "create_namespace",
-    "create_service_account",
-    "create_token",
-]
-
 
 COMMANDS = (
     Command(

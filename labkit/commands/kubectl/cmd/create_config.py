@@ -17,16 +17,6 @@ from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.generators import create_object, required_flag
 from labkit.commands.kubectl.options import AT_LEAST_ONE, CREATE_FLAGS
 
-__all__ = [
-    "COMMANDS",
-    "create_configmap",
-    "create_generic_secret",
-    "create_registry_secret",
-    "create_tls_secret",
-    "send_secret",
-]
-
-
 COMMANDS = (
     Command(
         "create configmap",

@@ -11,9 +11,6 @@ from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.generators import create_object
 from labkit.commands.kubectl.options import AT_LEAST_ONE, CREATE_FLAGS
 
-__all__ = ["COMMANDS", "create_ingress"]
-
-
 COMMANDS = (
     Command(
         "create ingress",

@@ -16,9 +16,6 @@ from labkit.commands.kubectl.generators import (
 )
 from labkit.commands.kubectl.options import AT_LEAST_ONE, CREATE_FLAGS
 
-__all__ = ["COMMANDS", "create_disruption_budget", "create_priority_class", "create_quota"]
-
-
 COMMANDS = (
     Command(
         "create quota",

@@ -9,14 +9,6 @@ from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.generators import create_object, required_flag
 from labkit.commands.kubectl.options import AT_LEAST_ONE, CREATE_FLAGS
 
-__all__ = [
-    "COMMANDS",
-    "create_cluster_role",
-    "create_cluster_role_binding",
-    "create_role",
-    "create_role_binding",
-]
-
 _RULE_FLAGS = """\
     --verb strings          | The verbs that the role allows, such as get,list,watch
     --resource strings      | The resources that the role covers, such as pods,pods/log

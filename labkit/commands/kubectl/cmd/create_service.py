@@ -12,14 +12,6 @@ from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.generators import create_object, required_flag, service_body
 from labkit.commands.kubectl.options import AT_LEAST_ONE, CREATE_FLAGS
 
-__all__ = [
-    "COMMANDS",
-    "create_cluster_ip",
-    "create_external_name",
-    "create_load_balancer",
-    "create_node_port",
-]
-
 _PORTS = "    --tcp strings | A TCP port of the Service, as PORT or PORT:TARGETPORT\n"
 
 COMMANDS = (

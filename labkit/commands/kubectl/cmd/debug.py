@@ -15,9 +15,6 @@ from labkit.commands.kubectl.options import AT_LEAST_ONE
 from labkit.commands.kubectl.patches import strategically_merged
 from labkit.commands.kubectl.streams import attach_or_print_log
 
-__all__ = ["COMMANDS", "debug"]
-
-
 COMMANDS = (
     Command(
         "debug",

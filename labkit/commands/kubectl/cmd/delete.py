@@ -7,16 +7,13 @@ from collections.abc import Iterator
 
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
-from labkit.client.kube import KubeError
+from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.deletion import wait_deleted
 from labkit.commands.kubectl.discovery import Kind
 from labkit.commands.kubectl.manifests import each_manifest
 from labkit.commands.kubectl.options import DRY_RUN, FILES, SELECTOR
-
-__all__ = ["COMMANDS", "delete"]
-
 
 COMMANDS = (
     Command(

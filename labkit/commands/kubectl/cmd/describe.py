@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from labkit.base.types import JsonDict
-from labkit.client.kube import KubeError
+from labkit.client.kube_api import KubeError
 from labkit.commands.advice.kube_objects import hint_after_describe
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
@@ -11,9 +11,6 @@ from labkit.commands.kubectl.discovery import Kind
 from labkit.commands.kubectl.options import FILES, SELECTOR
 from labkit.commands.kubectl.printers.formats import escaped
 from labkit.commands.kubectl.resources import requested_paths
-
-__all__ = ["COMMANDS", "describe"]
-
 
 COMMANDS = (
     Command(

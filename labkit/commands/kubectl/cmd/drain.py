@@ -6,13 +6,11 @@ import time
 
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
-from labkit.client.kube import KubeError
+from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.options import DRY_RUN, SELECTOR
 from labkit.commands.kubectl.updates import STRATEGIC, dry_run_suffix, fetch_nodes, path_of
-
-__all__ = ["COMMANDS", "cordon", "drain", "uncordon"]
 
 _RETRY_DELAY_S = 5
 _POLL_S = 0.3

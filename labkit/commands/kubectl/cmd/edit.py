@@ -13,9 +13,6 @@ from labkit.commands.kubectl.options import FILES, RECORD, SUBRESOURCE
 from labkit.commands.kubectl.three_way_merge import three_way_patch
 from labkit.commands.kubectl.updates import MERGE, STRATEGIC, path_of
 
-__all__ = ["COMMANDS", "edit"]
-
-
 COMMANDS = (
     Command(
         "edit",

@@ -16,9 +16,6 @@ from labkit.commands.kubectl.printers.formats import (
 )
 from labkit.kubeapi.duration import human_duration
 
-__all__ = ["COMMANDS", "events"]
-
-
 COMMANDS = (
     Command(
         "events",

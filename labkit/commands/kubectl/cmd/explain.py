@@ -14,9 +14,6 @@ from labkit.commands.kubectl.discovery import Kind
 from labkit.commands.kubectl.openapi import element_schema, fetch_schemas, resolve_refs, schema_of
 from labkit.commands.kubectl.options import AT_LEAST_ONE
 
-__all__ = ["COMMANDS", "explain"]
-
-
 COMMANDS = (
     Command(
         "explain",

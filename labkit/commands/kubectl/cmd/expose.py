@@ -10,9 +10,6 @@ from labkit.commands.kubectl.generators import create_object, parse_labels, pars
 from labkit.commands.kubectl.manifests import target_objects
 from labkit.commands.kubectl.options import CREATE_FLAGS, FILES
 
-__all__ = ["COMMANDS", "expose"]
-
-
 COMMANDS = (
     Command(
         "expose",

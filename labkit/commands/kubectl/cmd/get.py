@@ -7,7 +7,7 @@ from typing import Any
 
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
-from labkit.client.kube import KubeError
+from labkit.client.kube_api import KubeError
 from labkit.commands.advice.kube_objects import hint_after_get
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
@@ -23,9 +23,6 @@ from labkit.commands.kubectl.printers.formats import (
 from labkit.commands.kubectl.printers.jsonpath import relaxed, select
 from labkit.commands.kubectl.resources import requested_paths
 from labkit.commands.surface import Table
-
-__all__ = ["COMMANDS", "get"]
-
 
 COMMANDS = (
     Command(

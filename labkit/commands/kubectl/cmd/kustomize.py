@@ -10,9 +10,6 @@ from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.kustomize.builder import build
 from labkit.commands.kubectl.serialization import as_yaml
 
-__all__ = ["COMMANDS", "kustomize"]
-
-
 COMMANDS = (
     Command(
         "kustomize",

@@ -9,9 +9,6 @@ from labkit.commands.kubectl.updates import (
     update_metadata,
 )
 
-__all__ = ["COMMANDS", "label"]
-
-
 COMMANDS = (
     Command(
         "label",

@@ -6,14 +6,11 @@ import threading
 
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
-from labkit.client.kube import KubeError
+from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.options import SELECTOR
 from labkit.commands.kubectl.pod_selection import resolve_pods, select_container
-
-__all__ = ["COMMANDS", "logs"]
-
 
 COMMANDS = (
     Command(

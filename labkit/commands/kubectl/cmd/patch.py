@@ -17,9 +17,6 @@ from labkit.commands.kubectl.updates import (
     send_patch,
 )
 
-__all__ = ["COMMANDS", "patch"]
-
-
 COMMANDS = (
     Command(
         "patch",

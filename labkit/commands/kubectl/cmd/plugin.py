@@ -10,9 +10,6 @@ from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.commands import find_command
 from labkit.commands.kubectl.plugins import PREFIX, plugin_files
 
-__all__ = ["COMMANDS", "list_plugins"]
-
-
 COMMANDS = (
     Command(
         "plugin list",

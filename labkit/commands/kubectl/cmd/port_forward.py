@@ -14,9 +14,6 @@ from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.pod_selection import pods_of
 
-__all__ = ["COMMANDS", "port_forward"]
-
-
 COMMANDS = (
     Command(
         "port-forward",

@@ -11,9 +11,6 @@ from labkit.base.errors import CommandError
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 
-__all__ = ["COMMANDS", "proxy"]
-
-
 COMMANDS = (
     Command(
         "proxy",

@@ -13,9 +13,6 @@ from labkit.commands.kubectl.discovery import Kind
 from labkit.commands.kubectl.manifests import target_objects
 from labkit.commands.kubectl.options import DRY_RUN, FILES, SELECTOR
 
-__all__ = ["COMMANDS", "history", "pause", "restart", "resume", "status", "undo"]
-
-
 _TARGETS = FILES + SELECTOR
 
 COMMANDS = (

@@ -22,9 +22,6 @@ from labkit.commands.kubectl.generators import (
 from labkit.commands.kubectl.options import AT_LEAST_ONE, CREATE_FLAGS
 from labkit.commands.kubectl.streams import attach_or_print_log, show_log
 
-__all__ = ["COMMANDS", "run", "run_attached"]
-
-
 COMMANDS = (
     Command(
         "run",

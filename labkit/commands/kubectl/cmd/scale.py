@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from labkit.base.errors import CommandError
-from labkit.client.kube import KubeError
+from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.manifests import target_objects
 from labkit.commands.kubectl.options import DRY_RUN, FILES, OUTPUT, RECORD, SELECTOR
 from labkit.commands.kubectl.updates import MERGE, path_of, print_write_result
-
-__all__ = ["COMMANDS", "scale"]
-
 
 COMMANDS = (
     Command(

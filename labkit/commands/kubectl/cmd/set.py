@@ -8,7 +8,7 @@ from typing import Any
 
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
-from labkit.client.kube import KubeError
+from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.discovery import Kind
@@ -23,16 +23,6 @@ from labkit.commands.kubectl.updates import (
     send_patch,
     split_key_values,
 )
-
-__all__ = [
-    "COMMANDS",
-    "change_containers",
-    "set_env",
-    "set_image",
-    "set_resources",
-    "set_service_account",
-]
-
 
 COMMANDS = (
     Command(

@@ -10,9 +10,6 @@ from labkit.commands.kubectl.manifests import target_objects
 from labkit.commands.kubectl.options import AT_LEAST_ONE, UPDATE_FLAGS
 from labkit.commands.kubectl.updates import MERGE, path_of, print_write_result, send_patch
 
-__all__ = ["COMMANDS", "set_selector"]
-
-
 COMMANDS = (
     Command(
         "set selector",

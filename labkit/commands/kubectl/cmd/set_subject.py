@@ -9,9 +9,6 @@ from labkit.commands.kubectl.manifests import target_objects
 from labkit.commands.kubectl.options import UPDATE_FLAGS
 from labkit.commands.kubectl.updates import MERGE, path_of, print_write_result, send_patch
 
-__all__ = ["COMMANDS", "set_subject"]
-
-
 COMMANDS = (
     Command(
         "set subject",

@@ -11,9 +11,6 @@ from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.options import AT_LEAST_ONE, DRY_RUN, SELECTOR
 from labkit.commands.kubectl.updates import MERGE, dry_run_suffix, fetch_nodes, path_of
 
-__all__ = ["COMMANDS", "taint"]
-
-
 COMMANDS = (
     Command(
         "taint",

@@ -6,15 +6,13 @@ from collections.abc import Sequence
 
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
-from labkit.client.kube import KubeError
+from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.options import SELECTOR
 from labkit.commands.kubectl.printers.formats import columns
 from labkit.commands.surface import Table
 from labkit.kubeapi.quantity import exact
-
-__all__ = ["COMMANDS", "top_nodes", "top_pods"]
 
 _TOP = (
     SELECTOR

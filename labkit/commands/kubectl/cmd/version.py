@@ -7,9 +7,6 @@ from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.options import OUTPUT
 from labkit.commands.kubectl.printers.formats import format_object, is_object_format
 
-__all__ = ["COMMANDS", "version"]
-
-
 COMMANDS = (
     Command(
         "version",

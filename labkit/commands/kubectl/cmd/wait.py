@@ -6,16 +6,13 @@ import time
 from typing import Any
 
 from labkit.base.errors import CommandError
-from labkit.client.kube import KubeError
+from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.discovery import Kind
 from labkit.commands.kubectl.manifests import each_manifest
 from labkit.commands.kubectl.options import FILES, SELECTOR
 from labkit.commands.kubectl.printers.jsonpath import format_value, relaxed, select
-
-__all__ = ["COMMANDS", "wait"]
-
 
 COMMANDS = (
     Command(

@@ -23,9 +23,6 @@ from labkit.commands.kubectl.describe.nodes import describe_node
 from labkit.commands.kubectl.describe.pods import describe_pod, show_template
 from labkit.commands.kubectl.describe.writer import PrefixWriter
 
-__all__ = ["describe", "template_text"]
-
-
 _DESCRIBERS: Mapping[str, Callable[[ApiGetter, Json], str]] = {
     "clusterrolebindings.rbac.authorization.k8s.io": rbac.describe_binding,
     "clusterroles.rbac.authorization.k8s.io": rbac.describe_role,

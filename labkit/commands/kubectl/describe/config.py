@@ -8,8 +8,6 @@ from labkit.base.types import Json
 from labkit.commands.kubectl.describe.events import ApiGetter, show_events
 from labkit.commands.kubectl.describe.writer import describe_metadata
 
-__all__ = ["describe_configmap", "describe_secret"]
-
 
 def describe_configmap(ask: ApiGetter, value: Json) -> str:
     """Describe a ConfigMap, including its data."""

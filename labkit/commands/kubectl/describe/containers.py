@@ -9,9 +9,6 @@ from labkit.base.types import Json
 from labkit.commands.kubectl.describe.writer import PrefixWriter, format_bool, format_timestamp
 from labkit.kubeapi.quantity import exact
 
-__all__ = ["show_containers", "show_volumes"]
-
-
 FieldOf: TypeAlias = Callable[[str], str]
 _FIELD_LEVEL = 2
 

@@ -9,9 +9,6 @@ from typing import TypeAlias
 from labkit.base.types import Json
 from labkit.commands.kubectl.describe.writer import PrefixWriter, format_age
 
-__all__ = ["ApiGetter", "show_events", "without_events"]
-
-
 ApiGetter: TypeAlias = Callable[..., Json]
 """A function that performs a GET on the API server: `ask("/api/v1/nodes", limit=5)`."""
 _EVENTS_PATH = re.compile("/api/v1(/namespaces/[^/]+)?/events")

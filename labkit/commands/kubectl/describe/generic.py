@@ -10,9 +10,6 @@ from labkit.base.types import Json
 from labkit.commands.kubectl.describe.events import ApiGetter, show_events
 from labkit.commands.kubectl.describe.writer import PrefixWriter, describe_metadata
 
-__all__ = ["describe_any"]
-
-
 _ACRONYMS = frozenset({"API", "UID", "URL", "OSB", "GUID"})
 
 

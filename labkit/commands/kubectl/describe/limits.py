@@ -11,15 +11,6 @@ from labkit.commands.kubectl.describe.writer import (
     format_timestamp,
 )
 
-__all__ = [
-    "describe_autoscaler",
-    "describe_budget",
-    "describe_limits",
-    "describe_namespace",
-    "describe_priority",
-    "describe_quota",
-]
-
 
 def _header(value: Json) -> PrefixWriter:
     text = PrefixWriter()

@@ -12,8 +12,6 @@ from labkit.commands.kubectl.describe.events import ApiGetter, show_events
 from labkit.commands.kubectl.describe.services import describe_endpoints, list_slices
 from labkit.commands.kubectl.describe.writer import PrefixWriter
 
-__all__ = ["describe_ingress", "describe_policy"]
-
 
 def describe_ingress(ask: ApiGetter, value: Json) -> str:
     """Describe an Ingress, with its rules and the endpoints of each backend."""

@@ -16,9 +16,6 @@ from labkit.commands.kubectl.describe.writer import (
 from labkit.kubeapi.pod_resources import pod_totals
 from labkit.kubeapi.quantity import exact, format_quantity
 
-__all__ = ["describe_node"]
-
-
 _ROLE = "node-role.kubernetes.io/"
 _INFO = (
     ("Machine ID", "machineID"),

@@ -10,8 +10,6 @@ from labkit.commands.kubectl.describe.containers import show_containers, show_vo
 from labkit.commands.kubectl.describe.events import ApiGetter, show_events
 from labkit.commands.kubectl.describe.writer import PrefixWriter, format_age, format_timestamp
 
-__all__ = ["controller_name", "describe_pod", "show_template"]
-
 
 def controller_name(value: Json) -> str:
     """Return an object's controller, such as `ReplicaSet/web-1`, or "" if it has none."""

@@ -8,8 +8,6 @@ from labkit.base.types import Json
 from labkit.commands.kubectl.describe.events import ApiGetter, show_events
 from labkit.commands.kubectl.describe.writer import PrefixWriter, describe_metadata
 
-__all__ = ["describe_account", "describe_binding", "describe_role"]
-
 
 def _header(value: Json) -> PrefixWriter:
     text = PrefixWriter()

@@ -10,8 +10,6 @@ from labkit.commands.kubectl.describe.events import ApiGetter, show_events
 from labkit.commands.kubectl.describe.writer import describe_metadata
 from labkit.kubeapi.endpoint_slices import SERVICE_NAME_LABEL, endpoints_at_port
 
-__all__ = ["describe_endpoints", "describe_service", "list_slices"]
-
 
 def describe_service(ask: ApiGetter, value: Json) -> str:
     """Describe a Service, including the endpoints of each port."""

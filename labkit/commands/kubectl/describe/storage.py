@@ -8,9 +8,6 @@ from labkit.base.types import Json
 from labkit.commands.kubectl.describe.events import ApiGetter, show_events
 from labkit.commands.kubectl.describe.writer import PrefixWriter, format_bool
 
-__all__ = ["describe_claim", "describe_class", "describe_volume"]
-
-
 _MODES = {
     "ReadWriteOnce": "RWO",
     "ReadOnlyMany": "ROX",

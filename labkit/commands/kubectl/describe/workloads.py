@@ -16,15 +16,6 @@ from labkit.commands.kubectl.describe.writer import (
 )
 from labkit.kubeapi.duration import human_duration
 
-__all__ = [
-    "describe_cronjob",
-    "describe_daemonset",
-    "describe_deployment",
-    "describe_job",
-    "describe_replicaset",
-]
-
-
 _HASH = "pod-template-hash"
 _REPLICA_SETS_PATH = "/apis/apps/v1/namespaces/{}/replicasets"
 

@@ -11,15 +11,6 @@ from labkit.base.types import Json
 from labkit.commands.grammar.formatting import tabulate
 from labkit.kubeapi.duration import human_duration
 
-__all__ = [
-    "PrefixWriter",
-    "describe_metadata",
-    "format_age",
-    "format_bool",
-    "format_timestamp",
-]
-
-
 _WIDE = 140
 _APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 

@@ -24,9 +24,6 @@ from labkit.commands.kubectl.kustomize.name_references import pods_in, rename
 from labkit.commands.kubectl.patches import json_patched, strategically_merged
 from labkit.commands.kubectl.serialization import read_yaml
 
-__all__ = ["build"]
-
-
 _ORDER_FIRST = (
     "Namespace", "ResourceQuota", "StorageClass", "CustomResourceDefinition", "ServiceAccount",
     "PodSecurityPolicy", "Role", "ClusterRole", "RoleBinding", "ClusterRoleBinding", "ConfigMap",

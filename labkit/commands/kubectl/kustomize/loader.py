@@ -14,8 +14,6 @@ from labkit.base.text_files import decode, describe_yaml_error
 from labkit.base.yaml_loader import load_documents
 from labkit.commands.kubectl.real_client import USE_REAL_KUBECTL
 
-__all__ = ["Root"]
-
 _FILE_NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _STRINGS = {"*": str}
 _OPTIONS = {

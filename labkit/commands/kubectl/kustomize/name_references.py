@@ -6,8 +6,6 @@ from collections.abc import Iterator, Mapping
 
 from labkit.base.types import JsonDict
 
-__all__ = ["pods_in", "references", "rename"]
-
 
 def pods_in(value: JsonDict) -> Iterator[JsonDict]:
     """Yield the pod spec of a pod or of a workload's template."""

@@ -14,16 +14,6 @@ from labkit.base.types import Json, JsonDict
 from labkit.commands.kubectl.discovery import Kind
 from labkit.commands.kubectl.printers.jsonpath import evaluate, relaxed, select
 
-__all__ = [
-    "columns",
-    "escaped",
-    "format_object",
-    "is_object_format",
-    "table_rows",
-    "without_managed_fields",
-]
-
-
 _OUTPUT_FORMATS = (
     "custom-columns",
     "custom-columns-file",

@@ -9,8 +9,6 @@ from typing import Any
 
 from labkit.base.errors import CommandError
 
-__all__ = ["evaluate", "format_value", "relaxed", "select"]
-
 _FILTER = r"@?(?P<path>[^=!<>]*?)\s*(?:(?P<sign>==|!=|<=|>=|<|>)\s*(?P<value>.+))?\Z"
 
 

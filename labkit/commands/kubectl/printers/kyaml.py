@@ -8,8 +8,6 @@ from typing import Any
 
 from labkit.base.yaml_loader import is_number
 
-__all__ = ["as_kyaml"]
-
 _INDENT = "  "
 _PLAIN_KEY = re.compile(r"\w([\w./-]*\w)?")
 _OTHER_TYPES = re.compile(r"(?i:null|true|false|yes|no|on|off|nan|inf|[ynft])|\d{4}-\d\d?-\d\d?")

@@ -11,8 +11,6 @@ if TYPE_CHECKING:
     from labkit.daemon.http.routing import Route
     from labkit.host.engine.engine import Engine
 
-__all__ = ["build_docker_app", "docker_routes"]
-
 
 def build_docker_app(engine: Engine, member: swarm.Member | None = None) -> web.Application:
     """Build the application for a host's docker.sock. Without `member`, it cannot join a swarm."""

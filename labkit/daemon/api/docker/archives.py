@@ -23,8 +23,6 @@ if TYPE_CHECKING:
     from labkit.host.image.store.image_store import ImageStore
     from labkit.host.image.store.snapshots import Snapshotter
 
-__all__ = ["ROUTES", "Host"]
-
 
 class _Containers(Protocol):
     async def record_event(self, reference: str, action: str) -> None: ...

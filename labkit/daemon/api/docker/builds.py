@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from labkit.host.image.builder.ports import BuildOptions
     from labkit.host.image.tar.reader import ByteSource
 
-__all__ = ["ROUTES", "Host"]
 
 _LIMITS = {
     "memory": "Memory",

@@ -19,7 +19,6 @@ from labkit.host.engine.images.commits import CommitOptions
 if TYPE_CHECKING:
     from labkit.host.image.tar.reader import ByteSource
 
-__all__ = ["ROUTES", "Host", "import_tar"]
 
 _SCHEMES = ("http://", "https://")
 

@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.files.archives import ReadableArchive
     from labkit.host.image.tar.reader import ByteSource
 
-__all__ = ["ROUTES", "Host"]
 
 _TAR = "application/x-tar"
 _HEADER = "X-Docker-Container-Path-Stat"

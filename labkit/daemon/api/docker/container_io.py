@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.logs.logs import LogStream
     from labkit.host.engine.model.streams import Attachment
 
-__all__ = ["MULTIPLEXED", "RAW", "ROUTES", "Host", "stream_type"]
 
 RAW = "application/vnd.docker.raw-stream"
 MULTIPLEXED = "application/vnd.docker.multiplexed-stream"

@@ -18,9 +18,6 @@ from labkit.daemon.api.docker.versions import (
 from labkit.daemon.http.call import Call, Filters, json_response, run_shielded
 from labkit.daemon.http.routing import Route, delete, get, post
 
-__all__ = ["ROUTES", "Host", "console_size"]
-
-
 Rows = list[JsonDict]
 _CONSOLE_CELLS_MAX = 65535  # struct winsize holds unsigned shorts (ioctl_tty(2))
 

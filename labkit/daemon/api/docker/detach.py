@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["DEFAULT_KEYS", "DetachKeys", "parse_keys"]
-
 # Ctrl-P, Ctrl-Q.
 DEFAULT_KEYS = b"\x10\x11"
 

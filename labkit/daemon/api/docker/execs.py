@@ -20,8 +20,6 @@ from labkit.daemon.http.routing import Route, get, post
 if TYPE_CHECKING:
     from labkit.host.engine.model.streams import Attachment
 
-__all__ = ["ROUTES", "Host"]
-
 
 class _Execs(Protocol):
     async def create(self, reference: str, body: Mapping[str, Any]) -> JsonDict: ...

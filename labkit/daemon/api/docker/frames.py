@@ -7,8 +7,6 @@ from __future__ import annotations
 
 from typing import Protocol
 
-__all__ = ["Framed", "Unframed", "frame"]
-
 _HEADER_BYTES = 8
 _STDOUT = 1
 

@@ -20,9 +20,6 @@ from labkit.daemon.http.call import Call, Filters, json_response, run_shielded
 from labkit.daemon.http.routing import Route, delete, get, post
 from labkit.host.image.platforms import check_platform
 
-__all__ = ["ROUTES", "Host"]
-
-
 Rows = list[JsonDict]
 
 

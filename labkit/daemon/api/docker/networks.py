@@ -12,9 +12,6 @@ from labkit.base.types import JsonDict
 from labkit.daemon.http.call import Call, Filters, json_response, run_shielded
 from labkit.daemon.http.routing import Route, delete, get, post
 
-__all__ = ["ROUTES", "Host"]
-
-
 Rows = list[JsonDict]
 
 

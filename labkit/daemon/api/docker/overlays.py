@@ -21,8 +21,6 @@ from labkit.daemon.http.routing import Route, delete, get, post
 if TYPE_CHECKING:
     from labkit.daemon.api.docker.swarm import Member
 
-__all__ = ["Host", "routes"]
-
 
 class Host(ContainerHost, NetworkHost, Protocol):
     """The engine interface that these endpoints need."""

@@ -15,8 +15,6 @@ from collections.abc import AsyncIterator, Callable
 
 from aiohttp import web
 
-__all__ = ["RequestBody", "prefetch_first_chunk", "stream_from_thread"]
-
 _CHUNK = 1 << 18
 """asyncio's maximum socket read size. Smaller chunks cost more event loop iterations."""
 _BATCH_BYTES_MAX = 1 << 20

@@ -16,8 +16,6 @@ from labkit.host.image.platforms import require_platform
 if TYPE_CHECKING:
     from labkit.host.image.store.image_store import ImageStore
 
-__all__ = ["Host", "check_images", "requested_platform"]
-
 
 class _Ports(Protocol):
     @property

@@ -13,8 +13,6 @@ from aiohttp import web
 
 from labkit.base.errors import LabkitError
 
-__all__ = ["send_bytes", "send_json_lines"]
-
 _LOG = logging.getLogger("labkit.api")
 _BATCH_DELAY_S = 0.002
 _BATCH_BYTES = 1 << 14

@@ -17,8 +17,6 @@ from labkit.daemon.api.docker.versions import adapt_info
 from labkit.daemon.http.call import Call, Filters, json_response, run_shielded
 from labkit.daemon.http.routing import Route, delete, get, post
 
-__all__ = ["INACTIVE", "Host", "Member", "NoSwarmMember", "no_manager", "routes"]
-
 
 class Member(Protocol):
     """A host's swarm membership."""

@@ -14,8 +14,6 @@ from labkit.daemon.common.version import PING_HEADERS
 from labkit.daemon.http.call import Call, Filters, json_response
 from labkit.daemon.http.routing import Route, delete, get, post
 
-__all__ = ["ROUTES", "Host"]
-
 _DF_TYPES = {
     "container": ("Containers",),
     "image": ("Images", "LayersSize"),

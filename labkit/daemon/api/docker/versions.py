@@ -10,15 +10,6 @@ from typing import Any
 
 from labkit.base.types import JsonDict
 
-__all__ = [
-    "adapt_container",
-    "adapt_container_summary",
-    "adapt_disk_usage",
-    "adapt_image",
-    "adapt_info",
-]
-
-
 Version = tuple[int, int]
 
 # Fields of an image's Config that apply only to containers. They are omitted since API 1.50.

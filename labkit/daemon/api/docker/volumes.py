@@ -22,7 +22,6 @@ from labkit.host.engine.system import volume_json
 if TYPE_CHECKING:
     from labkit.host.engine.storage.volumes import Volume
 
-__all__ = ["ROUTES", "Host"]
 
 _LIST_FILTERS = frozenset({"dangling", "driver", "label", "name"})
 _PRUNE_FILTERS = frozenset({"all", "label", "label!"})

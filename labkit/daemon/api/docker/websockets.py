@@ -12,7 +12,6 @@ if TYPE_CHECKING:
     from labkit.daemon.api.docker.detach import DetachKeys
     from labkit.host.engine.model.streams import Attachment, Reader
 
-__all__ = ["relay_websocket"]
 
 _CHUNK = 1 << 16
 _HEADER_BYTES = 8

@@ -11,8 +11,6 @@ import sys
 
 from labkit.daemon.api.packages.server import PackageIndex
 
-__all__: list[str] = []
-
 
 async def _serve(listener: socket.socket) -> None:
     index = PackageIndex()

@@ -16,8 +16,6 @@ from labkit.daemon.api.packages.thread_pool import in_thread
 from labkit.daemon.http.call import Call
 from labkit.daemon.http.routing import Route, get
 
-__all__ = ["APK_ROUTES"]
-
 _LOG = logging.getLogger("labkit.packages")
 
 

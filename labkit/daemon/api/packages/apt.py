@@ -25,7 +25,6 @@ from labkit.daemon.http.routing import Route, get
 if TYPE_CHECKING:
     from labkit.host.offline.package_index.debian import DebianIndex
 
-__all__ = ["DEBIAN_ROUTES"]
 
 _T = TypeVar("_T")
 

@@ -14,8 +14,6 @@ from labkit.daemon.http.routing import Route, get
 if TYPE_CHECKING:
     from labkit.host.offline.package_index.distributions import DistributionMirror
 
-__all__ = ["MIRROR_ROUTES"]
-
 
 @cache
 def _mirror() -> DistributionMirror:

@@ -16,7 +16,6 @@ from labkit.daemon.api.packages.thread_pool import in_thread
 if TYPE_CHECKING:
     from labkit.host.offline.package_index.cache import Download
 
-__all__ = ["lookup", "send_file"]
 
 _T = TypeVar("_T")
 _LOG = logging.getLogger("labkit.packages")

@@ -33,7 +33,6 @@ if TYPE_CHECKING:
     from labkit.host.offline.package_index.node import NodeIndex
     from labkit.host.offline.package_index.python import DistributionFile, PythonIndex
 
-__all__ = ["language_routes"]
 
 _JSON = "application/vnd.pypi.simple.v1+json"
 _NPM_NAMES = ("@{scope}/{name}", "{name}")

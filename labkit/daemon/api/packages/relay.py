@@ -8,8 +8,6 @@ from yarl import URL
 
 from labkit.base.errors import Unavailable
 
-__all__ = ["relay"]
-
 _SILENCE_S = 300.0
 
 

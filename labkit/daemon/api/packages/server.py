@@ -46,7 +46,6 @@ from labkit.host.offline.package_index import INDEX, pypi_redirect
 if TYPE_CHECKING:
     from labkit.host.network.bridge_driver import BridgeDriver
 
-__all__ = ["PORT", "PackageIndex", "authority_certificate", "build_packages_app"]
 
 ADDRESS, _, _PORT = INDEX.partition(":")
 PORT = int(_PORT)
@@ -163,7 +162,8 @@ def _tls_identity() -> tuple[bytes, ssl.SSLContext]:
 
     The CA's key is dropped after one signature, so trusting it vouches for no other server.
     """
-    from labkit.daemon.http.certificates import Authority, Subject, tls_context
+    from labkit.daemon.http.certificates import Authority
+    from labkit.daemon.http.tls import Subject, tls_context
 
     now = datetime.now(UTC)
     authority = Authority.create(

@@ -11,8 +11,6 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
 
-__all__ = ["in_thread"]
-
 _T = TypeVar("_T")
 _POOL = ThreadPoolExecutor(8, "labkit-packages")
 

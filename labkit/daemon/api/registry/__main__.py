@@ -27,8 +27,6 @@ from labkit.daemon.api.registry.htpasswd import Accounts
 from labkit.daemon.api.registry.storage import Storage
 from labkit.daemon.http.routing import make_runner
 
-__all__ = ["main", "options_from"]
-
 _FALSE = ("", "0", "false", "no")
 
 

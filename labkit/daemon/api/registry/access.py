@@ -18,8 +18,6 @@ from aiohttp import web
 from labkit.daemon.api.registry.errors import RegistryError
 from labkit.daemon.api.registry.htpasswd import Accounts
 
-__all__ = ["Access", "is_local_client", "is_plain_name"]
-
 _READING = ("GET", "HEAD")
 
 

@@ -23,8 +23,6 @@ from labkit.daemon.api.registry.storage import Storage, page
 from labkit.daemon.http.call import Call
 from labkit.daemon.http.routing import Route, build_app
 
-__all__ = ["Registry", "build_registry_app"]
-
 _LOG = logging.getLogger("labkit.registry")
 _VERSION = {"Docker-Distribution-Api-Version": "registry/2.0"}
 _PAGE = 100

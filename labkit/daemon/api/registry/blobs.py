@@ -16,7 +16,6 @@ from labkit.daemon.http.call import Call
 if TYPE_CHECKING:
     from labkit.daemon.api.registry.registry import Registry
 
-__all__ = ["append", "begin", "cancel", "complete", "download", "remove", "status"]
 
 _CONTENT_RANGE = re.compile(r"(?:bytes[ =])?([0-9]{1,19})-([0-9]{1,19})(?:/.*)?\Z")
 

@@ -11,8 +11,6 @@ from aiohttp import web
 from labkit.base.errors import LabkitError
 from labkit.daemon.http.routing import ErrorFormat
 
-__all__ = ["CODES", "RegistryError", "RegistryErrorFormat"]
-
 CODES: Mapping[str, tuple[int, str]] = {
     "BLOB_UNKNOWN": (404, "blob unknown to registry"),
     "BLOB_UPLOAD_INVALID": (400, "blob upload invalid"),

@@ -15,8 +15,6 @@ import bcrypt
 from labkit.base.errors import InvalidParameter
 from labkit.base.text_files import decode
 
-__all__ = ["Accounts"]
-
 _BCRYPT_PREFIXES = ("$2a$", "$2b$", "$2y$")
 _PASSWORD_BYTES_MAX = 72
 """The longest password that bcrypt uses; the library rejects longer ones instead of truncating."""

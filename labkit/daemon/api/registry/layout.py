@@ -20,8 +20,6 @@ import secrets
 from collections.abc import Iterator
 from pathlib import Path
 
-__all__ = ["Layout", "make_durable", "read_link", "write_link"]
-
 
 class Layout:
     """The paths of one registry. Arguments must have been validated by names.py."""

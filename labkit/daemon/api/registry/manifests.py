@@ -10,8 +10,6 @@ from typing import Any
 from labkit.daemon.api.registry.errors import RegistryError
 from labkit.daemon.api.registry.names import check_digest
 
-__all__ = ["INDEX", "MANIFEST_BYTES_MAX", "Document", "describe", "read_document"]
-
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 INDEX = "application/vnd.oci.image.index.v1+json"
 _IMAGES = (MANIFEST, "application/vnd.docker.distribution.manifest.v2+json")

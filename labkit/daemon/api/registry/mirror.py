@@ -30,8 +30,6 @@ from labkit.host.image.registry.credentials import options_from_auth
 from labkit.host.image.registry.manifests import choose_platform
 from labkit.host.image.registry.options import RegistryOptions
 
-__all__ = ["fill_mirror"]
-
 _PLATFORMS = ("linux/amd64", "linux/arm64")
 
 

@@ -10,8 +10,6 @@ import re
 from labkit.base.image_reference import PATH, TAG
 from labkit.daemon.api.registry.errors import RegistryError
 
-__all__ = ["check_digest", "check_name", "check_tag", "check_upload", "is_digest"]
-
 _NAME = re.compile(rf"{PATH}\Z")
 _TAG = re.compile(rf"{TAG}\Z")
 _DIGEST = re.compile(r"sha256:[0-9a-f]{64}\Z")

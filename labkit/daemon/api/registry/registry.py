@@ -7,8 +7,6 @@ from labkit.daemon.api.registry.errors import RegistryError
 from labkit.daemon.api.registry.storage import Storage
 from labkit.daemon.api.registry.uploads import Uploads
 
-__all__ = ["Registry"]
-
 
 class Registry:
     """A registry's storage, uploads and access policy."""

@@ -22,8 +22,6 @@ from labkit.daemon.api.registry.layout import Layout, make_durable, read_link, w
 from labkit.daemon.api.registry.manifests import Document, describe, read_document
 from labkit.daemon.api.registry.names import check_digest, check_tag, is_digest
 
-__all__ = ["Storage", "page"]
-
 
 def page(words: Sequence[str], last: str, limit: int) -> tuple[list[str], bool]:
     """Return at most `limit` sorted names after `last`, and whether more follow."""

@@ -21,8 +21,6 @@ from labkit.daemon.api.registry.errors import RegistryError
 from labkit.daemon.api.registry.names import check_upload
 from labkit.daemon.api.registry.storage import Storage
 
-__all__ = ["Upload", "Uploads"]
-
 _STALE_SECONDS = 7 * 24 * 3600
 _BATCH = 1 << 20
 _CHUNK = 1 << 20

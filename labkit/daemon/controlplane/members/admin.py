@@ -26,14 +26,6 @@ from labkit.daemon.http.routing import Route, post
 if TYPE_CHECKING:
     from aiohttp import web
 
-__all__ = [
-    "LocalMemberAdmin",
-    "MemberAdmin",
-    "PersistentMemberAdmin",
-    "RemoteMemberAdmin",
-    "member_admin_route",
-]
-
 
 class MemberAdmin(Protocol):
     """The interface for inspecting a store's members and injecting faults."""

@@ -12,8 +12,6 @@ from labkit.cluster.raft.errors import BadMessage
 from labkit.daemon.controlplane.members.disk_identity import PeerDisks
 from labkit.daemon.controlplane.members.settings import MemberEnvironment
 
-__all__ = ["REMOVED", "Admission"]
-
 _LOG = logging.getLogger("labkit.swarm")
 _MAX_REFUSALS = 20
 REMOVED = "member was removed from the cluster"

@@ -14,8 +14,6 @@ from labkit.base.errors import InvalidParameter, Unavailable
 from labkit.cluster.blobs import dumps, loads
 from labkit.cluster.raft.errors import BadMessage
 
-__all__ = ["PeerCalls", "is_call"]
-
 _MARK = b"\xfe" * 8
 """A marker in place of a Raft frame's sequence number, which never gets this large."""
 

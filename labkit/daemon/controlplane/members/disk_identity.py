@@ -16,8 +16,6 @@ from typing import Any, NamedTuple
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.daemon.controlplane.json_file import write_json
 
-__all__ = ["DiskIdentity", "ForeignDisk", "OldDisk", "PeerDisks", "record_disk_start"]
-
 
 class OldDisk(Conflict):
     """The member's disk was restored from an older copy."""

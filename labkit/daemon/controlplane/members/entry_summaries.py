@@ -14,8 +14,6 @@ from labkit.cluster.raft.types import Entry, EntryKind
 from labkit.cluster.store.codec import unpack_group
 from labkit.cluster.store.interface import Op
 
-__all__ = ["EntrySummaries"]
-
 _ENTRIES_MAX, _NAMES_MAX, _OPS_MAX = 256, 2048, 3
 
 

@@ -11,15 +11,6 @@ from labkit.cluster.store.errors import OutcomeUnknown, ProposalDropped, Session
 from labkit.cluster.store.interface import Written
 from labkit.cluster.store.sessions import Answer
 
-__all__ = [
-    "ForwardedResult",
-    "ForwardedWrite",
-    "decode_forwarded",
-    "encode_request",
-    "encode_result",
-    "is_forwarded",
-]
-
 _MARK = b"\xff" * 8
 """A marker in place of a Raft frame's sequence number, which never gets this large."""
 _ERRORS: dict[str, type[LabkitError]] = {

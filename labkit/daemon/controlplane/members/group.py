@@ -52,8 +52,6 @@ from labkit.world.real.addresses import UnixAddress
 from labkit.world.real.cipher import AesGcm
 from labkit.world.real.transport import PeerAddress
 
-__all__ = ["MEMBERS_MAX", "Members", "PlaceOf", "Voters", "rows_of", "status_of"]
-
 
 def status_of(
     record: JsonDict, settings: MemberSettings, members: Mapping[int, Member], leader: Member | None

@@ -13,8 +13,6 @@ from labkit.base.errors import SystemFailure, Unavailable
 from labkit.world.interfaces import Cipher
 from labkit.world.real.cipher import KEY_BYTES
 
-__all__ = ["Locked", "read_key", "write_key"]
-
 
 class Locked(Unavailable):
     """The store cannot be opened without the unlock key."""

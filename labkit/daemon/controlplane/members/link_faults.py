@@ -8,8 +8,6 @@ from typing import Any
 
 from labkit.world.interfaces import Rng
 
-__all__ = ["LinkFaults", "Wire"]
-
 
 @dataclass(slots=True)
 class Wire:

@@ -42,8 +42,6 @@ from labkit.daemon.controlplane.watchers import Watchers
 from labkit.world.interfaces import Cipher
 from labkit.world.real.transport import PeerAddress, Transport
 
-__all__ = ["Member"]
-
 _LOG = logging.getLogger("labkit.store")
 _SHOWN_ENTRIES = 64
 _UNREACHABLE_TICKS = 4

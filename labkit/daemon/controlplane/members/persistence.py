@@ -21,9 +21,6 @@ from labkit.cluster.store.state_machine import Machine
 from labkit.daemon.controlplane.members.settings import MemberSettings
 from labkit.daemon.controlplane.members.storage import Storage
 
-__all__ = ["Batches", "Compaction", "DiskWorker"]
-
-
 Done = Callable[[Any, BaseException | None], None]
 
 

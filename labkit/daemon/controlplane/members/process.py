@@ -14,8 +14,6 @@ from labkit.daemon.controlplane.members.admin import PersistentMemberAdmin, memb
 from labkit.daemon.controlplane.members.group import Members
 from labkit.daemon.http.routing import build_app
 
-__all__ = ["SERVE", "SOCKET", "serve"]
-
 SERVE = f"{__name__}:serve"
 SOCKET = "control"
 """The name of the socket that labkitd connects to."""

@@ -19,9 +19,6 @@ from labkit.cluster.store.sessions import Answer
 from labkit.daemon.controlplane.members import forwarding
 from labkit.daemon.controlplane.members.trace import Recording
 
-__all__ = ["Answers", "PendingRequests", "Requests"]
-
-
 Answers = tuple[Written, ...]
 
 

@@ -7,12 +7,10 @@ from dataclasses import dataclass, field
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.running_kernel import is_user_mode_linux
-from labkit.cluster.raft.node import Options
+from labkit.cluster.raft.state import Options
 from labkit.daemon.controlplane.members.link_faults import LinkFaults
 from labkit.daemon.controlplane.members.trace import Recorder
 from labkit.world.real.transport import PeerAddress
-
-__all__ = ["CLOCKS", "MemberEnvironment", "MemberSettings", "settings_for"]
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,16 +25,6 @@ from labkit.daemon.controlplane.members.disk_identity import DiskIdentity, recor
 from labkit.world.interfaces import Cipher
 from labkit.world.real.disk import SqliteDisk
 
-__all__ = [
-    "SnapshotFile",
-    "SnapshotFiles",
-    "Storage",
-    "check_storage",
-    "force_single_voter",
-    "seed_storage",
-]
-
-
 # Each piece starts with its stored (possibly encrypted) length and its plain length.
 _HEAD = struct.Struct("!II")
 _PIECE_BYTES = 500_000

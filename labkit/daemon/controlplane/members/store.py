@@ -19,8 +19,6 @@ from labkit.cluster.store.keyspace import check
 from labkit.daemon.controlplane.members.member import Member
 from labkit.daemon.controlplane.members.requests import Answers
 
-__all__ = ["NO_LEADER", "MemberStore"]
-
 NO_LEADER = (
     "The swarm does not have a leader. It's possible that too few managers are online. "
     "Make sure more than half of the managers are online."

@@ -10,8 +10,6 @@ from typing import Protocol
 from labkit.cluster.raft.node import Node
 from labkit.daemon.controlplane.members.settings import MemberSettings
 
-__all__ = ["Ticker"]
-
 _SYNCS = 4
 """The number of syncs that must fit into an election timeout.
 

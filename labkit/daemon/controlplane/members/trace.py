@@ -14,9 +14,6 @@ from labkit.daemon.controlplane.members.entry_summaries import EntrySummaries
 from labkit.world.real.clock import MonotonicClock
 from labkit.world.trace_pages import RollingTrace
 
-__all__ = ["Recorder", "Recording"]
-
-
 _BUSY_EVENTS = 400
 _BUSY_WINDOW_NS = 100_000_000
 _ELECTION_EVENTS_MAX = 400

@@ -17,8 +17,6 @@ from labkit.daemon.kube.apiserver.request_info import RequestInfo, is_set
 from labkit.daemon.kube.apiserver.tokens import Tokens
 from labkit.kubeapi.errors import StatusError
 
-__all__ = ["STREAMS", "Authenticator", "action_of"]
-
 STREAMS = ("attach", "exec", "portforward")
 """The subresources of a pod that upgrade the connection."""
 _AUTHENTICATION = "authentication.k8s.io"

@@ -35,8 +35,6 @@ from labkit.daemon.kube.apiserver.store_sync import StoreSync
 from labkit.kubeapi import errors
 from labkit.world.interfaces import Rng
 
-__all__ = ["Cluster"]
-
 _LOG = logging.getLogger("labkit.kube")
 
 

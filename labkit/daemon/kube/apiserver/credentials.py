@@ -16,9 +16,8 @@ from functools import cached_property
 from pathlib import Path
 
 from labkit.base.errors import Conflict
-from labkit.daemon.http.certificates import Authority, KeyPair, Subject, tls_context
-
-__all__ = ["ADMIN", "SERVER_NAMES", "Credentials", "kubeconfig", "write_private"]
+from labkit.daemon.http.certificates import Authority
+from labkit.daemon.http.tls import KeyPair, Subject, tls_context
 
 ADMIN = Subject("kubernetes-admin", ("kubeadm:cluster-admins", "system:masters"))
 _YEAR = timedelta(days=365)

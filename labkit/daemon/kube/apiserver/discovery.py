@@ -14,8 +14,6 @@ from labkit.daemon.kube.apiserver.get import api_response
 from labkit.daemon.kube.apiserver.request_info import unknown_path
 from labkit.kubeapi.schema_types import definitions
 
-__all__ = ["DiscoveryHandler"]
-
 _V2_TYPE = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
 
 

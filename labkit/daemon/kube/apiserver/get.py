@@ -31,8 +31,6 @@ from labkit.kubeapi.errors import (
     status_of,
 )
 
-__all__ = ["ReadHandler", "StatusFormat", "api_response", "partial_object_metadata"]
-
 _CONTINUE_EXPIRED = (
     "The provided continue parameter is too old to display a consistent list result. You can start "
     "a new list without the continue parameter, or use the continue token in this response to "

@@ -9,8 +9,6 @@ from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.request_info import unknown_path
 from labkit.kubeapi.errors import StoreTimeoutError
 
-__all__ = ["check_health", "is_health_path"]
-
 
 def is_health_path(path: str) -> bool:
     """Return whether a path is a health endpoint or one of its checks."""

@@ -13,8 +13,6 @@ from labkit.cluster.kube.apiserver.registry.watch_history import KEPT_MAX
 from labkit.cluster.store.errors import Compacted
 from labkit.cluster.store.interface import Change, Store
 
-__all__ = ["load_history"]
-
 _LOG = logging.getLogger("labkit.kube")
 _BATCH_SIZE = 100
 

@@ -22,19 +22,6 @@ from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.kubeapi.errors import StatusError, bad_request, invalid
 from labkit.kubeapi.schema_types import type_of
 
-__all__ = [
-    "RequestInfo",
-    "ResponseFormat",
-    "body_of",
-    "delete_options_of",
-    "duplicate_keys",
-    "is_set",
-    "negotiate_response_format",
-    "options_of",
-    "seconds_of",
-    "unknown_path",
-]
-
 # kube-apiserver's MaxRequestBodyBytes.
 _BODY_MAX = 3 * 1024 * 1024
 _OPTION_KINDS = {"POST": "CreateOptions", "PUT": "UpdateOptions", "PATCH": "PatchOptions"}

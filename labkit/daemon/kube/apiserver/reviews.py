@@ -14,8 +14,6 @@ from labkit.daemon.kube.apiserver.request_info import RequestInfo
 from labkit.daemon.kube.apiserver.tokens import AUDIENCE, Tokens
 from labkit.kubeapi import errors
 
-__all__ = ["evaluate_review", "token_request"]
-
 
 def evaluate_review(
     view: View, tokens: Tokens | None, asked: RequestInfo, body: Any, user: User

@@ -46,8 +46,6 @@ from labkit.daemon.kube.apiserver.user_admission import admit_for_user
 from labkit.daemon.kube.apiserver.watch import WatchHandler
 from labkit.kubeapi.errors import ConcurrentUpdateError, StatusError
 
-__all__ = ["KubeApi", "kube_app"]
-
 _BODY_BYTES_MAX = 4 << 20
 _WHOLE_OBJECT = ("", "approval", "ephemeralcontainers", "finalize", "resize", "status")
 """The subresources that are read and written as the object itself."""

@@ -21,8 +21,6 @@ from labkit.cluster.store.interface import Change, Store, Written
 from labkit.daemon.controlplane.watch_cache import WatchCache
 from labkit.kubeapi import errors
 
-__all__ = ["StoreSync"]
-
 _LOG = logging.getLogger("labkit.kube")
 _READ_BARRIER_TIMEOUT_S = 5.0
 """How long a request waits for the view to catch up with the store before it fails."""

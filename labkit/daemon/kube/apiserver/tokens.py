@@ -21,8 +21,6 @@ from cryptography.hazmat.primitives.asymmetric.utils import (
 from labkit.cluster.control import View
 from labkit.cluster.kube.apiserver.rbac.users import User, account_user
 
-__all__ = ["AUDIENCE", "Tokens"]
-
 AUDIENCE = "https://kubernetes.default.svc.cluster.local"
 _KEY_SET_PATH = "/openid/v1/jwks"
 _LEGACY_ISSUER = "kubernetes/serviceaccount"

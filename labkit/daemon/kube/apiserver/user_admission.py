@@ -19,9 +19,6 @@ from labkit.daemon.http.certificates import read_request
 from labkit.daemon.kube.apiserver.request_info import RequestInfo
 from labkit.kubeapi import errors
 
-__all__ = ["admit_for_user"]
-
-
 _CSR = "certificatesigningrequests.certificates.k8s.io"
 _CLIENT_SIGNER = "kubernetes.io/kube-apiserver-client"
 _DECISIONS = ("Approved", "Denied")

@@ -31,8 +31,6 @@ from labkit.daemon.kube.apiserver.request_info import (
 )
 from labkit.kubeapi.errors import expired, status_of
 
-__all__ = ["WatchHandler"]
-
 # Both are kube-apiserver's: defaultBookmarkFrequency and --min-request-timeout.
 _BOOKMARK_S = 60.0
 _MIN_REQUEST_TIMEOUT_S = 1800.0

@@ -36,9 +36,6 @@ from labkit.kubeapi.errors import StoreTimeoutError
 from labkit.kubeapi.timestamps import stamp
 from labkit.kubeapi.version import VERSION
 
-__all__ = ["Certify", "ControlApi", "cluster_status", "history_response", "scheduling_response"]
-
-
 Certify: TypeAlias = Callable[[str, Json], Awaitable[Json]]
 
 

@@ -13,10 +13,9 @@ from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.cluster.control import Update, Write
 from labkit.cluster.kube.apiserver.rbac.users import MASTERS
 from labkit.cluster.kube.conditions import is_condition_true, with_condition
-from labkit.daemon.http.certificates import Authority, Subject, read_request
+from labkit.daemon.http.certificates import Authority, read_request
+from labkit.daemon.http.tls import Subject
 from labkit.daemon.kube.apiserver.cluster import Cluster
-
-__all__ = ["sign_requests"]
 
 _LOG = logging.getLogger("labkit.kube")
 _KIND = "certificatesigningrequests.certificates.k8s.io/"

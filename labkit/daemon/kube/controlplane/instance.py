@@ -24,8 +24,6 @@ from labkit.daemon.kube.controlplane.kubelet_endpoints import KubeletEndpoints
 from labkit.daemon.kube.controlplane.kubelet_streams import KubeletConnector
 from labkit.daemon.kube.controlplane.node_listener import NodeListener
 
-__all__ = ["SCHEDULER", "ApiServer", "remove_volume_directory"]
-
 SCHEDULER = "default-scheduler"
 _HEARTBEAT_CHECK_INTERVAL_S = 1.0
 

@@ -54,9 +54,6 @@ from labkit.kubeapi.errors import StatusError, StoreTimeoutError
 from labkit.kubeapi.temporary_node import initial_node_spec
 from labkit.kubeapi.timestamps import micro_stamp
 
-__all__ = ["CLUSTER_CIDR", "KUBELET_STATUS_FIELDS", "KubeletEndpoints", "json_handler"]
-
-
 CLUSTER_CIDR = PODS
 _LEASES = "leases.coordination.k8s.io/kube-node-lease"
 # The kubelet's default nodeLeaseDurationSeconds.

@@ -31,13 +31,11 @@ from labkit.cluster.control.executor import Logs, Request
 from labkit.cluster.kube.kubelet.hollow import HOLLOW_LABEL
 from labkit.daemon.controlplane.client import decode_response
 from labkit.daemon.http.call import Call
-from labkit.daemon.http.certificates import Subject, tls_context
 from labkit.daemon.http.routing import build_app, get, make_runner
+from labkit.daemon.http.tls import Subject, tls_context
 from labkit.daemon.kube.apiserver.credentials import Credentials
 from labkit.daemon.kube.apiserver.streams.connector import PodConnector, PodStream
 from labkit.daemon.kube.kubelet.api_client import with_keepalive
-
-__all__ = ["KubeletConnector", "serve_streams"]
 
 _PORT = 10250
 _CLIENT = "kube-apiserver-kubelet-client"

@@ -11,8 +11,6 @@ from labkit.base.errors import LabkitError
 from labkit.cluster.kube.leader_election import RENEW_S, RETRY_S, LeaderElector
 from labkit.daemon.kube.apiserver.cluster import Cluster
 
-__all__ = ["run_as_leader"]
-
 _LOG = logging.getLogger("labkit.kube")
 _RENEW_DEADLINE_S = 3.0
 """The time after which a leader that cannot renew its lease stops. Until then, its writes either

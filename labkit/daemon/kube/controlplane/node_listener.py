@@ -22,8 +22,6 @@ from labkit.base.paths import LabPaths
 from labkit.daemon.controlplane.node_host import NodeHost
 from labkit.daemon.http.routing import make_runner
 
-__all__ = ["PORT", "NodeListener"]
-
 _LOG = logging.getLogger("labkit.kube")
 PORT = 6443
 _SHUTDOWN_TIMEOUT_S = 0.5

@@ -21,9 +21,6 @@ from labkit.cluster.kube.network_policy import (
 from labkit.cluster.kube.system_pods import COREFILE_KEY
 from labkit.kubeapi.endpoint_slices import SLICES
 
-__all__ = ["NodeSet", "address_of", "routes"]
-
-
 _BROADCAST_RESOURCES = ("services", SLICES, "persistentvolumes")
 """Resources sent to every node: each one proxies every Service and may mount any volume."""
 

@@ -27,9 +27,6 @@ from labkit.daemon.kube.kubelet.static_pods import kubelet_uid
 from labkit.daemon.kube.proxy.component_log import ComponentLog, ComponentLogStream
 from labkit.host.network.namespaces import NamespaceWorker, open_namespace
 
-__all__ = ["EnginePodConnector"]
-
-
 _API = "/v1.50"
 _CHUNK_BYTES = 1 << 16
 # Docker's stream frames start with the channel, three zero bytes and a 32-bit length.

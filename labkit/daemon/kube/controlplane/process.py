@@ -25,8 +25,8 @@ from labkit.daemon.common.request_usage import count_usage, report_usage
 from labkit.daemon.controlplane.context import Context
 from labkit.daemon.controlplane.local_store import LocalStore
 from labkit.daemon.controlplane.members.keys import read_key, write_key
-from labkit.daemon.http.certificates import Subject
 from labkit.daemon.http.routing import make_runner
+from labkit.daemon.http.tls import Subject
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.credentials import ADMIN, Credentials, kubeconfig, write_private
 from labkit.daemon.kube.controlplane.control_api import ControlApi
@@ -36,8 +36,6 @@ from labkit.daemon.kube.controlplane.topology import (
     SingleControlPlane,
 )
 from labkit.world.real.cipher import AesGcm
-
-__all__ = ["bind_api_port", "serve"]
 
 _LOG = logging.getLogger("labkit.kube")
 _SHUTDOWN_TIMEOUT_S = 0.5

@@ -14,11 +14,10 @@ from typing import Any, NamedTuple
 from labkit.base.errors import Unavailable
 from labkit.base.paths import LabPaths
 from labkit.daemon.controlplane.node_host import NodeHost
-from labkit.daemon.http.certificates import Authority, Subject, tls_context
+from labkit.daemon.http.certificates import Authority
+from labkit.daemon.http.tls import Subject, tls_context
 from labkit.world.real.addresses import TcpAddress
 from labkit.world.real.transport import PeerAddress
-
-__all__ = ["PORT", "Peers"]
 
 PORT = 2380
 _NAME = "etcd-peer"

@@ -41,8 +41,6 @@ from labkit.daemon.kube.controlplane.leader_election import run_as_leader
 from labkit.daemon.kube.controlplane.store_peers import Peers
 from labkit.kubeapi.errors import StatusError, StoreTimeoutError
 
-__all__ = ["ControlPlane", "HaControlPlane", "SingleControlPlane"]
-
 _LOG = logging.getLogger("labkit.kube")
 _STORE_TIMEOUT_S = 5.0
 """How long a request waits for a store that has no leader, as with etcd."""

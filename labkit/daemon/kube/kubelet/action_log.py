@@ -8,8 +8,6 @@ from typing import Any, TypeAlias
 
 from labkit.cluster.kube.kubelet import actions
 
-__all__ = ["ActionLog"]
-
 Entry: TypeAlias = tuple[str, str, float, float]
 """The action, its container or image, and its start and end on the wall clock."""
 

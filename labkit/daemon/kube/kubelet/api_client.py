@@ -17,12 +17,11 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import Unavailable
 from labkit.daemon.controlplane.client import decode_response
 from labkit.daemon.controlplane.supervisor import ControlProcess
-from labkit.daemon.http.certificates import KeyPair, tls_context
+from labkit.daemon.http.tls import KeyPair, tls_context
 
 if TYPE_CHECKING:
     import aiohttp
 
-__all__ = ["HttpsKubeletClient", "with_keepalive"]
 
 _PORT = 6443
 _WATCH_IDLE_TIMEOUT_S = 20.0

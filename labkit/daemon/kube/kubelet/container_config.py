@@ -13,26 +13,6 @@ from labkit.host.isolation.cgroups.driver import PARENT_PREFIX
 from labkit.host.network.pod_network import POD_ADDRESS
 from labkit.kubeapi.quantity import amount, millis
 
-__all__ = [
-    "ATTEMPT",
-    "CLUSTER_LABEL",
-    "PAUSE",
-    "TERMINATION_MESSAGE_POLICY",
-    "RunAs",
-    "cgroup_parent",
-    "container_body",
-    "container_name",
-    "container_of",
-    "container_resources",
-    "format_container",
-    "labels_of",
-    "resource_settings",
-    "sandbox_body",
-    "security_setting",
-    "userns_mode",
-]
-
-
 PAUSE = "registry.k8s.io/pause:3.10"
 CLUSTER_LABEL = "io.kubernetes.cluster"
 ATTEMPT = "annotation.io.kubernetes.container.restartCount"

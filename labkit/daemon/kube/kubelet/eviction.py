@@ -16,9 +16,6 @@ from labkit.cluster.kube.kubelet.eviction import (
 )
 from labkit.daemon.kube.kubelet.volumes import Volumes
 
-__all__ = ["NodePressure"]
-
-
 Used: TypeAlias = Mapping[str, Mapping[str, Sequence[int]]]
 
 

@@ -10,8 +10,6 @@ from functools import partial
 from labkit.host.image.confined_fs import open_in_root
 from labkit.host.image.layers.walk import walk
 
-__all__ = ["give_to_group"]
-
 _FILE_BITS = 0o660
 _DIRECTORY_BITS = 0o770 | stat.S_ISGID
 """With the setgid bit, new files belong to the group too."""

@@ -11,8 +11,6 @@ import struct
 
 from labkit.kubeapi.version import PROBE_USER_AGENT
 
-__all__ = ["check_health"]
-
 _PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 _DATA, _HEADERS, _RST_STREAM, _SETTINGS, _GOAWAY = 0, 1, 3, 4, 7
 _END_STREAM = _ACK = 1

@@ -26,8 +26,6 @@ from labkit.host.isolation.spec import RootSpec
 if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine
 
-__all__ = ["PodImages"]
-
 
 class PodImages:
     """The kubelet's access to the images of its node's engine."""

@@ -30,7 +30,7 @@ from labkit.cluster.kube.kubelet.volume_files import referenced_objects, shows_c
 from labkit.cluster.kube.network_policy import PodPolicyGroup, from_json
 from labkit.cluster.kube.pods import has_ended, is_terminating
 from labkit.cluster.kube.scheduler.node_admission import rejections
-from labkit.cluster.kube.system_pods import COREFILE_KEY
+from labkit.cluster.kube.system_pods import CLUSTER_DNS_IP, COREFILE_KEY
 from labkit.daemon.kube.kubelet.eviction import NodePressure
 from labkit.daemon.kube.kubelet.node_context import NodeContext
 from labkit.daemon.kube.kubelet.node_paths import NodePaths
@@ -39,7 +39,7 @@ from labkit.daemon.kube.kubelet.pod_runtime import PodRuntime
 from labkit.daemon.kube.kubelet.static_pods import ManifestDirectory, mirrored_uid
 from labkit.daemon.kube.kubelet.usage import Meter
 from labkit.daemon.kube.kubelet.volumes import Volumes
-from labkit.daemon.kube.proxy.kube_proxy import CLUSTER_DNS_IP, KubeProxy, Publish
+from labkit.daemon.kube.proxy.kube_proxy import KubeProxy, Publish
 from labkit.daemon.kube.proxy.sanitize import sanitize
 from labkit.daemon.kube.proxy.services import host_port_problems
 from labkit.daemon.workloads.containers import Containers
@@ -55,7 +55,6 @@ from labkit.kubeapi.version import VERSION
 if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine
 
-__all__ = ["Kubelet", "KubeletClient"]
 
 _LOG = logging.getLogger("labkit.kubelet")
 

@@ -15,9 +15,6 @@ from labkit.daemon.kube.kubelet.images import PodImages
 from labkit.daemon.kube.kubelet.node_context import NodeContext
 from labkit.daemon.kube.kubelet.volumes import Volumes
 
-__all__ = ["PodMounts"]
-
-
 _HOSTS = "/etc/hosts"
 _TERMINATION_LOG = "/dev/termination-log"
 

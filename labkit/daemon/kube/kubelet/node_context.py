@@ -29,8 +29,6 @@ from labkit.host.network.firewall.network_policy import set_network_policies
 from labkit.host.network.namespaces import NamespaceWorker, open_namespace
 from labkit.host.network.pod_network import PodLinks
 
-__all__ = ["NodeContext", "PodIpAllocator", "mode_problem"]
-
 _DOCKER_HUB_HOSTS = ("index.docker.io", "registry-1.docker.io")
 
 

@@ -16,8 +16,6 @@ import re
 from labkit.base.types import Json
 from labkit.host.image.confined_fs import ConfinedRoot
 
-__all__ = ["NodePaths"]
-
 _LOG = logging.getLogger("labkit.kubelet")
 _CONFIG = "/var/lib/docker/kubernetes"
 _POD_LOGS = "/var/log/pods"

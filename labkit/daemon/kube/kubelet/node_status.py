@@ -10,9 +10,6 @@ from typing import Any
 from labkit.base.types import Json
 from labkit.kubeapi.timestamps import stamp
 
-__all__ = ["conditions", "node_status", "pressures"]
-
-
 # The defaults of the kubelet's maxPods and nodeStatusMaxImages.
 _PODS_MAX = 110
 _IMAGES_MAX = 50

@@ -10,7 +10,6 @@ from labkit.daemon.kube.kubelet.container_config import PAUSE
 if TYPE_CHECKING:
     from labkit.host.image.store.image_store import ImageStore
 
-__all__ = ["provide_pause"]
 
 _LOCK = threading.Lock()
 

@@ -16,8 +16,6 @@ from labkit.host.isolation.spec import ResourceLimits
 if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine
 
-__all__ = ["PodCgroups"]
-
 
 class PodCgroups:
     """The manager of pod cgroups. Only a pod with resources of its own gets one."""

@@ -50,7 +50,6 @@ from labkit.kubeapi.timestamps import seconds_of
 if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine
 
-__all__ = ["PodRuntime"]
 
 _LOG = logging.getLogger("labkit.kubelet")
 

@@ -19,21 +19,6 @@ from labkit.daemon.kube.kubelet.grpc_health import check_health
 from labkit.daemon.kube.kubelet.node_context import NodeContext
 from labkit.kubeapi.version import PROBE_USER_AGENT
 
-__all__ = [
-    "Connect",
-    "ExecPort",
-    "ExecResult",
-    "ExecsPort",
-    "HandlerRunner",
-    "ProbeResponse",
-    "get_http",
-    "port_number",
-    "probe_grpc",
-    "probe_tcp",
-    "remaining_grace_s",
-    "run_command",
-]
-
 Connect: TypeAlias = Callable[[], Awaitable[socket.socket]]
 """A function that creates a TCP socket in the node's network namespace."""
 

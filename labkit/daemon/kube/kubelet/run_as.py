@@ -8,8 +8,6 @@ from labkit.daemon.kube.kubelet.container_config import RunAs, format_container,
 from labkit.host.engine.process.users import resolve_user
 from labkit.host.engine.storage.root_files import RootFiles
 
-__all__ = ["run_as"]
-
 
 def run_as(pod: Json, container: Json, image_user: str, image_files: RootFiles) -> RunAs:
     """Return the identity that the kubelet and containerd choose. Raises InvalidParameter."""

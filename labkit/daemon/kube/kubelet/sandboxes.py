@@ -17,8 +17,6 @@ from labkit.daemon.workloads.containers import Containers
 from labkit.daemon.workloads.memory_reserve import InsufficientMemory
 from labkit.host.network.pod_network import POD_ADDRESS
 
-__all__ = ["PodSandboxes"]
-
 
 class PodSandboxes:
     """The sandboxes of one node. `by_uid` holds the running ones, by pod uid."""

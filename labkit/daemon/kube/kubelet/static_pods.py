@@ -18,16 +18,6 @@ from labkit.cluster.kube.apiserver.schema.objects import with_defaults
 from labkit.cluster.kube.apiserver.validation import validate
 from labkit.cluster.kube.kubelet.volume_files import referenced_objects
 
-__all__ = [
-    "ManifestDirectory",
-    "check_self_contained",
-    "kubelet_uid",
-    "mirror_pod",
-    "mirrored_uid",
-    "pod_key",
-    "static_pod",
-]
-
 _LOG = logging.getLogger("labkit.kubelet")
 _MIRROR = "kubernetes.io/config.mirror"
 _MANIFEST_BYTES_MAX = 1 << 20

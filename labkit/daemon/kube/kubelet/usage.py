@@ -10,8 +10,6 @@ from labkit.base.errors import LabkitError
 from labkit.base.types import Json
 from labkit.daemon.workloads.containers import Containers
 
-__all__ = ["Meter", "working_set_bytes"]
-
 
 class StatsPort(Protocol):
     """The part of an engine's container API that Meter needs."""

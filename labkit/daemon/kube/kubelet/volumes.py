@@ -47,9 +47,6 @@ from labkit.host.isolation.single_id import set_owner, shares_single_id
 from labkit.host.isolation.spec import HostNamespaces
 from labkit.kubeapi.quantity import amount
 
-__all__ = ["Volumes", "host_path_problem"]
-
-
 _KUBELET_DIR = "/var/lib/docker/kubelet"
 _MEMORY = f"{_KUBELET_DIR}/memory"
 _CONTAINER_FILES = "container.files"

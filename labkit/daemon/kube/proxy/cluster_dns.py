@@ -20,9 +20,6 @@ from labkit.host.network.dns.server import DnsServer, Forwarder
 from labkit.host.network.netlink.sockets import Address
 from labkit.kubeapi.endpoint_slices import SliceEndpoint, endpoints_in
 
-__all__ = ["ClusterDns", "ClusterNames", "DnsTarget"]
-
-
 _DOMAIN = "cluster.local"
 _TTL_S = 30
 # ExternalName Services can point at each other in a loop.

@@ -9,8 +9,6 @@ from pathlib import Path
 
 from labkit.cluster.control.executor import Logs
 
-__all__ = ["ComponentLog", "ComponentLogStream"]
-
 _BYTES_MAX = 1 << 20
 _POLL_S = 0.2
 _STDOUT = 1

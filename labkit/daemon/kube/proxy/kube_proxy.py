@@ -11,9 +11,8 @@ from typing import Any, TypeAlias
 
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.admission.services import SERVICE_CIDR
-from labkit.cluster.kube.apiserver.bootstrap import CLUSTER_DNS_IP
 from labkit.cluster.kube.controllers.load_balancer import LOAD_BALANCER_POOL
-from labkit.cluster.kube.system_pods import COREFILE_KEY, logs_queries
+from labkit.cluster.kube.system_pods import CLUSTER_DNS_IP, COREFILE_KEY, logs_queries
 from labkit.daemon.kube.proxy.cluster_dns import ClusterDns, ClusterNames
 from labkit.daemon.kube.proxy.component_log import ComponentLog
 from labkit.daemon.kube.proxy.services import (
@@ -31,9 +30,6 @@ from labkit.host.network.namespaces import NamespaceWorker
 from labkit.host.network.netlink.rtnetlink import add_route, index_of
 from labkit.host.network.netlink.sockets import NetlinkSocket
 from labkit.host.network.pod_network import preserve_client_addresses
-
-__all__ = ["CLUSTER_DNS_IP", "KubeProxy", "Publish"]
-
 
 Publish: TypeAlias = Callable[[Sequence[PublishedPort]], Awaitable[None]]
 

@@ -24,7 +24,6 @@ from labkit.host.network.proxy import Proxy, publish_port
 if TYPE_CHECKING:
     from labkit.host.network.bridge_driver import BridgeDriver
 
-__all__ = ["PortPublisher"]
 
 _LOG = logging.getLogger("labkit.kubelet")
 _LOOPBACK = "127.0.0.1"

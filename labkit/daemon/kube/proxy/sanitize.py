@@ -14,8 +14,6 @@ from typing import Any
 from labkit.host.network.dns import wire
 from labkit.host.network.firewall.rules import PROTOCOLS
 
-__all__ = ["is_valid_port", "sanitize"]
-
 
 def sanitize(key: str, obj: Mapping[str, Any]) -> tuple[Mapping[str, Any], list[str]]:
     """Return a Service or EndpointSlice without its invalid entries, and a message for each."""

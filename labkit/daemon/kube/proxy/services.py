@@ -19,18 +19,6 @@ from labkit.kubeapi.endpoint_slices import (
     group_by_service,
 )
 
-__all__ = [
-    "PublishedPort",
-    "has_endpoints_for",
-    "host_port_problems",
-    "host_ports",
-    "published_ports",
-    "services_of",
-    "slices_by_service",
-    "source_ip_ports",
-]
-
-
 _KUBE_DNS = "services/kube-system/kube-dns"
 """The kube-dns Service, which is not proxied: every node runs its own DNS server."""
 # kube-proxy leaves a Service with this label to the proxy that it names.

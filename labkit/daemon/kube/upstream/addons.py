@@ -25,8 +25,6 @@ from labkit.daemon.kube.upstream.kubelet_client import NODE_RESOURCES
 from labkit.daemon.kube.upstream.rest import CATALOG, RestClient, path_of
 from labkit.kubeapi.errors import StatusError
 
-__all__ = ["API_SERVICE", "METRICS_NAME", "METRICS_PORT", "Addons", "addon_objects"]
-
 METRICS_NAME = "metrics-server.kube-system.svc"
 METRICS_PORT = 4443
 API_SERVICE = f"apiservices.apiregistration.k8s.io/v1beta1.{GROUP}"

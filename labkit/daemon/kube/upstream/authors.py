@@ -7,8 +7,6 @@ from labkit.cluster.control import Update
 from labkit.cluster.kube.apiserver.registry.watch_history import ChangeOrigin
 from labkit.cluster.kube.pods import is_terminating, node_of
 
-__all__ = ["origin_of"]
-
 _CONTROLLER_MANAGER = "kube-controller-manager"
 
 

@@ -11,8 +11,6 @@ from typing import NamedTuple
 from labkit.base.errors import Conflict, NotFound, Unsupported
 from labkit.kubeapi.programs import PROGRAMS, locate_programs
 
-__all__ = ["Binaries", "BinariesRequest", "select_binaries"]
-
 _OLDEST = (1, 31)
 _VERSION = re.compile(r"v(\d+)\.(\d+)\.\d+")
 _VERSION_TIMEOUT_S = 30.0

@@ -13,8 +13,6 @@ from labkit.cluster.control.controller import Event
 from labkit.cluster.kube.apiserver.registry.event_recorder import EventRecorder
 from labkit.daemon.kube.upstream.rest import RestClient
 
-__all__ = ["EventSink"]
-
 # client-go's maxQueuedEvents and maxLruCacheEntries.
 _QUEUED_MAX = 1000
 _REMEMBERED_MAX = 4096

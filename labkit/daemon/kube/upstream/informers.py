@@ -15,8 +15,6 @@ from labkit.cluster.control import Update, View
 from labkit.cluster.kube.kubelet.hollow import on_node
 from labkit.daemon.kube.upstream.rest import CATALOG, RestClient, path_of, revision_of, typed
 
-__all__ = ["Informers", "sync_when_set"]
-
 _LOG = logging.getLogger("labkit.kube")
 _RETRY_DELAY_S = 0.1
 _BACKOFF_MAX_S = 1.0

@@ -21,7 +21,8 @@ import yaml
 from cryptography.hazmat.primitives import serialization
 
 from labkit.base.errors import Unsupported
-from labkit.daemon.http.certificates import Authority, KeyPair, Subject, new_key
+from labkit.daemon.http.certificates import Authority, new_key
+from labkit.daemon.http.tls import KeyPair, Subject
 from labkit.daemon.kube.apiserver.credentials import (
     SERVER_NAMES,
     Credentials,
@@ -32,8 +33,6 @@ from labkit.daemon.kube.kubelet.static_pods import ManifestDirectory
 from labkit.daemon.kube.upstream.binaries import Binaries
 from labkit.daemon.kube.upstream.manifests import API_PORT, COMPONENTS, NODE_DIR, control_plane_pod
 from labkit.host.offline.host_files.elf import library_closure
-
-__all__ = ["KUBELET_CLIENT", "Installation", "kubernetes_dir", "program_paths"]
 
 KUBELET_CLIENT = "kube-apiserver-kubelet-client"
 """The name in the certificate with which the API server calls kubelets."""

@@ -29,8 +29,8 @@ from labkit.cluster.control.controller import Event
 from labkit.cluster.kube.apiserver.metrics import stats_summary
 from labkit.cluster.kube.kubelet.eviction import ANNOTATION
 from labkit.cluster.kube.kubelet.volume_files import referenced_objects
-from labkit.daemon.http.certificates import Subject, tls_context
 from labkit.daemon.http.routing import make_runner
+from labkit.daemon.http.tls import Subject, tls_context
 from labkit.daemon.kube.apiserver.credentials import Credentials
 from labkit.daemon.kube.controlplane.kubelet_endpoints import CLUSTER_CIDR
 from labkit.daemon.kube.controlplane.node_updates import NodeSet
@@ -44,8 +44,6 @@ from labkit.daemon.kube.upstream.node_registration import NodeRegistration
 from labkit.daemon.kube.upstream.pod_status import StatusManager
 from labkit.daemon.kube.upstream.rest import RestClient, path_of
 from labkit.kubeapi.errors import StatusError, not_found
-
-__all__ = ["NODE_RESOURCES", "UpstreamKubeletClient"]
 
 NODE_RESOURCES = (
     "endpointslices.discovery.k8s.io",

@@ -17,8 +17,6 @@ from labkit.daemon.kube.apiserver.streams.port_forward import forward
 from labkit.daemon.kube.apiserver.streams.remote_command import serve_remote_command
 from labkit.daemon.kube.upstream.installation import KUBELET_CLIENT
 
-__all__ = ["KUBELET_PORT", "KubeletServer"]
-
 KUBELET_PORT = 10250
 # The API server renames these parameters for the kubelet (ExecStdinParam and its siblings).
 _STREAM_PARAMS = {"stdin": "input", "stdout": "output", "stderr": "error", "tty": "tty"}

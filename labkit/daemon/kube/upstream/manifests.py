@@ -14,8 +14,6 @@ from labkit.base.types import JsonDict
 from labkit.cluster.kube.controllers.node_lifecycle import GRACE_S
 from labkit.daemon.kube.kubelet.container_config import PAUSE
 
-__all__ = ["API_PORT", "COMPONENTS", "NODE_DIR", "START_TIMEOUT_S", "control_plane_pod"]
-
 API_PORT = 6443
 NODE_DIR = "/var/lib/docker/kubernetes"
 """The node's counterpart of /etc/kubernetes; it is private on nodes of earlier releases too."""

@@ -24,8 +24,6 @@ from labkit.daemon.kube.upstream.rest import CATALOG, RestClient, path_of
 from labkit.kubeapi.errors import not_found
 from labkit.kubeapi.timestamps import seconds_of
 
-__all__ = ["API_VERSION", "metrics_app", "scrape_forever", "usage_of"]
-
 API_VERSION = f"{GROUP}/v1beta1"
 _RESOURCES = {plural: CATALOG.of_key(f"{plural}.{GROUP}") for plural in ("nodes", "pods")}
 _SCRAPE_INTERVAL_S = 3.0

@@ -16,8 +16,6 @@ from labkit.kubeapi.errors import StatusError
 from labkit.kubeapi.temporary_node import initial_node_spec
 from labkit.kubeapi.timestamps import micro_stamp
 
-__all__ = ["NodeRegistration"]
-
 # The kubelet's default nodeLeaseDurationSeconds.
 _LEASE_S = 40
 

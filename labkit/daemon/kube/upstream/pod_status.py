@@ -22,8 +22,6 @@ from labkit.daemon.kube.kubelet.static_pods import (
 from labkit.daemon.kube.upstream.rest import RestClient, path_of
 from labkit.kubeapi.errors import StatusError
 
-__all__ = ["StatusManager"]
-
 _LOG = logging.getLogger("labkit.kubelet")
 # `kubectl delete` gets the pod and then lists it by name. If the pod is replaced between these
 # requests, kubectl waits forever for the deletion of the new one.

@@ -23,7 +23,6 @@ from labkit.base.types import Json
 from labkit.base.usage import USAGE
 from labkit.cluster.control import Update
 from labkit.cluster.kube.apiserver.registry.related import KINDS
-from labkit.cluster.kube.apiserver.registry.timeline import WORKLOADS
 from labkit.cluster.kube.apiserver.registry.watch_history import WatchHistory
 from labkit.cluster.kube.conditions import is_condition_true
 from labkit.cluster.kube.scheduler.controller import Scheduler
@@ -32,8 +31,8 @@ from labkit.daemon.common.request_usage import report_usage
 from labkit.daemon.controlplane.context import Context
 from labkit.daemon.controlplane.node_host import NodeHost
 from labkit.daemon.http.call import Call
-from labkit.daemon.http.certificates import Subject, tls_context
 from labkit.daemon.http.routing import build_app, get, post
+from labkit.daemon.http.tls import Subject, tls_context
 from labkit.daemon.kube.apiserver.credentials import ADMIN, Credentials, kubeconfig, write_private
 from labkit.daemon.kube.controlplane.control_api import (
     cluster_status,
@@ -53,8 +52,7 @@ from labkit.daemon.kube.upstream.rest import CATALOG, RestClient, path_of
 from labkit.host.network.proxy import relay
 from labkit.kubeapi.errors import StatusError
 from labkit.kubeapi.gateway_api import GATEWAY_RESOURCES
-
-__all__ = ["serve"]
+from labkit.kubeapi.workloads import WORKLOADS
 
 _GATEWAY_CRDS = {
     f"customresourcedefinitions.apiextensions.k8s.io/{name}": name for name in GATEWAY_RESOURCES

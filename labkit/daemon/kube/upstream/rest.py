@@ -20,8 +20,6 @@ from labkit.daemon.kube.upstream.manifests import API_PORT
 from labkit.kubeapi.errors import StatusError
 from labkit.kubeapi.gateway_api import GATEWAY_CLASSES, GATEWAY_GROUP, GATEWAY_RESOURCES
 
-__all__ = ["CATALOG", "RestClient", "path_of", "revision_of", "typed"]
-
 
 def _catalog() -> Catalog:
     """Return the built-in resources, and the custom ones that the add-ons serve."""

@@ -15,8 +15,6 @@ from labkit.daemon.kube.upstream.binaries import Binaries
 from labkit.daemon.kube.upstream.installation import Installation
 from labkit.daemon.kube.upstream.manifests import START_TIMEOUT_S
 
-__all__ = ["UpstreamStartup"]
-
 _POLL_S = 0.25
 _ETCD_MIB = 128
 """etcd preallocates the current and the next segment of its write-ahead log, 64 MB each."""

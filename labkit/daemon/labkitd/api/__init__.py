@@ -38,8 +38,6 @@ if TYPE_CHECKING:
 
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["build_lab_app"]
-
 
 def build_lab_app(lab: Lab) -> web.Application:
     """Build the application that is served on labkit.sock."""

@@ -16,8 +16,6 @@ if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
     from labkit.host.engine.model.container import Container
 
-__all__ = ["ROUTES"]
-
 
 async def activity(call: Call[Lab]) -> web.Response:
     """GET /v1/activity: return the live containers, the nodes, the clusters and the last fault.

@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from labkit.daemon.labkitd.boxes import Box
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["ROUTES"]
 
 _LABELS_MAX = 64
 

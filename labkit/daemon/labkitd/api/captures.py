@@ -35,7 +35,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.networks.captures import Captures
     from labkit.host.network.capture.recorder import Capture
 
-__all__ = ["ROUTES"]
 
 _START_TIMEOUT_S = 4
 _VXLAN_PORT = 4789

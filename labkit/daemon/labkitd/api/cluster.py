@@ -19,8 +19,6 @@ from labkit.daemon.nodes.swarm_status import with_faults
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["ROUTES"]
-
 
 _NODE_ACTIONS = ("start", "stop", "pause", "unpause")
 

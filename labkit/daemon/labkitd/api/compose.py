@@ -12,8 +12,6 @@ from labkit.daemon.http.routing import Route, get
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["ROUTES"]
-
 
 async def compose(call: Call[Lab]) -> web.Response:
     """GET /v1/views/compose?project=X…: return the resources of these Compose projects, or

@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from labkit.daemon.labkitd.boxes import Box
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["ROUTES", "confinements"]
 
 _ARGUMENTS_MAX = 6  # the maximum for a system call (syscall(2))
 

@@ -20,8 +20,6 @@ from labkit.daemon.http.routing import Route, post
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["ROUTES"]
-
 
 @dataclass(frozen=True, slots=True)
 class _Connection:

@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
     from labkit.host.isolation.spec import HostNamespaces
 
-__all__ = ["ROUTES"]
 
 _CHUNK = 1 << 16
 _ARGV_MAX = 4096

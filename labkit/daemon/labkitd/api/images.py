@@ -21,7 +21,6 @@ from labkit.host.image.registry.cached_pull import restore_cached
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["ROUTES"]
 
 _LOADED = "Loaded image: "
 

@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from labkit.daemon.kube.upstream.binaries import BinariesRequest
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["ROUTES"]
 
 _DELETABLE = re.compile(r"(pods/[a-z0-9-]+|nodes)/[a-z0-9][a-z0-9.-]*")
 _METHODS = ("GET", "POST", "PUT", "PATCH", "DELETE")

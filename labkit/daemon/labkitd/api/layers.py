@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine
     from labkit.host.image.store.layer_views import LayerViews
 
-__all__ = ["ROUTES"]
 
 _DIRECTORIES_MAX = 200
 _views: WeakKeyDictionary[Any, LayerViews] = WeakKeyDictionary()

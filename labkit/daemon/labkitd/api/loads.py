@@ -12,8 +12,6 @@ from labkit.daemon.http.routing import Route, get, post
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["ROUTES"]
-
 
 async def list_all(call: Call[Lab]) -> web.Response:
     """GET /v1/loads: list the load tests."""

@@ -13,8 +13,6 @@ from labkit.daemon.labkitd.api.views import engine_with
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["ROUTES"]
-
 
 async def mounts(call: Call[Lab]) -> web.Response:
     """GET /v1/views/mounts?container=X…: return the mounts of these containers, or of all."""

@@ -15,8 +15,6 @@ if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
     from labkit.host.isolation.spec import HostNamespaces
 
-__all__ = ["ROUTES"]
-
 
 async def _namespaces(lab: Lab, name: str) -> HostNamespaces:
     fleet = await lab.fleet()

@@ -18,8 +18,6 @@ if TYPE_CHECKING:
     from labkit.daemon.nodes.registry import Nodes
     from labkit.host.isolation.node_root import NodeMount
 
-__all__ = ["ROUTES", "requested_mounts"]
-
 
 def requested_mounts(call: Call[Lab], body: JsonDict) -> list[NodeMount]:
     """Return the mounts for new nodes: the client's own directories and the body's "mounts"."""

@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine
     from labkit.host.network.proxy import TcpProxy
 
-__all__ = ["ROUTES"]
 
 _LOOPBACK = "127.0.0.1"
 _FORWARDS_MAX = 200

@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from labkit.daemon.controlplane.members.admin import MemberAdmin
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["ROUTES"]
 
 _TRACE_EVENTS_MAX = 2000
 _WAIT_S_MAX = 30

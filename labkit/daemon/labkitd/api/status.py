@@ -14,8 +14,6 @@ from labkit.daemon.http.routing import Route, get, post
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["ROUTES"]
-
 
 async def status(call: Call[Lab]) -> web.Response:
     """GET /v1/status: return the lab's status."""

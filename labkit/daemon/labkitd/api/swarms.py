@@ -16,8 +16,6 @@ if TYPE_CHECKING:
     from labkit.daemon.controlplane.supervisor import ControlProcess
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["ROUTES"]
-
 
 async def _swarm_of(lab: Lab, node: str, cluster_id: str) -> ControlProcess:
     """Return a node's swarm; without a name, the default host's or else the first one.

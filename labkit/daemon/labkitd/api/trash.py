@@ -20,7 +20,6 @@ from labkit.lesson_labs.trash import TrashItem
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
 
-__all__ = ["ROUTES"]
 
 _lock = asyncio.Lock()
 """Held while an item is restored or deleted."""

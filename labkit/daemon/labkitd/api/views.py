@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
     from labkit.host.engine.engine import Engine
 
-__all__ = ["ROUTES", "engine_with", "owners_of"]
 
 _CHANGE_WAIT_S = 20.0
 

@@ -40,7 +40,6 @@ if TYPE_CHECKING:
     from labkit.daemon.docker_host.host import Host
     from labkit.daemon.swarm.agent.shared_state import SharedAgentState
 
-__all__ = ["Agent"]
 
 _ROLE_CHECK_S = 2.0
 

@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from labkit.daemon.swarm.network.overlays import Overlays
     from labkit.host.engine.engine import Engine
 
-__all__ = ["Attachments"]
 
 _LOG = logging.getLogger("labkit.agents")
 _LABEL = "com.docker.swarm.attachments"

@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from labkit.daemon.swarm.agent.manager_client import Uplink
     from labkit.daemon.swarm.ca.identity import Credentials
 
-__all__ = ["Renewal", "ensure_manager"]
 
 _LOG = logging.getLogger("labkit.agents")
 _RETRY_DELAY_S = 2.0

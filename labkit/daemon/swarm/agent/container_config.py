@@ -11,8 +11,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.types import JsonDict
 from labkit.cluster.swarm.objects import Assignment
 
-__all__ = ["container_body"]
-
 
 def container_body(task: Assignment, networks: Mapping[str, Any] | None = None) -> JsonDict:
     """Return a task's container configuration.

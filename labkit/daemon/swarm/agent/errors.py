@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-__all__ = ["IN_A_SWARM", "JOIN_TIMEOUT", "MANAGER_LEAVES", "WORKER", "manager_leave_warning"]
-
 IN_A_SWARM = (
     'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join '
     "another one."

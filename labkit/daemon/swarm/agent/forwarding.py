@@ -12,8 +12,6 @@ from yarl import URL
 from labkit.base.errors import Unavailable
 from labkit.daemon.swarm.manager.peers import NO_LEADER
 
-__all__ = ["forward"]
-
 _LOG = logging.getLogger("labkit.agents")
 _CONNECT_TIMEOUT_S = 10.0
 

@@ -14,8 +14,6 @@ from labkit.cluster.swarm.objects import Assignment
 if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine
 
-__all__ = ["LocalNetworks"]
-
 
 class LocalNetworks:
     """The node-local networks of one node's tasks."""

@@ -27,8 +27,6 @@ from labkit.daemon.swarm.ca.connection import (
 if TYPE_CHECKING:
     from labkit.daemon.swarm.ca.identity import Credentials
 
-__all__ = ["ManagerConnection", "Uplink"]
-
 
 T = TypeVar("T")
 _CLOSE_TIMEOUT = aiohttp.ClientWSTimeout(ws_close=0.5)

@@ -45,7 +45,6 @@ if TYPE_CHECKING:
     from labkit.daemon.swarm.agent.session import Session
     from labkit.daemon.swarm.agent.shared_state import SharedAgentState
 
-__all__ = ["SERVE", "Membership", "free_name"]
 
 _LOG = logging.getLogger("labkit.agents")
 SERVE = "labkit.daemon.swarm.manager.process:serve"

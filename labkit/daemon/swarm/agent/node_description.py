@@ -12,8 +12,6 @@ if TYPE_CHECKING:
     from labkit.daemon.swarm.ca.certificates import NodeIdentity
     from labkit.host.engine.engine import Engine
 
-__all__ = ["describe", "swarm_info"]
-
 
 async def describe(engine: Engine) -> dict[str, Any]:
     """Return the NodeDescription of an engine's host: name, platform, resources and plugins."""

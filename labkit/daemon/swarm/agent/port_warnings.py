@@ -15,7 +15,6 @@ from aiohttp import ClientError, ClientSession, web
 if TYPE_CHECKING:
     from labkit.daemon.swarm.network.mesh_ports import MeshPorts, Port
 
-__all__ = ["add_port_warnings"]
 
 _SERVICE_WRITE = re.compile(r"/services/(?:create|([^/]+)/update)$")
 

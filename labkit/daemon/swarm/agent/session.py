@@ -24,7 +24,6 @@ from labkit.daemon.swarm.agent.task_files import Template
 if TYPE_CHECKING:
     from labkit.daemon.swarm.agent.task_manager import Tasks
 
-__all__ = ["Session"]
 
 _LOG = logging.getLogger("labkit.agents")
 _RECONNECT_DELAY_S = 0.1

@@ -15,7 +15,6 @@ if TYPE_CHECKING:
     from labkit.daemon.docker_host.host import Host
     from labkit.daemon.swarm.network.overlays import Overlays
 
-__all__ = ["SharedAgentState"]
 
 _STARTS_PER_CORE = 2
 """A start spends about as long waiting for the kernel (root filesystem, cgroup) as computing."""

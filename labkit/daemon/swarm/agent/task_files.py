@@ -19,8 +19,6 @@ from labkit.host.image.confined_fs import ConfinedRoot
 from labkit.host.isolation.single_id import set_owner
 from labkit.host.isolation.spec import HostNamespaces
 
-__all__ = ["TaskFiles", "Template", "render_template"]
-
 _MODE = 0o444
 
 

@@ -40,8 +40,6 @@ from labkit.daemon.workloads.memory_reserve import InsufficientMemory
 from labkit.daemon.workloads.runtime import Workloads
 from labkit.host.image.registry.errors import Blocked, RateLimited
 
-__all__ = ["Tasks"]
-
 _LOG = logging.getLogger("labkit.agents")
 _NODE = "com.docker.swarm.node.id"
 _TASK = "com.docker.swarm.task.id"

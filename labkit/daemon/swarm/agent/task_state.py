@@ -29,16 +29,6 @@ from labkit.cluster.control.executor import (
 from labkit.cluster.swarm.objects import Assignment, TaskStatus
 from labkit.cluster.swarm.states import TaskState
 
-__all__ = [
-    "CreateContainer",
-    "Deferred",
-    "LocalTask",
-    "Remove",
-    "Start",
-    "Stop",
-    "TaskStateMachine",
-]
-
 _DRAIN_DELAY_S = 1.0
 """The delay before the stop signal, so that other nodes stop sending the task requests."""
 _RETRY_DELAY_S = 2.0

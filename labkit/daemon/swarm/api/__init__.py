@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from labkit.daemon.http.call import Call
     from labkit.daemon.swarm.api.manager import Manager
 
-__all__ = ["build_swarm_app"]
 
 _MODULES = (clusters, nodes, logs, services, tasks, secrets_configs, networks)
 

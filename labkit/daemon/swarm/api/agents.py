@@ -24,8 +24,6 @@ from labkit.daemon.swarm.api.manager import Manager
 from labkit.daemon.swarm.ca.server import peer_identity
 from labkit.daemon.swarm.dispatcher import TaskStream
 
-__all__ = ["ROUTES"]
-
 
 def _websocket() -> web.WebSocketResponse:
     return web.WebSocketResponse(max_msg_size=protocol.MESSAGE_BYTES_MAX, compress=False)

@@ -22,8 +22,6 @@ from labkit.daemon.swarm.ca.autolock import new_unlock_key
 from labkit.daemon.swarm.ca.root_rotation import start_rotation
 from labkit.daemon.swarm.ca.signer import new_tokens
 
-__all__ = ["ROUTES", "root_digest", "tls_info"]
-
 
 def root_digest(cluster: Cluster) -> str:
     """Return the digest by which a join token identifies the root certificate."""

@@ -21,8 +21,6 @@ from labkit.daemon.http.routing import Route, get
 from labkit.daemon.swarm.api.lookup import find
 from labkit.daemon.swarm.api.manager import Manager
 
-__all__ = ["ROUTES"]
-
 _LOG = logging.getLogger("labkit.swarm")
 _POLL_INTERVAL_S = 0.3
 _MAX_BUFFERED_LINES = 256

@@ -11,8 +11,6 @@ from labkit.cluster.swarm.errors import missing
 from labkit.cluster.swarm.objects import EMPTY, Node
 from labkit.host.engine.model.filters import Filters, check_names, matches_labels
 
-__all__ = ["FilterPredicate", "filter_objects", "find", "label_filter", "name_of"]
-
 FilterPredicate = Callable[[Sequence[str], Object], bool]
 """A predicate for whether an object matches the values of one filter."""
 

@@ -14,8 +14,6 @@ from labkit.cluster.swarm.tasks import cluster_of
 from labkit.daemon.swarm.cache import Swarm
 from labkit.daemon.swarm.dispatcher import Dispatcher, TaskStream
 
-__all__ = ["Manager"]
-
 _TRIES = 20
 
 

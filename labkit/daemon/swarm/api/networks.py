@@ -23,8 +23,6 @@ from labkit.daemon.swarm.network.presentation import driver_of, present_network
 from labkit.host.engine.model.filters import matches_pattern, matches_prune_filters
 from labkit.host.network.machine_routes import machine_routes
 
-__all__ = ["ROUTES"]
-
 
 def _one_of(expected: str) -> Any:
     return lambda values, _found: expected in values

@@ -17,8 +17,6 @@ from labkit.daemon.swarm.api.manager import Manager
 from labkit.daemon.swarm.api.responses import node_json
 from labkit.host.engine.model.filters import matches_labels
 
-__all__ = ["ROUTES"]
-
 
 def _engine_labels(values: Sequence[str], node: Object) -> bool:
     labels = (node.value.description.get("Engine") or {}).get("Labels") or {}

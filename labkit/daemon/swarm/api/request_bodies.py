@@ -23,9 +23,6 @@ from labkit.host.engine.model.go_json import (
     optional,
 )
 
-__all__ = ["description", "in_order", "read_file", "read_service"]
-
-
 _STRINGS, _MAP = list_of(STRING), map_of(STRING)
 
 

@@ -13,16 +13,6 @@ from labkit.cluster.swarm.states import TaskState
 from labkit.daemon.swarm.api.request_bodies import description, in_order
 from labkit.host.engine.model.timestamps import format_time
 
-__all__ = [
-    "cluster_json",
-    "file_json",
-    "node_json",
-    "service_json",
-    "service_status",
-    "task_json",
-    "with_defaults",
-]
-
 _SECOND = 10**9
 # SwarmKit's api/defaults/service.go.
 _ROLLOUT = {

@@ -20,8 +20,6 @@ from labkit.daemon.swarm.api.manager import Manager
 from labkit.daemon.swarm.api.request_bodies import read_file
 from labkit.daemon.swarm.api.responses import file_json
 
-__all__ = ["ROUTES"]
-
 _FILTERS = {SECRET: {"names": lambda values, obj: name_of(obj) in values}, CONFIG: {}}
 """In Docker, `name` matches a prefix; `names` matches exactly and exists only for secrets."""
 

@@ -16,8 +16,6 @@ from labkit.daemon.swarm.api.request_bodies import read_service
 from labkit.daemon.swarm.api.responses import service_json, service_status
 from labkit.host.engine.containers.names import random_name
 
-__all__ = ["ROUTES"]
-
 _FILTERS = {
     "mode": lambda values, service: mode_of(service.value.spec) in values,
     "runtime": lambda values, _: "container" in values,

@@ -19,8 +19,6 @@ from labkit.daemon.swarm.api.manager import Manager
 from labkit.daemon.swarm.api.responses import task_json
 from labkit.host.engine.model.filters import matches_labels
 
-__all__ = ["ROUTES"]
-
 _TEXTS_MAX = 1000
 
 _DESIRED = {

@@ -12,14 +12,6 @@ from labkit.base.address_ranges import FIRST_NODES, NODES
 from labkit.base.errors import InvalidParameter
 from labkit.daemon.swarm.ca.connection import address_of
 
-__all__ = [
-    "explain_foreign_address",
-    "join_host_port",
-    "parse_listen_addr",
-    "resolve_advertise_addr",
-    "usable_host",
-]
-
 _SIOCGIFADDR = 0x8915
 
 

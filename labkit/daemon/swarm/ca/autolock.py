@@ -25,8 +25,6 @@ from labkit.daemon.http.call import json_response, parse_json
 from labkit.daemon.http.routing import ErrorFormat, build_app
 from labkit.world.real.cipher import AesGcm
 
-__all__ = ["key_for", "lock_of", "new_unlock_key", "wait_for_key"]
-
 _PREFIX = "SWMKEY-1-"
 _INVALID_KEY = "swarm could not be unlocked: invalid key provided"
 

@@ -11,7 +11,6 @@ from labkit.daemon.http.tls import Certificate, KeyPair, Subject
 if TYPE_CHECKING:
     from labkit.daemon.http.certificates import Authority
 
-__all__ = ["LIFETIME", "ROOT_NAME", "NodeIdentity", "issue", "member_in", "member_of", "renewal_at"]
 
 # SwarmKit's DefaultNodeCertExpiration.
 LIFETIME = timedelta(days=90)

@@ -15,8 +15,6 @@ from labkit.daemon.swarm.ca.certificates import ROOT_NAME
 from labkit.daemon.swarm.ca.connection import SocketOf, manager_session, request_manager
 from labkit.daemon.swarm.ca.identity import Credentials, credentials
 
-__all__ = ["Joined", "join", "renew", "renew_expired"]
-
 
 class Joined(NamedTuple):
     """The result of a join or a renewal."""

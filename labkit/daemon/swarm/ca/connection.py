@@ -14,7 +14,6 @@ from labkit.base.errors import InvalidParameter, Unavailable
 if TYPE_CHECKING:
     import aiohttp
 
-__all__ = ["SocketOf", "address_of", "manager_session", "request_manager"]
 
 _PORT = 2377
 SocketOf = Callable[[int], socket.socket]

@@ -24,8 +24,6 @@ from labkit.daemon.swarm.ca.certificates import NodeIdentity, member_of
 if TYPE_CHECKING:
     from labkit.base.paths import LabPaths
 
-__all__ = ["Credentials", "NodeDisk", "is_deserted"]
-
 
 class Credentials(NamedTuple):
     """A node's certificate, key and trusted roots."""

@@ -15,11 +15,9 @@ import ssl
 from collections.abc import Callable
 from typing import Any
 
-from labkit.daemon.http.certificates import tls_context
+from labkit.daemon.http.tls import tls_context
 from labkit.daemon.swarm.ca.certificates import NodeIdentity, member_in
 from labkit.daemon.swarm.ca.identity import Credentials
-
-__all__ = ["PORT", "ManagerAddress", "ManagerPort"]
 
 PORT = 2377
 _HANDSHAKE_S = 10.0

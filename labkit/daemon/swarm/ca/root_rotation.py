@@ -25,17 +25,6 @@ from labkit.daemon.swarm.ca.certificates import ROOT_NAME
 if TYPE_CHECKING:
     from labkit.daemon.http.certificates import Authority
 
-__all__ = [
-    "cross_signed_certificate",
-    "finish_rotation",
-    "is_rotation_complete",
-    "roots_fingerprint",
-    "signer",
-    "start_rotation",
-    "tls_info",
-    "trusted_roots",
-]
-
 
 def _authority(pair: Json) -> Authority:
     from labkit.daemon.http.certificates import Authority

@@ -17,8 +17,6 @@ from labkit.daemon.http.routing import Route, build_app, get, post
 from labkit.daemon.swarm.ca.certificates import NodeIdentity, member_in
 from labkit.daemon.swarm.ca.signer import Signer
 
-__all__ = ["build_join_app", "peer_identity"]
-
 
 def peer_identity(request: web.Request) -> NodeIdentity | None:
     """Return the calling node's identity from its verified certificate, or None."""

@@ -18,11 +18,10 @@ from labkit.cluster.control.controller import NEW
 from labkit.cluster.swarm.join_tokens import SECRET_BYTES, JoinToken, is_same
 from labkit.cluster.swarm.objects import EMPTY, Cluster, Node
 from labkit.cluster.swarm.tasks import cluster_of, object_id
-from labkit.daemon.http.certificates import Authority, KeyPair, chain
+from labkit.daemon.http.certificates import Authority
+from labkit.daemon.http.tls import KeyPair, chain
 from labkit.daemon.swarm.ca.certificates import LIFETIME, ROOT_NAME, NodeIdentity, issue
 from labkit.daemon.swarm.ca.root_rotation import cross_signed_certificate, signer, trusted_roots
-
-__all__ = ["Signer", "lifetime_of", "new_root", "new_tokens"]
 
 _AVAILABILITIES = ("active", "pause", "drain")
 

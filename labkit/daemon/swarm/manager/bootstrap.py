@@ -16,8 +16,6 @@ from labkit.cluster.swarm.overlays import create_network, subnet_from_pools
 from labkit.cluster.swarm.tasks import object_id
 from labkit.host.network.machine_routes import machine_routes
 
-__all__ = ["first_objects", "validate_init_request"]
-
 _SUBNET_SIZE = 24
 _DATA_PORT = 4789
 _AVAILABILITIES = ("active", "pause", "drain")

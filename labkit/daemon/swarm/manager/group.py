@@ -44,7 +44,6 @@ if TYPE_CHECKING:
     from labkit.daemon.controlplane.members.group import Members
     from labkit.daemon.controlplane.node_host import NodeHost
 
-__all__ = ["Managers"]
 
 _LOG = logging.getLogger("labkit.swarm")
 _RETRY_DELAY_S = 0.5

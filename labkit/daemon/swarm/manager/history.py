@@ -14,8 +14,6 @@ from labkit.cluster.swarm.objects import EMPTY, Claim, Node, Record, Service, Ta
 from labkit.cluster.swarm.specs import mode_of
 from labkit.cluster.swarm.task_templates import template_image, template_version
 
-__all__ = ["history", "row_of", "template_image", "template_version"]
-
 _SPAN = "swarm/"
 _INITIAL_REVISIONS = 2000
 """How many revisions a first request goes back, unless they were compacted."""

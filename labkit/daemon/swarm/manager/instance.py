@@ -42,7 +42,6 @@ if TYPE_CHECKING:
     from labkit.daemon.swarm.ca.listener import ManagerPort
     from labkit.daemon.swarm.manager.listeners import ManagerListener
 
-__all__ = ["ManagerInstance"]
 
 _LOG = logging.getLogger("labkit.swarm")
 _SHUTDOWN_TIMEOUT_S = 0.5

@@ -18,7 +18,6 @@ from labkit.daemon.swarm.manager.peers import NO_LEADER
 if TYPE_CHECKING:
     from labkit.daemon.controlplane.members.member import Member
 
-__all__ = ["LeaderLink"]
 
 _POLL_S = 0.05
 _STATUS_TIMEOUT_S = 3.0

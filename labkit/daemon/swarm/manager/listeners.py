@@ -19,8 +19,6 @@ from labkit.daemon.swarm.ca.listener import ManagerAddress, ManagerPort
 from labkit.world.real.addresses import UnixAddress
 from labkit.world.real.transport import PeerAddress
 
-__all__ = ["ManagerListener", "ManagerListeners"]
-
 Factory = Callable[[], asyncio.Protocol]
 
 

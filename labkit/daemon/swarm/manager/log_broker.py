@@ -23,8 +23,6 @@ if TYPE_CHECKING:
     from labkit.daemon.controlplane.members.member import Member
     from labkit.daemon.swarm.manager.listeners import ManagerListener
 
-__all__ = ["LogBroker"]
-
 
 class _RelayedStream(TaskStream):
     """A log that comes from another manager."""

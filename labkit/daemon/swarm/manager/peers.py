@@ -14,7 +14,6 @@ from labkit.daemon.swarm.cache import Swarm
 if TYPE_CHECKING:
     from labkit.daemon.controlplane.members.group import Members
 
-__all__ = ["NO_LEADER", "StorePeers"]
 
 NO_LEADER = (
     "rpc error: code = Unknown desc = The swarm does not have a leader. It's possible that too few "

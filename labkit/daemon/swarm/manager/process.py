@@ -23,8 +23,6 @@ from labkit.daemon.swarm.manager.bootstrap import first_objects
 from labkit.daemon.swarm.manager.group import Managers
 from labkit.daemon.swarm.manager.listeners import ManagerListeners
 
-__all__ = ["serve"]
-
 _POLL_INTERVAL_S = 0.2
 
 

@@ -25,7 +25,6 @@ from labkit.host.network.overlay.esp import drop_unencrypted, remove
 if TYPE_CHECKING:
     from labkit.host.isolation.spec import HostNamespaces
 
-__all__ = ["OverlayEncryptor"]
 
 T = TypeVar("T")
 

@@ -31,7 +31,6 @@ from labkit.world.real.cipher import AesGcm
 if TYPE_CHECKING:
     from labkit.host.isolation.spec import HostNamespaces
 
-__all__ = ["PORT", "EndpointGossip"]
 
 _LOG = logging.getLogger("labkit.agents")
 PORT = 7946

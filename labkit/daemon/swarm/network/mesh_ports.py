@@ -15,7 +15,6 @@ if TYPE_CHECKING:
     from labkit.host.network.bridge_driver import BridgeDriver
     from labkit.host.network.proxy import Proxy
 
-__all__ = ["MeshPorts"]
 
 _LOG = logging.getLogger("labkit.agents")
 _LOOPBACK = "127.0.0.1"

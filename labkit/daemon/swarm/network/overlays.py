@@ -37,8 +37,6 @@ from labkit.host.network.overlay.vxlan import (
 if TYPE_CHECKING:
     from labkit.daemon.docker_host.host import Host
 
-__all__ = ["Overlays", "inspect_overlay"]
-
 
 def inspect_overlay(overlay: Mapping[str, Any], own: str, *, verbose: bool) -> JsonDict:
     """Return an overlay's peers and, with `verbose`, its services and their tasks.

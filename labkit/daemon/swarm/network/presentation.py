@@ -7,8 +7,6 @@ from typing import Any
 from labkit.cluster.swarm.objects import EMPTY, Network
 from labkit.host.engine.model.timestamps import format_time
 
-__all__ = ["driver_of", "present_network"]
-
 
 def driver_of(network: Network) -> str:
     """Return the name of a network's driver."""

@@ -13,8 +13,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.core.events import EventLog
     from labkit.host.engine.logs.logs import Logs
 
-__all__ = ["Attachments"]
-
 
 class Attachments:
     """Attach sessions to the main processes of containers."""

@@ -35,8 +35,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.reports.processes import Processes
     from labkit.host.engine.reports.stats_sampler import StatsSampler
 
-__all__ = ["Containers"]
-
 
 class Containers:
     """The containers of one host. A reference is an ID, a name or an unambiguous ID prefix.

@@ -30,8 +30,7 @@ from labkit.host.engine.model.container import Container, Definition
 from labkit.host.engine.model.go_json import changed, read
 from labkit.host.engine.model.host_config import HostConfig, NetworkingConfig
 from labkit.host.engine.networks import host_files
-from labkit.host.engine.networks import sandbox as networking
-from labkit.host.engine.networks.endpoints import check_endpoints, endpoints_for
+from labkit.host.engine.networks.endpoints import check_endpoints, endpoint_rows, endpoints_for
 from labkit.host.engine.process import specs
 from labkit.host.engine.process.limits import limits_of
 from labkit.host.engine.storage import image_mounts
@@ -55,8 +54,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.storage.mounts import Mounts
     from labkit.host.image.store.image_store import ImageStore
     from labkit.host.image.store.snapshots import Snapshotter
-
-__all__ = ["ContainerCreator"]
 
 
 _CONFIG_KEYS = frozenset(field.metadata["key"].lower() for field in fields(ContainerConfig))
@@ -223,9 +220,7 @@ class ContainerCreator:
                 EventLog.insert_statement(event),
             )
             container.root = await files
-            await self._records.write(
-                row, *other_rows, *networking.endpoint_rows(container.id, endpoints)
-            )
+            await self._records.write(row, *other_rows, *endpoint_rows(container.id, endpoints))
         except BaseException:
             # A cancelled write is still committed.
             self._records.write_soon(("DELETE FROM containers WHERE id = ?", (definition.id,)))

@@ -24,8 +24,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.storage.volumes import Volumes
     from labkit.host.image.store.snapshots import Snapshotter
 
-__all__ = ["ContainerDeleter"]
-
 
 class ContainerDeleter:
     """The service that deletes stopped containers, for `docker rm`, AutoRemove and recovery."""

@@ -47,8 +47,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.process.specs import SpecBuilder
     from labkit.host.image.store.snapshots import Snapshotter
 
-__all__ = ["ExecMonitor", "Execs", "refresh_exit_status", "require_running"]
-
 
 _MAX_FINISHED_EXECS = 50
 _DEFER_S = 0.005

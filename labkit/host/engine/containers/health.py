@@ -31,7 +31,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.model.ports import ShimPort
     from labkit.host.engine.model.streams import Attachment
 
-__all__ = ["HealthChecks", "initial_health", "probe_command", "stop_health"]
 
 # The defaults of HEALTHCHECK (moby's daemon/health.go).
 _INTERVAL_NS = 30_000_000_000

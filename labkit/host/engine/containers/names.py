@@ -11,8 +11,6 @@ from collections.abc import Callable
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["check_name", "random_name"]
-
 _NAME = re.compile(r"/?[a-zA-Z0-9][a-zA-Z0-9_.-]+\Z")
 
 _ADJECTIVES_TEXT = """

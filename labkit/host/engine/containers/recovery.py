@@ -43,7 +43,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.storage.mounts import Mounts
     from labkit.host.image.store.snapshots import Snapshotter
 
-__all__ = ["ContainerRecovery"]
 
 _CONTAINER_ID = re.compile(r"[0-9a-f]{64}")
 _KILLED = (137, 143)

@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.core.records import Records
     from labkit.host.image.store.snapshots import Snapshotter
 
-__all__ = ["ContainerRemover"]
 
 _FILTERS = frozenset({"until", "label", "label!"})
 

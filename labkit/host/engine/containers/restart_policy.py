@@ -11,8 +11,6 @@ from dataclasses import dataclass
 from labkit.host.engine.model.container import State
 from labkit.host.engine.model.host_config import RestartPolicy
 
-__all__ = ["RestartDecision", "after_exit", "should_start_with_engine"]
-
 _BACKOFF_INITIAL_MS = 100
 _BACKOFF_MAX_MS = 60_000
 _BACKOFF_RESET_NS = 10_000_000_000

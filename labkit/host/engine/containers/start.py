@@ -38,8 +38,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.storage.mounts import Mounts
     from labkit.host.image.store.snapshots import Snapshotter
 
-__all__ = ["ContainerStarter"]
-
 
 class ContainerStarter:
     """The service that starts containers and handles the exit of their main processes."""

@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.core.container_table import ContainerTable
     from labkit.host.engine.core.events import EventLog
 
-__all__ = ["ContainerStopper"]
 
 DEFAULT_GRACE_S = 10
 _SUSPEND_GRACE_S = 2.0

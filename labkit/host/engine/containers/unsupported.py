@@ -11,9 +11,6 @@ from dataclasses import fields
 from labkit.host.engine.model.host_config import HostConfig, NetworkingConfig, UpdateConfig
 from labkit.host.engine.networks.interface_options import OPTIONS
 
-__all__ = ["UNSUPPORTED", "unchanged", "unsupported"]
-
-
 _WINDOWS = "applies only to Windows"
 _REMOVED_FROM_KERNEL = "has no effect: the kernel no longer has such a limit"
 UNSUPPORTED: Mapping[str, str] = {

@@ -17,16 +17,6 @@ from labkit.host.engine.networks.port_bindings import port_requests
 from labkit.host.isolation.capabilities import normalize_capability
 from labkit.host.isolation.defaults import DEFAULT_SHM_BYTES, MASKED_PATHS, READONLY_PATHS
 
-__all__ = [
-    "check_config",
-    "check_host",
-    "check_host_files",
-    "check_resources",
-    "check_restart_policy",
-    "log_limits",
-    "with_defaults",
-]
-
 # Docker's limit, not the kernel's: it leaves room for the overhead of a start.
 _MIN_MEMORY = 6 << 20
 _MIN_HEALTH_NS = 1_000_000

@@ -17,8 +17,6 @@ from labkit.host.engine.core.tasks import Tasks
 from labkit.host.engine.model.container import Container, Definition, Exec, State
 from labkit.host.engine.model.ports import ShimPort
 
-__all__ = ["ContainerTable", "network_owner_of"]
-
 
 class ContainerTable:
     """All containers and execs of one host. Recovery fills the table; the services change it."""

@@ -20,8 +20,6 @@ from labkit.base.types import JsonDict
 if TYPE_CHECKING:
     from labkit.world.interfaces import Cipher
 
-__all__ = ["DefinitionCipher"]
-
 
 _CONFIG = ("Cmd", "Entrypoint", "Env")
 _SEALED = "sealed"

@@ -16,8 +16,6 @@ from pathlib import Path
 
 from labkit.base.errors import SystemFailure
 
-__all__ = ["DirectoryWatcher"]
-
 _IN_MODIFY, _IN_MOVED_TO, _IN_CREATE = 0x2, 0x80, 0x100
 _IN_NONBLOCK, _IN_CLOEXEC = os.O_NONBLOCK, os.O_CLOEXEC
 # struct inotify_event: watch, mask, cookie and the length of the name that follows (inotify(7)).

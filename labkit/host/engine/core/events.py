@@ -21,9 +21,6 @@ from labkit.host.engine.core.records import EVENTS_KEPT, Records, Write
 from labkit.host.engine.model.container import Container
 from labkit.host.engine.model.filters import Filters, matches_labels
 
-__all__ = ["EventLog"]
-
-
 RING = 4096
 # Like dockerd, we accept any other filter and ignore it.
 _OBJECTS = frozenset(

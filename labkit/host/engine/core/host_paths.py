@@ -14,8 +14,6 @@ if TYPE_CHECKING:
     from labkit.base.paths import LabPaths
     from labkit.host.isolation.spec import HostNamespaces
 
-__all__ = ["HostPaths"]
-
 
 class HostPaths:
     """The directories of the host `node` in the lab `lab`."""

@@ -17,22 +17,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.quantities import parse_bytes
 from labkit.host.engine.model.host_config import LogConfig
 
-__all__ = [
-    "ADDRESS_OPTION",
-    "DEFAULT_LOG_LIMITS",
-    "DRIVERS",
-    "FACILITIES",
-    "TAG_FIELDS",
-    "LogSource",
-    "can_be_read",
-    "check_address",
-    "is_forwarded",
-    "log_attributes",
-    "log_file",
-    "log_limits",
-    "log_tag",
-]
-
 DEFAULT_LOG_LIMITS = (200 << 20, 2)
 """The default size and number of log files. Docker has no limit, but a forgotten `yes` would fill a
 student's disk within minutes. `--log-opt max-size=-1` restores Docker's default.

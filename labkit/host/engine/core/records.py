@@ -38,9 +38,6 @@ from labkit.base.hostfs import sync_to_host
 from labkit.host.engine.core.definition_cipher import DefinitionCipher
 from labkit.host.engine.model.container import HISTORY_KEPT
 
-__all__ = ["EVENTS_KEPT", "Records", "StoredContainer", "Write", "open_database"]
-
-
 Write = tuple[str, Sequence[Any]]
 
 EVENTS_KEPT = 10_000

@@ -14,7 +14,6 @@ if TYPE_CHECKING:
     from labkit.host.image.store.snapshots import Snapshotter
     from labkit.host.isolation.spec import RootSpec
 
-__all__ = ["exit_code_of_failure", "root_of", "root_of_process"]
 
 _CANNOT_INVOKE_MESSAGES = ("unable to find user", "unable to find group")
 

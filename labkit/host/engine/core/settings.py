@@ -18,8 +18,6 @@ from labkit.host.engine.core.log_drivers import DRIVERS, log_limits
 from labkit.host.engine.model.host_config import LogConfig
 from labkit.host.offline.package_index import eviction
 
-__all__ = ["AddressPool", "Settings", "read_settings", "with_log_defaults"]
-
 
 @dataclass(frozen=True, slots=True)
 class AddressPool:

@@ -8,8 +8,6 @@ from typing import Any
 
 from labkit.base.tasks import run_supervised
 
-__all__ = ["Tasks"]
-
 
 class Tasks:
     """The background tasks of one host. A failure is reported to the event loop."""

@@ -10,9 +10,6 @@ from labkit.host.engine.model.container import Container
 from labkit.host.engine.model.ports import ShimPort
 from labkit.host.isolation.spec import Step
 
-__all__ = ["Timelines", "timeline", "timeline_of"]
-
-
 _EXTRA_TIMELINES = 100
 
 

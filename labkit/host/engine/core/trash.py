@@ -15,8 +15,6 @@ from pathlib import Path
 from labkit.base.ids import new_id
 from labkit.host.image.confined_fs import discard_tree
 
-__all__ = ["Trash"]
-
 _DELETE_DELAY_S = 0.05
 """The delay before deleting, which lets the caller send its response first."""
 

@@ -18,6 +18,7 @@ from dataclasses import dataclass, replace
 from shlex import quote
 from typing import TYPE_CHECKING
 
+from labkit.base.directories import open_directory
 from labkit.base.errors import Forbidden, InvalidParameter, NotFound, SystemFailure
 from labkit.host.engine.core.rootfs import root_of
 from labkit.host.engine.files.extract import ExtractOptions, unpack
@@ -26,7 +27,7 @@ from labkit.host.engine.model.timestamps import format_time
 from labkit.host.engine.process.userns_remap import IdMapping, ids_of_process
 from labkit.host.engine.process.users import resolve_user
 from labkit.host.engine.storage.root_files import RootFiles
-from labkit.host.image.confined_fs import open_directory, open_in_root, resolve_in_root
+from labkit.host.image.confined_fs import open_in_root, resolve_in_root
 from labkit.host.image.layers.diff import TreeArchiver
 from labkit.host.image.layers.walk import walk
 from labkit.host.image.tar.decompress import decompressor
@@ -39,16 +40,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.core.events import EventLog
     from labkit.host.engine.files.container_fs import ContainerFiles
     from labkit.host.image.store.snapshots import Snapshotter
-
-__all__ = [
-    "Archives",
-    "ReadableArchive",
-    "ResolvedPath",
-    "base_name",
-    "path_stat_header",
-    "resolve_in_root",
-    "resolve_path",
-]
 
 
 _DIRECTORY_FLAGS = os.O_PATH | os.O_DIRECTORY

@@ -43,7 +43,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.storage.mounts import Mounts
     from labkit.host.image.store.snapshots import Snapshotter
 
-__all__ = ["ContainerFiles", "root_of_process"]
 
 _KINDS: tuple[NamespaceKind, ...] = ("net", "ipc", "uts", "cgroup")
 

@@ -15,12 +15,11 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
 
+from labkit.base.directories import open_directory
 from labkit.base.errors import InvalidParameter, SystemFailure
-from labkit.host.image.confined_fs import open_directory, open_in_root, proc_path, remove_tree
+from labkit.host.image.confined_fs import open_in_root, proc_path, remove_tree
 from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.reader import ByteSource, TarReader
-
-__all__ = ["ExtractOptions", "unpack"]
 
 _DIRECTORY_FLAGS = os.O_RDONLY | os.O_DIRECTORY
 _NODES = {"fifo": stat.S_IFIFO, "char": stat.S_IFCHR, "block": stat.S_IFBLK}

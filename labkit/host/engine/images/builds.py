@@ -29,8 +29,7 @@ from labkit.host.engine.model.container import Container, Definition, MountRecor
 from labkit.host.engine.model.go_json import read
 from labkit.host.engine.model.host_config import HostConfig, NetworkingConfig
 from labkit.host.engine.networks import host_files
-from labkit.host.engine.networks import sandbox as networking
-from labkit.host.engine.networks.endpoints import check_endpoints, endpoints_for
+from labkit.host.engine.networks.endpoints import check_endpoints, endpoint_rows, endpoints_for
 from labkit.host.engine.process.limits import limits_of
 from labkit.host.image.builder.build_state import BuildPorts, download
 from labkit.host.image.builder.cache_mounts import CacheMounts
@@ -54,7 +53,6 @@ if TYPE_CHECKING:
     from labkit.host.image.store.image_store import ImageStore
     from labkit.host.image.store.snapshots import Snapshotter
 
-__all__ = ["Builds", "ContainerRunner"]
 
 _HEADER = 8
 _STDERR = 2
@@ -262,7 +260,7 @@ class ContainerRunner:
                     ),
                 ),
                 self._containers.history_row(container.id, change),
-                *networking.endpoint_rows(container.id, endpoints),
+                *endpoint_rows(container.id, endpoints),
             )
         except BaseException:
             self._containers.by_name.pop(name, None)

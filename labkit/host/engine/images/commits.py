@@ -25,8 +25,6 @@ if TYPE_CHECKING:
     from labkit.host.image.store.image_store import ImageStore
     from labkit.host.image.store.snapshots import Snapshotter
 
-__all__ = ["CommitOptions", "Commits"]
-
 
 # Config fields that belong to one container and have no meaning in an image.
 _CONTAINER_ONLY_FIELDS = ("Hostname", "Domainname", "Image", "MacAddress", "NetworkDisabled")

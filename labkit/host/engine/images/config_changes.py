@@ -16,9 +16,6 @@ from labkit.host.image.builder.dockerfile.expand import expand, expand_words
 from labkit.host.image.builder.dockerfile.lexer import DockerfileError
 from labkit.host.image.builder.dockerfile.parser import parse_trigger
 
-__all__ = ["with_changes"]
-
-
 _ALLOWED_TEXT = "cmd entrypoint healthcheck env expose label onbuild stopsignal user volume workdir"
 _ALLOWED = frozenset(_ALLOWED_TEXT.split())
 

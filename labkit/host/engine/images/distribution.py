@@ -23,8 +23,6 @@ if TYPE_CHECKING:
     from labkit.host.image.store.core import ImageStoreCore
     from labkit.host.image.store.image_store import ImageStore
 
-__all__ = ["Distribution", "manifest", "search"]
-
 
 _SEARCH_LIMIT = 25
 _SEARCH_LIMIT_MAX = 100

@@ -14,15 +14,13 @@ from labkit.base.image_reference import parse
 from labkit.base.types import JsonDict
 from labkit.host.engine.model.filters import Filters
 from labkit.host.image.registry.credentials import options_from_auth
-from labkit.host.offline.pull import PullOptions
+from labkit.host.image.registry.pull_options import PullOptions
 
 if TYPE_CHECKING:
     from labkit.host.engine.core.container_table import ContainerTable
     from labkit.host.engine.core.events import EventLog
     from labkit.host.engine.model.ports import PullFunction
     from labkit.host.image.store.image_store import ImageStore
-
-__all__ = ["Images", "disk_errors"]
 
 
 Rows = list[JsonDict]

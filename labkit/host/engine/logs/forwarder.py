@@ -42,7 +42,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.core.host_paths import HostPaths
     from labkit.host.engine.core.tasks import Tasks
 
-__all__ = ["LogEntry", "LogForwarder", "encode_message"]
 
 # Syslog severities (RFC 5424, 6.2.1), which journald uses too.
 _INFO, _ERROR = 6, 3

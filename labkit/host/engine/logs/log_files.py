@@ -7,8 +7,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO
 
-__all__ = ["LogFiles"]
-
 _BLOCK = 1 << 16
 _BATCH = 1 << 18
 

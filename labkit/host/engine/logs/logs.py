@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.core.directory_watcher import DirectoryWatcher
     from labkit.host.engine.core.host_paths import HostPaths
 
-__all__ = ["LogStream", "Logs", "_LogOptions", "log_source"]
 
 # The first half of the Engine API's 8-byte stream header; the size follows.
 _FRAME_HEADERS = {"stdout": b"\x01\0\0\0", "stderr": b"\x02\0\0\0"}

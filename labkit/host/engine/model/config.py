@@ -30,8 +30,6 @@ from labkit.host.engine.model.go_json import (
     wire,
 )
 
-__all__ = ["ContainerConfig", "Healthcheck", "command_line", "image_config", "merge_with_image"]
-
 
 @dataclass(frozen=True)
 class Healthcheck:

@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from labkit.host.network.dns.server import DnsServer
     from labkit.host.network.outbound import OutboundLog
 
-__all__ = ["HISTORY_KEPT", "Condition", "Container", "Definition", "Exec", "MountRecord", "State"]
 
 HISTORY_KEPT = 100
 """The number of state transitions kept per container."""

@@ -6,8 +6,6 @@ from dataclasses import dataclass
 
 from labkit.host.engine.model.go_json import BOOL, INT, STRING, STRSLICE, list_of, wire
 
-__all__ = ["EXEC_DIR_PREFIX", "ExecConfig", "ExecStart", "exec_dir_name"]
-
 EXEC_DIR_PREFIX = "exec-"
 
 

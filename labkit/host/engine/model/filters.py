@@ -16,17 +16,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.go_regexp import PatternSet
 from labkit.base.quantities import time_before_ns
 
-__all__ = [
-    "Filters",
-    "check_names",
-    "check_until",
-    "matches_boolean",
-    "matches_labels",
-    "matches_pattern",
-    "matches_prune_filters",
-    "parse_time_ns",
-]
-
 Filters = Mapping[str, Sequence[str]]
 
 _RFC3339 = re.compile(

@@ -18,27 +18,6 @@ from typing import Any, NamedTuple, TypeVar
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = [
-    "BOOL",
-    "FLOAT",
-    "INT",
-    "INT64",
-    "RAW",
-    "SET",
-    "STRING",
-    "STRSLICE",
-    "UINT16",
-    "Kind",
-    "changed",
-    "list_of",
-    "map_of",
-    "optional",
-    "read",
-    "struct",
-    "wire",
-    "write",
-]
-
 _T = TypeVar("_T")
 
 

@@ -25,22 +25,6 @@ from labkit.host.engine.model.go_json import (
     wire,
 )
 
-__all__ = [
-    "BlkioWeight",
-    "DeviceMapping",
-    "DeviceRequest",
-    "EndpointConfig",
-    "HostConfig",
-    "LogConfig",
-    "MountPoint",
-    "NetworkingConfig",
-    "PortBinding",
-    "RestartPolicy",
-    "Throttle",
-    "Ulimit",
-    "UpdateConfig",
-]
-
 
 @dataclass(frozen=True)
 class RestartPolicy:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol, runtime_checkable
 
+from labkit.host.image.registry.pull_options import PullOptions
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.store.snapshots import Snapshotter
 from labkit.host.isolation.cgroups.stats import CgroupStats
@@ -23,19 +24,7 @@ from labkit.host.isolation.spec import (
     ResourceLimits,
     Step,
 )
-from labkit.host.offline.pull import PullOptions, pull
-
-__all__ = [
-    "AdditionalRuntimes",
-    "ExitLike",
-    "GroupPort",
-    "GroupsPort",
-    "Ports",
-    "ProbeLike",
-    "PullFunction",
-    "RuntimePort",
-    "ShimPort",
-]
+from labkit.host.offline.pull import pull
 
 
 @runtime_checkable

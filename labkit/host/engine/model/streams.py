@@ -11,8 +11,6 @@ from labkit.base.errors import Conflict
 from labkit.host.engine.model.ports import ShimPort
 from labkit.host.isolation.spec import Streams
 
-__all__ = ["Attachment", "PendingAttach", "Reader", "Replay", "Writer", "attach_to_shim"]
-
 _MAX_BUFFERED_BYTES = 1 << 20
 
 

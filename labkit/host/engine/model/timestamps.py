@@ -5,8 +5,6 @@ from __future__ import annotations
 import functools
 import time
 
-__all__ = ["NEVER", "format_time", "format_time_fixed"]
-
 NEVER = "0001-01-01T00:00:00Z"
 
 

@@ -12,8 +12,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.model.container import Container
     from labkit.host.engine.networks.table import NetworkTable
 
-__all__ = ["ContainerAddresses", "display_name", "labels_of"]
-
 
 def labels_of(container: Container) -> dict[str, str]:
     """Return the container's labels, or an empty dictionary."""

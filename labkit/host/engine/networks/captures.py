@@ -30,8 +30,6 @@ if TYPE_CHECKING:
     from labkit.host.network.capture.recorder import Capture, CapturePoint
     from labkit.host.network.firewall.nft_text import RuleText
 
-__all__ = ["PODS", "TIMESTAMP_WARMUP_S", "UNDERLAY", "CaptureListener", "Captures"]
-
 
 UNDERLAY = "underlay"
 """The capture target for the network between nodes."""

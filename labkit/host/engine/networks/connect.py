@@ -33,8 +33,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.networks.table import NetworkTable
     from labkit.host.network.bridge_driver import BridgeDriver
 
-__all__ = ["NetworkConnector"]
-
 
 def _check_can_change(container: Container, network: Network, verb: str) -> None:
     mode = container.host.network_mode

@@ -43,7 +43,6 @@ if TYPE_CHECKING:
     from labkit.host.network.dns.server import DnsServer
     from labkit.host.network.simulated_internet import SimulatedInternet
 
-__all__ = ["ExternalConnectivity"]
 
 _LOG = logging.getLogger("labkit.engine")
 _POLL_S = 2.0

@@ -18,16 +18,6 @@ if TYPE_CHECKING:
     from labkit.host.network.bridge_driver import BridgeDriver
     from labkit.host.network.netlink.sockets import Address
 
-__all__ = [
-    "ContainerNames",
-    "dns_names",
-    "machine_resolvers",
-    "query_machine_resolvers",
-    "reachable_resolvers",
-    "register_dns_names",
-    "runs_own_dns",
-    "unregister_dns_names",
-]
 
 # In the second file, systemd-resolved lists the servers behind its stub at 127.0.0.53.
 _RESOLV_CONF = ("/etc/resolv.conf", "/run/systemd/resolve/resolv.conf")

@@ -26,22 +26,8 @@ if TYPE_CHECKING:
     from labkit.host.engine.core.records import Write
     from labkit.host.engine.model.container import Container, Definition
     from labkit.host.engine.networks.table import NetworkTable
-    from labkit.host.network.bridge_driver import Attachment
+    from labkit.host.network.attachments import Attachment
     from labkit.host.network.netlink.sockets import Address
-
-__all__ = [
-    "allocate",
-    "attachment",
-    "check_endpoints",
-    "check_settings",
-    "endpoint_rows",
-    "endpoints_for",
-    "gateways",
-    "main_endpoint",
-    "network_of",
-    "release_endpoint",
-    "require_networks",
-]
 
 
 def endpoints_for(networks: NetworkTable, definition: Definition) -> dict[str, Endpoint]:
@@ -231,7 +217,7 @@ def release_address(network: Network, address: Address, owner: str) -> None:
 
 
 def attachment(network: Network, live: EndpointAllocation, settings: EndpointConfig) -> Attachment:
-    from labkit.host.network.bridge_driver import Attachment
+    from labkit.host.network.attachments import Attachment
 
     prefixes = [
         f"{address}/{pool.subnet.prefixlen}"

@@ -14,13 +14,6 @@ from labkit.host.engine.networks.model import GATEWAY_BRIDGE, Endpoint
 if TYPE_CHECKING:
     from labkit.host.engine.networks.table import NetworkTable
 
-__all__ = [
-    "GATEWAY_BODY",
-    "add_gateway_endpoint",
-    "is_listed",
-    "needs_gateway_bridge",
-    "new_gateway_endpoint",
-]
 
 GATEWAY_BODY: dict[str, Any] = {
     "Name": GATEWAY_BRIDGE,

@@ -19,8 +19,6 @@ from labkit.host.engine.model.host_config import HostConfig
 from labkit.host.isolation.spec import Mount
 from labkit.host.offline.package_index import pypi_redirect
 
-__all__ = ["FILE_TARGETS", "NetworkView", "file_mounts", "replace_resolvers", "write_host_files"]
-
 FILE_TARGETS = {
     "resolv.conf": "/etc/resolv.conf",
     "hostname": "/etc/hostname",

@@ -11,7 +11,6 @@ from labkit.base.errors import InvalidParameter
 if TYPE_CHECKING:
     from labkit.host.engine.model.host_config import EndpointConfig
 
-__all__ = ["OPTIONS", "check_interface", "interface_name", "interface_sysctls", "link_addresses"]
 
 _NAME = "com.docker.network.endpoint.ifname"
 _SYSCTLS = "com.docker.network.endpoint.sysctls"

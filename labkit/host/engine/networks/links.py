@@ -18,8 +18,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.core.container_table import ContainerTable
     from labkit.host.engine.networks.table import NetworkTable
 
-__all__ = ["Link", "linked", "with_link_variables"]
-
 
 class Link(NamedTuple):
     """A linked container and its alias. The address is empty while it is not running."""

@@ -14,7 +14,6 @@ from labkit.host.network.ipam import Pool
 if TYPE_CHECKING:
     from labkit.host.network.netlink.sockets import Address
 
-__all__ = ["BUILT_IN", "GATEWAY_BRIDGE", "Endpoint", "EndpointAllocation", "Network"]
 
 BUILT_IN = ("bridge", "host", "none")
 GATEWAY_BRIDGE = "docker_gwbridge"

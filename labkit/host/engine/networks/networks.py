@@ -49,14 +49,13 @@ if TYPE_CHECKING:
     from labkit.host.engine.core.settings import Settings
     from labkit.host.engine.networks.connect import NetworkConnector
     from labkit.host.engine.networks.table import NetworkTable
-    from labkit.host.network.bridge_driver import BridgeDriver, BridgeSpec
-
-__all__ = ["Networks", "bridge_spec"]
+    from labkit.host.network.attachments import BridgeSpec
+    from labkit.host.network.bridge_driver import BridgeDriver
 
 
 def bridge_spec(network: Network) -> BridgeSpec | None:
     """Return the spec of the network's bridge, or None if it has no bridge."""
-    from labkit.host.network.bridge_driver import BridgeSpec
+    from labkit.host.network.attachments import BridgeSpec
     from labkit.host.network.firewall.rules import BridgeRules
 
     if not network.bridge or network.config_only:

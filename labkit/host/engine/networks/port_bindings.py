@@ -27,15 +27,6 @@ if TYPE_CHECKING:
     from labkit.host.network.firewall.rules import PortRule
     from labkit.host.network.proxy import Proxy
 
-__all__ = [
-    "PortRequest",
-    "Publisher",
-    "exposed_ports",
-    "port_requests",
-    "ports_json",
-    "recorded_rules",
-]
-
 
 _PROTOCOLS = ("tcp", "udp", "sctp")
 EPHEMERAL = range(32768, 61000)

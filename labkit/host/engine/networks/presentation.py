@@ -16,9 +16,6 @@ from labkit.host.engine.model.filters import (
 from labkit.host.engine.model.timestamps import format_time
 from labkit.host.engine.networks.model import BUILT_IN, Endpoint, Network
 
-__all__ = ["endpoint_json", "matches", "network_json"]
-
-
 _FILTERS = frozenset({"dangling", "driver", "id", "label", "name", "scope", "type"})
 
 

@@ -56,10 +56,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.networks.table import NetworkTable
     from labkit.host.network.bridge_driver import BridgeDriver
 
-__all__ = [
-    "NetworkSandboxes",
-    "endpoint_rows",
-]
 
 _LOG = logging.getLogger("labkit.network")
 _LINGER_S = 1.0

@@ -10,8 +10,6 @@ from labkit.base.ids import is_id_prefix
 from labkit.host.engine.networks.model import Endpoint, Network
 from labkit.host.network.ipam import Subnet
 
-__all__ = ["NetworkTable"]
-
 
 class NetworkTable:
     """All networks of one host and their endpoints, as stored in the database."""

@@ -12,9 +12,6 @@ from labkit.base.ids import new_id
 from labkit.host.engine.networks.model import BUILT_IN, Network
 from labkit.host.network.ipam import Pool, parse_pools
 
-__all__ = ["DRIVERS", "network_from", "unsupported_options"]
-
-
 _NETWORK_OPTIONS = frozenset(
     f"com.docker.network.{name}"
     for name in (

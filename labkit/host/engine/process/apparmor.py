@@ -12,8 +12,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.host.engine.model.host_config import HostConfig
 from labkit.host.isolation import apparmor
 
-__all__ = ["AppArmorProfiles"]
-
 _UNCONFINED = "unconfined"
 _DOCKER_DEFAULT = "docker-default"
 

@@ -11,8 +11,6 @@ from labkit.host.engine.model.host_config import HostConfig
 from labkit.host.isolation.defaults import DEVICES
 from labkit.host.isolation.spec import Device
 
-__all__ = ["devices_of"]
-
 # The names with a dot are private directories of LXC, LXD and udev, which Docker skips too.
 _EXCLUDED_NAMES = frozenset(
     {"pts", "shm", "fd", "mqueue", "console", "ptmx", ".lxc", ".lxd-mounts", ".udev"}

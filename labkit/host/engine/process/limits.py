@@ -10,8 +10,6 @@ from labkit.host.engine.model.host_config import HostConfig, UpdateConfig
 from labkit.host.isolation.cgroups.driver import PARENT_PREFIX
 from labkit.host.isolation.spec import ResourceLimits, ThrottleDevice
 
-__all__ = ["limits_of", "pod_cgroup_of"]
-
 
 def pod_cgroup_of(host: HostConfig) -> str:
     """Return the CgroupParent if it names a pod's cgroup, the only kind that has an effect."""

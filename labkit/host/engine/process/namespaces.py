@@ -18,7 +18,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.process.userns_remap import UserRemapping
     from labkit.host.isolation.spec import HostNamespaces
 
-__all__ = ["NamespaceSelection", "Namespaces", "with_shared_hostname"]
 
 _SHARED_MODES: tuple[tuple[NamespaceKind, str], ...] = (
     ("net", "network_mode"),

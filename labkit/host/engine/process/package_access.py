@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.networks.connectivity import ExternalConnectivity
     from labkit.host.engine.storage.root_files import RootFiles
 
-__all__ = ["PackageAccess", "machine_certificates"]
 
 _MOUNT_POINT = "/dev/labkit"
 _BUNDLE = "ca-certificates.crt"

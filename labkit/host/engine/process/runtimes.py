@@ -9,7 +9,6 @@ from labkit.base.errors import InvalidParameter
 if TYPE_CHECKING:
     from labkit.host.engine.model.ports import AdditionalRuntimes, RuntimePort
 
-__all__ = ["Runtimes"]
 
 _DEFAULT = frozenset({"", "labkit", "io.containerd.runc.v2"})
 

@@ -57,14 +57,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.process.userns_remap import UserRemapping
     from labkit.host.engine.storage.mounts import Mounts
 
-__all__ = [
-    "ExecRequest",
-    "SpecBuilder",
-    "default_hostname",
-    "environment",
-    "seccomp_policy",
-    "warm_up",
-]
 
 _SHM, _MQUEUE = "/dev/shm", "/dev/mqueue"  # noqa: S108 - paths inside the container
 # The length of the initial user namespace's only mapping (user_namespaces(7)).

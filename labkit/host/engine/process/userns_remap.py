@@ -24,7 +24,6 @@ if TYPE_CHECKING:
 
     from labkit.host.engine.core.settings import Settings
 
-__all__ = ["IdMapping", "UserRemapping", "ids_of_process"]
 
 _RANGE = re.compile(r"range:([1-9][0-9]{5,8}|1[0-9]{9})")
 """The UsernsMode of a container with IDs of its own, which kubelets use: the first host ID."""

@@ -14,8 +14,6 @@ from pathlib import Path
 from labkit.base.errors import InvalidParameter
 from labkit.host.engine.storage.root_files import RootFiles
 
-__all__ = ["Identity", "is_user_cached", "resolve_user"]
-
 _MAX_ID = (1 << 31) - 1
 _CACHE_MAX = 256
 

@@ -27,8 +27,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.reports.connections import Connections
     from labkit.host.engine.storage.volumes import Volumes
 
-__all__ = ["compose_view"]
-
 
 _PREFIX = "com.docker.compose."
 

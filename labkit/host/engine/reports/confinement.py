@@ -17,8 +17,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.model.container import Container, Definition
     from labkit.host.isolation.cgroups.stats import CgroupStats
 
-__all__ = ["all_confinements", "confinement", "seccomp_verdict"]
-
 
 async def confinement(containers: ContainerTable, reference: str) -> JsonDict:
     """Return a running container's capabilities, seccomp mode, IDs, masked paths and cgroup.

@@ -16,9 +16,6 @@ from dataclasses import dataclass
 from labkit.base.socket_probe import parse_proc_address
 from labkit.base.types import JsonDict
 
-__all__ = ["MACHINE_KEY", "Connections", "sockets"]
-
-
 MACHINE_KEY = ("", 0)
 """The key of the daemon's own namespace, which is the machine's."""
 _LISTENING = "0A"

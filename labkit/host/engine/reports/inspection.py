@@ -25,8 +25,6 @@ if TYPE_CHECKING:
     from labkit.host.image.store.image_store import ImageStore
     from labkit.host.image.store.snapshots import Snapshotter
 
-__all__ = ["ContainerInspector", "networks_json", "published_ports"]
-
 
 def networks_json(networks: NetworkTable, container: Container) -> JsonDict:
     """Return NetworkSettings.Networks: the container's endpoints by network name."""

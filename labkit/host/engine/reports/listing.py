@@ -28,8 +28,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.reports.inspection import ContainerInspector
     from labkit.host.image.store.image_store import ImageStore
 
-__all__ = ["ContainerLister", "status_text"]
-
 
 _LOG = logging.getLogger(__name__)
 

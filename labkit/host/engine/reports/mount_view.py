@@ -13,8 +13,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.model.container import Container, MountRecord
     from labkit.host.engine.storage.volumes import Volumes
 
-__all__ = ["mount_view"]
-
 
 async def mount_view(
     containers: ContainerTable, volumes: Volumes, references: list[str]

@@ -21,8 +21,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.core.container_table import ContainerTable
     from labkit.host.engine.core.events import EventLog
 
-__all__ = ["Processes", "interface_counters"]
-
 
 _TITLES = ["UID", "PID", "PPID", "C", "STIME", "TTY", "TIME", "CMD"]
 _DEFAULT_ARGS = ("", "-ef")

@@ -23,9 +23,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.reports.processes import Processes
 
 
-__all__ = ["StatsSampler"]
-
-
 _PERIOD_S = 1.0
 _IDLE_TIMEOUT_S = 20.0
 _FIRST_GAP_S = 0.25

@@ -14,8 +14,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.core.container_table import ContainerTable
     from labkit.host.engine.core.timelines import Timelines
 
-__all__ = ["Views"]
-
 
 def _owners(container: Container) -> list[JsonDict]:
     container_info = {

@@ -17,8 +17,6 @@ from labkit.host.engine.model.container import MountRecord
 if TYPE_CHECKING:
     from labkit.host.image.store.image_store import ImageStore
 
-__all__ = ["copy_images", "with_sources"]
-
 
 def with_sources(mounts: Iterable[MountRecord], directory: Path) -> tuple[MountRecord, ...]:
     """Give each image mount a source below the container's `directory`."""

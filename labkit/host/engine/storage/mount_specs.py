@@ -11,8 +11,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.host.engine.model.container import MountRecord
 from labkit.host.engine.model.host_config import MountPoint
 
-__all__ = ["PROPAGATIONS", "bind_record", "check_mode", "mount_record", "tmpfs_record"]
-
 PROPAGATIONS = frozenset({"private", "rprivate", "slave", "rslave", "shared", "rshared"})
 _MODES = frozenset({"rw", "ro", "z", "Z", "nocopy", "consistent", "cached", "delegated"})
 _TMPFS_FLAGS_TEXT = (

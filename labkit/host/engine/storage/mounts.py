@@ -33,8 +33,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.core.host_paths import HostPaths
     from labkit.host.engine.storage.volumes import Volumes
 
-__all__ = ["Mounts"]
-
 
 class Mounts:
     """The service that resolves, populates and prepares containers' mounts."""

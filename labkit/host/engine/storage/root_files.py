@@ -21,8 +21,6 @@ from labkit.base.syscalls import copy_file_range
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.isolation.spec import RootSpec
 
-__all__ = ["RootFiles"]
-
 # The image is untrusted: a huge /etc/passwd must not fill the daemon's memory.
 _MAX_READ_BYTES = 4 << 20
 

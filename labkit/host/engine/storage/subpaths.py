@@ -22,7 +22,6 @@ from labkit.host.image.confined_fs import open_in_root, resolve_in_root
 if TYPE_CHECKING:
     from labkit.host.engine.core.host_paths import HostPaths
 
-__all__ = ["ExpectedSubpaths", "expected_subpaths", "subpath_source", "verify_subpaths"]
 
 ExpectedSubpaths = Mapping[str, tuple[int, int]]
 """The device and inode that must be mounted at each target that has a subpath."""

@@ -12,8 +12,6 @@ from collections.abc import Mapping
 
 from labkit.base.errors import InvalidParameter, Unsupported
 
-__all__ = ["MountPlan", "check_options", "mount_plan"]
-
 _SUPPORTED_OPTIONS = frozenset({"type", "o", "device", "size"})
 _REQUIRED_OPTIONS = {"device": ("type",), "type": ("device",), "o": ("device", "type")}
 _FLAGS = frozenset(

@@ -19,6 +19,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.directories import open_directory
 from labkit.base.errors import (
     Conflict,
     InvalidParameter,
@@ -30,7 +31,7 @@ from labkit.base.errors import (
 from labkit.base.ids import new_id
 from labkit.host.engine.storage.root_files import RootFiles
 from labkit.host.engine.storage.volume_options import check_options, mount_plan
-from labkit.host.image.confined_fs import ConfinedRoot, open_directory, proc_path
+from labkit.host.image.confined_fs import ConfinedRoot, proc_path
 from labkit.host.image.layers.walk import walk
 
 if TYPE_CHECKING:
@@ -41,8 +42,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.core.trash import Trash
     from labkit.host.isolation.spec import HostNamespaces
 
-
-__all__ = ["Volume", "Volumes", "check_volume_name"]
 
 _NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]+\Z")
 _NAME_MAX = 255  # it becomes a directory name

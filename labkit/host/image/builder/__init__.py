@@ -11,5 +11,3 @@ history entries and cache rules of the classic builder. labkit's own client asks
 """
 
 from __future__ import annotations
-
-__all__ = []

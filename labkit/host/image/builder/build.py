@@ -45,8 +45,6 @@ from labkit.host.image.model import Image
 from labkit.host.image.platforms import architecture
 from labkit.host.image.tar.reader import ByteSource
 
-__all__ = ["build"]
-
 _MAX_EXCERPT_BYTES = 1 << 16
 # In order of precedence; only the first that exists is used.
 _IGNORE_FILES = ("{dockerfile}.dockerignore", ".dockerignore")

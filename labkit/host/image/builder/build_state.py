@@ -28,15 +28,6 @@ from labkit.host.image.store.snapshots import Snapshotter
 if TYPE_CHECKING:
     from labkit.host.image.builder.dockerfile.instructions import Stage
 
-__all__ = [
-    "BuildPorts",
-    "BuildState",
-    "Emit",
-    "StepFailed",
-    "in_thread",
-    "in_thread_if_large",
-    "owner_ids",
-]
 
 T = TypeVar("T")
 _SMALL_TREE_NAMES = 200
@@ -238,7 +229,7 @@ class BuildState:
             options = PullOptions(platform=platform)
             auth = self._credentials(reference)
             if auth:
-                from labkit.host.image.registry.login import options_from_auth
+                from labkit.host.image.registry.credentials import options_from_auth
 
                 options = replace(options, registry=options_from_auth(auth))
             async for line in self.ports.pull(self.store, reference, options=options):

@@ -36,8 +36,6 @@ from labkit.host.image.builder.plan import BuildPlan, find_stage
 from labkit.host.image.model import Image
 from labkit.host.image.platforms import architecture
 
-__all__ = ["build_events", "raise_for_findings", "run_checks"]
-
 
 async def build_events(
     work: BuildState,

@@ -28,8 +28,6 @@ from labkit.host.image.model import Image, format_time
 from labkit.host.image.platforms import architecture
 from labkit.host.image.store.index import CACHED_STEP, LayerBlob
 
-__all__ = ["BuildKitStage", "vertex"]
-
 _INLINE_CACHE = "labkit.cache.v0"
 """The field of an image's configuration that maps cache keys to layers, for --cache-from."""
 _COMMENT = "buildkit.dockerfile.v0"

@@ -18,8 +18,6 @@ from labkit.host.image.store.commit import add_layer
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.store.index import CACHED_STEP
 
-__all__ = ["BuildCache"]
-
 
 class BuildCache:
     """A lookup of the results of earlier builds; `sources` are the images of --cache-from."""

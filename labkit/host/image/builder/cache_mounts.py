@@ -13,16 +13,15 @@ from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.directories import open_directory
 from labkit.host.image.builder.cache_prune import PruneLimits, prune_records
 from labkit.host.image.builder.ports import BuildMount
-from labkit.host.image.confined_fs import open_directory, remove_tree
+from labkit.host.image.confined_fs import remove_tree
 from labkit.host.image.model import format_time
 from labkit.host.image.store.image_store import ImageStore
 
 if TYPE_CHECKING:
     from labkit.host.image.builder.dockerfile.instructions import RunMount
-
-__all__ = ["CacheMounts"]
 
 
 class CacheMounts:

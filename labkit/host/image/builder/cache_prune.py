@@ -12,8 +12,6 @@ from labkit.base.quantities import parse_duration_ns
 from labkit.host.image.model import parse_time
 from labkit.host.image.store.image_store import ImageStore
 
-__all__ = ["PruneLimits", "prune_records"]
-
 
 class PruneLimits(NamedTuple):
     """When removal stops; 0 means no limit.

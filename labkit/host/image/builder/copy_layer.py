@@ -29,8 +29,6 @@ from labkit.host.image.builder.source_trees import (
 from labkit.host.image.tar.entry import WHITEOUT_PREFIX, TarEntry
 from labkit.host.image.tar.writer import TarWriter
 
-__all__ = ["CopyOptions", "LayerPlan", "fingerprint"]
-
 
 @dataclass(frozen=True, slots=True)
 class CopyOptions:

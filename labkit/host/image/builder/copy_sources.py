@@ -12,8 +12,6 @@ from labkit.base.errors import NotFound
 from labkit.dockerapi.dockerignore import IgnoreRules, pattern_to_regex
 from labkit.host.image.builder.source_trees import FilteredTree, SourceTree, TreeNode
 
-__all__ = ["CopySource", "apply_excludes", "select_sources", "select_with_parents"]
-
 _WILDCARD = re.compile(r"[*?\[\\]")
 
 

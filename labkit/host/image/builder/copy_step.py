@@ -44,7 +44,6 @@ from labkit.host.image.tar.entry import TarEntry
 if TYPE_CHECKING:
     from labkit.host.image.builder.stage_state import StageState
 
-__all__ = ["copy_step", "origin_tree", "workdir_step"]
 
 _URL = re.compile(r"https?://", re.IGNORECASE)
 

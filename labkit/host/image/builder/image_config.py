@@ -16,20 +16,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.quantities import format_duration
 from labkit.host.image.builder.dockerfile.instructions import CommandLine, Healthcheck
 
-__all__ = [
-    "DEFAULT_PATH",
-    "argument_prefix",
-    "command_argv",
-    "environment_of",
-    "go_list",
-    "healthcheck_config",
-    "nop",
-    "parse_exposed_ports",
-    "set_environment",
-    "shell_of",
-    "workdir",
-]
-
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _PORT = re.compile(r"(?:[\d.:\[\]a-fA-F-]*:)?(\d{1,5})(?:-(\d{1,5}))?(?:/([A-Za-z]+))?\Z")
 

@@ -8,16 +8,15 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from labkit.base.directories import open_directory
 from labkit.base.errors import NotFound
 from labkit.host.image.builder.dockerfile.instructions import RunMount
 from labkit.host.image.builder.ports import BuildMount
 from labkit.host.image.builder.source_trees import SourceTree, TreeNode, UnionTree, resolve
-from labkit.host.image.confined_fs import discard_tree, open_directory, open_in_root
+from labkit.host.image.confined_fs import discard_tree, open_in_root
 from labkit.host.image.layers.apply import LayerApplier
 from labkit.host.image.tar.entry import TarEntry
 from labkit.host.isolation.spec import RootSpec
-
-__all__ = ["copy_bind_source", "discard", "mount_points_removed", "secret_file"]
 
 
 def copy_bind_source(tree: SourceTree, mount: RunMount, folder: Path, *, where: str) -> Path:

@@ -16,8 +16,6 @@ from labkit.host.image.builder.dockerfile.instructions import (
 from labkit.host.image.builder.dockerfile.lexer import DockerfileError
 from labkit.host.image.builder.dockerfile.parser import parse_trigger
 
-__all__ = ["BuildPlan", "find_stage", "make_plan"]
-
 
 @dataclass(frozen=True, slots=True)
 class BuildPlan:

@@ -10,8 +10,6 @@ from typing import Any, Protocol
 from labkit.host.image.model import Image
 from labkit.host.isolation.spec import RootSpec
 
-__all__ = ["BuildMount", "BuildOptions", "Fetched", "Output", "Puller", "RunRequest", "Runner"]
-
 Output = Callable[[bytes, bool], Awaitable[None]]
 """A callback that receives a chunk of output, and whether it came from stderr."""
 

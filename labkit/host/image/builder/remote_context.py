@@ -15,8 +15,6 @@ from labkit.host.image.builder.source_trees import SpooledTree, tree_from_direct
 from labkit.host.image.confined_fs import discard_tree
 from labkit.host.image.tar.entry import TarEntry
 
-__all__ = ["remote_tree"]
-
 _MAX_DOCKERFILE = 1 << 20
 # The magic numbers of gzip, bzip2, xz and zstd. A plain tar file has its own at offset 257.
 _ARCHIVES = (b"\x1f\x8b", b"BZh", b"\xfd7zXZ\0", b"\x28\xb5\x2f\xfd")

@@ -11,6 +11,7 @@ from pathlib import Path
 from shlex import quote
 from typing import TYPE_CHECKING
 
+from labkit.base.directories import open_directory
 from labkit.base.errors import InvalidParameter, NotFound
 from labkit.base.go_strconv import go_quote
 from labkit.base.ids import new_id, short_id
@@ -29,7 +30,6 @@ from labkit.host.image.builder.mounts import (
 )
 from labkit.host.image.builder.ports import BuildMount, RunRequest
 from labkit.host.image.builder.source_trees import SourceTree, UnionTree
-from labkit.host.image.confined_fs import open_directory
 from labkit.host.image.layers.diff import diff_trees, write_upper
 from labkit.host.image.model import Image
 from labkit.host.image.store.index import LayerBlob
@@ -40,7 +40,6 @@ from labkit.host.image.tar.writer import TarWriter
 if TYPE_CHECKING:
     from labkit.host.image.builder.stage_state import StageState
 
-__all__ = ["run_step"]
 
 _EMPTY = Image("", {}, (), (), 0, 0, ())
 

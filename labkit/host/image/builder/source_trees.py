@@ -15,26 +15,14 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
+from labkit.base.directories import open_directory
 from labkit.base.errors import InvalidParameter
 from labkit.dockerapi.dockerignore import IgnoreRules
-from labkit.host.image.confined_fs import open_directory
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.image.layers.walk import entry_of, read_file, walk
 from labkit.host.image.tar.decompress import open_decompressed
 from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.reader import ByteSource, TarReader
-
-__all__ = [
-    "FilteredTree",
-    "SourceTree",
-    "SpooledTree",
-    "TreeNode",
-    "UnionTree",
-    "open_archive_tree",
-    "resolve",
-    "tree_from_directory",
-]
-
 
 # The kernel's limit for one lookup (path_resolution(7)).
 _MAX_LINKS = 40

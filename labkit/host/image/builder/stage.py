@@ -41,9 +41,6 @@ from labkit.host.image.builder.run_step import run_step
 from labkit.host.image.builder.stage_state import StageState
 from labkit.host.image.model import Image
 
-__all__ = ["StageBuild"]
-
-
 _MAX_METADATA_IMAGES = 50
 """The number of consecutive metadata-only steps that each get an image of their own."""
 

@@ -17,8 +17,6 @@ from labkit.host.image.store.alike_layers import prefer_alike
 from labkit.host.image.store.commit import add_layer
 from labkit.host.image.store.index import LayerBlob
 
-__all__ = ["StageState"]
-
 # Docker passes these to RUN without an ARG, and keeps their values out of the history.
 _PREDEFINED = frozenset(
     {"HTTP_PROXY", "HTTPS_PROXY", "FTP_PROXY", "NO_PROXY", "ALL_PROXY"}

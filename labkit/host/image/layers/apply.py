@@ -19,14 +19,13 @@ import stat
 from collections.abc import Iterable, Iterator
 from typing import Literal, Self
 
+from labkit.base.directories import open_directory
 from labkit.base.errors import InvalidParameter, SystemFailure
-from labkit.host.image.confined_fs import open_directory, open_in_root, remove_tree
+from labkit.host.image.confined_fs import open_in_root, remove_tree
 from labkit.host.image.layers.metadata import ApplyResult, MetadataWriter, clear_xattrs
 from labkit.host.image.layers.whiteouts import is_whiteout, make_whiteout, set_opaque
 from labkit.host.image.tar.entry import OPAQUE_MARK, WHITEOUT_PREFIX, TarEntry, clean_name
 from labkit.host.image.tar.reader import TarReader
-
-__all__ = ["ApplyResult", "LayerApplier"]
 
 _CACHED_PARENTS = 32
 _NEW_FILE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC

@@ -14,16 +14,6 @@ from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.image.layers.walk import walk
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout
 
-__all__ = [
-    "ADDED",
-    "CHANGED",
-    "DELETED",
-    "Change",
-    "is_same_stat",
-    "overlay_changes",
-    "tree_changes",
-]
-
 CHANGED, ADDED, DELETED = 0, 1, 2
 
 

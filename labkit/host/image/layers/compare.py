@@ -7,17 +7,14 @@ import stat
 from collections.abc import Sequence
 from contextlib import ExitStack
 
+from labkit.base.directories import open_directory
 from labkit.base.types import JsonDict
 from labkit.dockerapi.layer_rows import kind_of
-from labkit.host.image.confined_fs import open_directory
 from labkit.host.image.layers.listing import NumberedLayer
 from labkit.host.image.layers.stats import UnionCursor, files_below
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.image.layers.walk import walk
 from labkit.host.image.layers.whiteouts import is_opaque
-
-__all__ = ["compare"]
-
 
 _LISTED_MAX = 400
 _WALKED_MAX = 300_000

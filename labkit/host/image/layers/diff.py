@@ -17,8 +17,6 @@ from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout
 from labkit.host.image.tar.entry import OPAQUE_MARK, WHITEOUT_PREFIX, TarEntry
 from labkit.host.image.tar.writer import TarWriter
 
-__all__ = ["TreeArchiver", "diff_trees", "write_tree", "write_upper"]
-
 _Inode = tuple[int, int]
 
 

@@ -8,8 +8,6 @@ from labkit.host.image.layers.diff import TreeArchiver
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.image.tar.writer import TarWriter
 
-__all__ = ["write_union"]
-
 
 def write_union(
     tree: UnionView, writer: TarWriter, *, only_name: str = "", pruned: Collection[str] = ()

@@ -8,13 +8,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from labkit.host.image.confined_fs import open_directory
+from labkit.base.directories import open_directory
 from labkit.host.image.layers.apply import LayerApplier
 from labkit.host.image.layers.diff import write_upper
 from labkit.host.image.tar.reader import TarReader
 from labkit.host.image.tar.writer import TarWriter
-
-__all__ = ["copy_stack"]
 
 
 def copy_stack(layers: Sequence[Path], target: Path) -> None:

@@ -12,8 +12,6 @@ from labkit.host.image.confined_fs import proc_path
 from labkit.host.image.layers.walk import is_layer_xattr
 from labkit.host.image.tar.entry import TarEntry
 
-__all__ = ["ApplyResult", "MetadataWriter", "clear_xattrs"]
-
 
 @dataclass(slots=True)
 class ApplyResult:

@@ -13,16 +13,13 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, suppress
 from itertools import islice
 
+from labkit.base.directories import open_directory
 from labkit.base.types import JsonDict
 from labkit.dockerapi.layer_rows import change_weight, kind_of, path_matches
-from labkit.host.image.confined_fs import open_directory
 from labkit.host.image.layers.listing import NumberedLayer
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.image.layers.walk import walk
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout
-
-__all__ = ["UnionCursor", "files_below", "layer_changes", "matching_files"]
-
 
 _LISTED_MAX = 400
 _WALKED_MAX = 300_000

@@ -25,8 +25,6 @@ from labkit.host.image.layers.walk import TreeEntry, entry_of, read_file
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout, make_whiteout, set_opaque
 from labkit.host.image.tar.entry import TarEntry, clean_name
 
-__all__ = ["Owners", "receive_tree", "send_tree"]
-
 Owners = Callable[[int, int], tuple[int, int]]
 """A function that maps the sender's (uid, gid) to the receiver's."""
 

@@ -15,10 +15,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Self
 
-from labkit.host.image.confined_fs import open_directory
+from labkit.base.directories import open_directory
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout
-
-__all__ = ["UnionEntry", "UnionView"]
 
 # The kernel's limit for one path (path_resolution(7)).
 _MAX_LINKS = 40

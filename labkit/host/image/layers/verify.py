@@ -7,14 +7,13 @@ import stat
 from collections.abc import Iterable
 from pathlib import Path
 
+from labkit.base.directories import open_directory
 from labkit.base.file_owners import can_set_owners
-from labkit.host.image.confined_fs import open_directory, open_in_root
+from labkit.host.image.confined_fs import open_in_root
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout
 from labkit.host.image.tar.decompress import decompressor
 from labkit.host.image.tar.entry import OPAQUE_MARK, WHITEOUT_PREFIX, TarEntry, clean_name
 from labkit.host.image.tar.reader import TarReader
-
-__all__ = ["damaged_files"]
 
 _OTHER_USERS = range(1, 1 << 16)
 

@@ -8,10 +8,9 @@ import os
 import stat
 from collections.abc import Callable, Collection, Iterator
 
-from labkit.host.image.confined_fs import open_directory, proc_path
+from labkit.base.directories import open_directory
+from labkit.host.image.confined_fs import proc_path
 from labkit.host.image.tar.entry import Kind, TarEntry
-
-__all__ = ["TreeEntry", "entry_of", "is_layer_xattr", "read_file", "read_layer_xattrs", "walk"]
 
 _KEPT_XATTRS = ("user.", "security.capability")
 _OWN_XATTRS = ("user.overlay.", "user.labkit.")

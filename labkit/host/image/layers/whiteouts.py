@@ -13,10 +13,9 @@ import stat
 from functools import cache
 
 from labkit.base.errors import SystemFailure
+from labkit.base.privileges import effective_capabilities
 from labkit.host.image.confined_fs import proc_path
-from labkit.host.isolation.probe import effective_capabilities, in_initial_userns
-
-__all__ = ["is_opaque", "is_whiteout", "make_whiteout", "set_opaque"]
+from labkit.host.isolation.probe import in_initial_userns
 
 _TRUSTED, _USER = "trusted.overlay.opaque", "user.overlay.opaque"
 _FALLBACK_OPAQUE = "user.labkit.opaque"

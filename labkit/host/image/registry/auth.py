@@ -30,8 +30,6 @@ from labkit.host.image.registry.responses import (
 )
 from labkit.host.image.registry.tls import context_for
 
-__all__ = ["Authorizer", "Challenge", "parse_challenges"]
-
 _TOKEN_BYTES_MAX = 1 << 20
 _TOKEN_SECONDS_MIN = 60.0
 """The lifetime of a token without `expires_in` (distribution's token specification)."""

@@ -14,17 +14,6 @@ from pathlib import Path
 from labkit.base.errors import LabkitError
 from labkit.host.image.registry.errors import RegistryTimeout, RegistryUnreachable
 
-__all__ = [
-    "SourceState",
-    "has_route",
-    "is_fully_offline",
-    "offline_mode",
-    "probe_registry",
-    "record_attempt",
-    "record_failure",
-    "state",
-]
-
 _FAILURE_TTL_S = 60.0
 _PROXIES = ("https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY")
 

@@ -42,8 +42,6 @@ from labkit.host.image.registry.responses import (
 )
 from labkit.host.image.registry.tls import context_for
 
-__all__ = ["INDEX_TYPES", "MANIFEST_TYPES", "NO_CREDENTIALS", "Manifest", "RegistryClient"]
-
 NO_CREDENTIALS = "no basic auth credentials"
 
 MANIFEST_TYPES = (

@@ -10,8 +10,6 @@ from typing import Any
 from labkit.base.errors import InvalidParameter
 from labkit.host.image.registry.options import RegistryOptions
 
-__all__ = ["options_from_auth"]
-
 
 def options_from_auth(auth: Mapping[str, Any] | None) -> RegistryOptions:
     """Return the options for a decoded X-Registry-Auth header or a `POST /auth` body.

@@ -9,8 +9,6 @@ from dataclasses import dataclass
 from labkit.base.image_reference import DEFAULT_DOMAIN
 from labkit.host.image.registry.options import RegistryOptions
 
-__all__ = ["Endpoint", "endpoints", "is_insecure", "is_loopback"]
-
 _HUB = "https://registry-1.docker.io"
 
 

@@ -2,8 +2,6 @@
 
 from labkit.base.errors import Unavailable
 
-__all__ = ["Blocked", "RateLimited", "RegistryTimeout", "RegistryUnreachable"]
-
 
 class RegistryUnreachable(Unavailable):
     """A registry's name does not resolve, or the connection to it is refused."""

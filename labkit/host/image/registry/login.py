@@ -11,8 +11,6 @@ from labkit.host.image.registry.client import NO_CREDENTIALS, RegistryClient
 from labkit.host.image.registry.credentials import options_from_auth
 from labkit.host.image.registry.responses import read_error
 
-__all__ = ["check_login", "options_from_auth"]
-
 _HUB_NAMES = ("", "https://index.docker.io/v1/", "index.docker.io", "docker.io")
 
 

@@ -14,17 +14,6 @@ from labkit.host.image.model import check_config
 from labkit.host.image.platforms import architecture
 from labkit.host.image.registry.client import INDEX_TYPES, MANIFEST_TYPES, Manifest, RegistryClient
 
-__all__ = [
-    "LayerDescriptor",
-    "choose_platform",
-    "describe",
-    "describe_manifest",
-    "document_of",
-    "fetch_config_and_layers",
-    "media_type_of",
-    "platform_manifest",
-]
-
 _MAX_CONFIG = 8 << 20
 _DIGEST = re.compile(r"sha256:[0-9a-f]{64}\Z")
 

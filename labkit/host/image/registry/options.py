@@ -7,8 +7,6 @@ from pathlib import Path
 
 from labkit.host.image.registry.settings import certificate_dirs, read_settings
 
-__all__ = ["RegistryOptions"]
-
 
 @dataclass(frozen=True, slots=True)
 class RegistryOptions:

@@ -6,8 +6,6 @@ import asyncio
 from collections.abc import AsyncIterator, Coroutine, Sequence
 from typing import Any
 
-__all__ = ["ProgressLine", "ProgressQueue", "run_with_progress"]
-
 ProgressLine = dict[str, Any]
 ProgressQueue = asyncio.Queue[ProgressLine | None]
 

@@ -37,8 +37,6 @@ from labkit.host.image.store.index import LayerBlob
 from labkit.host.image.store.lending import borrow
 from labkit.host.image.tar.decompress import decompressor
 
-__all__ = ["choose_platform", "download", "download_all"]
-
 _BATCH = 1 << 20
 _MIN_PROGRESS_BYTES = 1 << 16
 _PROGRESS_INTERVAL_S = 0.1

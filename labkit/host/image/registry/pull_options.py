@@ -7,8 +7,6 @@ from dataclasses import dataclass, field
 from labkit.host.image.registry.availability import offline_mode
 from labkit.host.image.registry.options import RegistryOptions
 
-__all__ = ["PullOptions"]
-
 
 @dataclass(frozen=True, slots=True)
 class PullOptions:

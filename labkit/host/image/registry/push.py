@@ -21,8 +21,6 @@ from labkit.host.image.registry.progress import ProgressLine, ProgressQueue, run
 from labkit.host.image.store.blobs import BlobStore
 from labkit.host.image.store.image_store import ImageStore
 
-__all__ = ["DOCKER_TYPES", "OCI_TYPES", "ManifestTypes", "manifest_of", "push"]
-
 _MANIFEST = "application/vnd.docker.distribution.manifest.v2+json"
 _CONFIG = "application/vnd.docker.container.image.v1+json"
 _LAYER = "application/vnd.docker.image.rootfs.diff.tar.gzip"

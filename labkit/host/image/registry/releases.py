@@ -12,8 +12,6 @@ from labkit.host.image.registry.client import RegistryClient
 from labkit.host.image.registry.manifests import fetch_config_and_layers, platform_manifest
 from labkit.host.image.registry.options import RegistryOptions
 
-__all__ = ["resolve_release", "version_candidates"]
-
 _VERSION_TAG = re.compile(r"v?(\d{1,9}(?:\.\d{1,9})*)(?:-(.+))?")
 _CANDIDATES_MAX = 30
 

@@ -28,17 +28,6 @@ from labkit.host.image.registry.errors import (
 )
 from labkit.host.image.registry.tls import describe_verify_error
 
-__all__ = [
-    "Redirects",
-    "blocked",
-    "is_url_below",
-    "rate_limited",
-    "read_error",
-    "read_limited",
-    "retry_delay",
-    "unreachable",
-]
-
 _MAX_ERROR_BYTES = 1 << 20
 _MAX_REASON_CHARS = 500
 _URL_QUERY = re.compile(r"""\?[^\s'"]+""")

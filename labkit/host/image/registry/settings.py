@@ -16,8 +16,6 @@ from pathlib import Path
 from labkit.base.daemon_config import DaemonFile
 from labkit.base.paths import LabPaths
 
-__all__ = ["RegistrySettings", "certificate_dirs", "read_settings"]
-
 _SYSTEM_CERTS = Path("/etc/docker/certs.d")
 
 

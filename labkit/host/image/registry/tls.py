@@ -16,8 +16,6 @@ from pathlib import Path
 from labkit.base.errors import InvalidParameter
 from labkit.base.trust import client_context
 
-__all__ = ["context_for", "describe_verify_error"]
-
 
 def context_for(
     domain: str, folders: Sequence[Path], *, verify: bool, token_server: str = ""

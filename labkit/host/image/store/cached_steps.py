@@ -18,7 +18,6 @@ from labkit.host.image.store.removal import collect_garbage
 if TYPE_CHECKING:
     from labkit.host.image.store.core import ImageStoreCore
 
-__all__ = ["adopt", "records", "remove"]
 
 _STEP_HISTORY = re.compile(r"(\w+) # cache [0-9a-f]{64}")
 

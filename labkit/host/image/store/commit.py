@@ -6,9 +6,9 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
+from labkit.base.directories import open_directory
 from labkit.base.image_reference import Reference
 from labkit.dockerapi.digests import canonical_json
-from labkit.host.image.confined_fs import open_directory
 from labkit.host.image.layers.diff import diff_trees, write_upper
 from labkit.host.image.layers.export import write_union
 from labkit.host.image.model import Image, format_time
@@ -19,8 +19,6 @@ from labkit.host.image.store.ingest import ingest, ingest_tar
 from labkit.host.image.store.snapshots import Snapshotter
 from labkit.host.image.tar.decompress import open_decompressed
 from labkit.host.image.tar.writer import TarWriter
-
-__all__ = ["add_layer", "commit", "export", "import_image"]
 
 
 class _Source(Protocol):

@@ -24,8 +24,6 @@ from labkit.host.image.store.blobs import BlobStore
 from labkit.host.image.store.index import CACHED_STEP, ImageIndex, ImageRow
 from labkit.host.image.store.layer_store import LayerStore, stack_size
 
-__all__ = ["ImageStoreCore", "register_image"]
-
 _LOG = logging.getLogger(__name__)
 
 _RECENT_MAX = 64

@@ -28,8 +28,6 @@ from labkit.host.image.store.copies import is_in_place, mark_in_place
 from labkit.host.image.store.core import ImageStoreCore
 from labkit.host.image.store.shared import import_shared
 
-__all__ = ["ImageStore"]
-
 _LOG = logging.getLogger(__name__)
 
 _NONE: tuple[str, ...] = ()

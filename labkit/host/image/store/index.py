@@ -15,18 +15,6 @@ from pathlib import Path
 
 from labkit.base.errors import SystemFailure
 
-__all__ = [
-    "CACHED_STEP",
-    "LOANS",
-    "SCHEMA",
-    "SCHEMA_VERSION",
-    "ImageIndex",
-    "ImageRow",
-    "LayerBlob",
-    "LayerRow",
-]
-
-
 SCHEMA_VERSION = 1
 SCHEMA = """
 CREATE TABLE images (

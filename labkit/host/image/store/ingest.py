@@ -13,8 +13,6 @@ from labkit.host.image.store.index import LayerBlob
 from labkit.host.image.tar.decompress import PeekedSource, decompressor
 from labkit.host.image.tar.gzip_writer import GzipWriter
 
-__all__ = ["GZIP_TYPE", "FileSource", "ingest", "ingest_file", "ingest_tar", "layer_type"]
-
 GZIP_TYPE = "application/vnd.oci.image.layer.v1.tar+gzip"
 _ZSTD_TYPE = "application/vnd.oci.image.layer.v1.tar+zstd"
 _PLAIN_TYPE = "application/vnd.oci.image.layer.v1.tar"

@@ -24,8 +24,6 @@ if TYPE_CHECKING:
     from labkit.host.image.store.image_store import ImageStore
     from labkit.host.image.store.snapshots import Snapshotter
 
-__all__ = ["LayerViews"]
-
 
 _CACHED_IMAGES = 8
 _NO_CHANGES: JsonDict = {"files": 0, "added": 0, "replaced": 0, "deleted": 0, "wasted": 0}

@@ -18,15 +18,14 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from labkit.base.directories import open_directory
 from labkit.base.errors import NotFound, SystemFailure
 from labkit.base.image_reference import Reference
-from labkit.host.image.confined_fs import open_directory, remove_tree
+from labkit.host.image.confined_fs import remove_tree
 from labkit.host.image.store.index import ImageIndex, ImageRow, LayerRow
 
 if TYPE_CHECKING:
     from labkit.host.image.store.core import ImageStoreCore
-
-__all__ = ["borrow", "copy_image", "reconcile_loans", "remove_borrower"]
 
 
 def borrow(store: ImageStoreCore, image_id: str, name: Reference) -> None:

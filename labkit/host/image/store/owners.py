@@ -9,10 +9,9 @@ import stat
 from pathlib import Path
 from typing import Any
 
+from labkit.base.directories import open_directory
 from labkit.base.stored_file import replace_file
-from labkit.host.image.confined_fs import open_directory, open_in_root, proc_path
-
-__all__ = ["restore_owners"]
+from labkit.host.image.confined_fs import open_in_root, proc_path
 
 
 def restore_owners(root: Path) -> None:

@@ -21,16 +21,6 @@ from labkit.host.image.model import Image, format_time, parse_time
 if TYPE_CHECKING:
     from labkit.host.image.store.core import ImageStoreCore
 
-__all__ = [
-    "filter_images",
-    "graph_driver",
-    "history",
-    "inspect",
-    "manifest_summary",
-    "parse_until",
-    "shared_sizes",
-    "summary",
-]
 
 _NEVER = "0001-01-01T00:00:00Z"
 _CONFIG_ZERO_VALUES: Mapping[str, Any] = {

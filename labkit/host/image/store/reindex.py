@@ -19,8 +19,6 @@ from labkit.host.image.store.ingest import layer_type
 from labkit.host.image.store.snapshots import tree_size
 from labkit.host.image.tar.decompress import decompressor
 
-__all__ = ["reindex"]
-
 _DOCUMENT_BYTES_MAX = 16 << 20
 _CHUNK = 1 << 20
 _OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json"

@@ -21,7 +21,6 @@ from labkit.host.image.store.index import CACHED_STEP
 if TYPE_CHECKING:
     from labkit.host.image.store.core import ImageStoreCore
 
-__all__ = ["collect_garbage", "prune", "remove"]
 
 _Users = Callable[[str], Sequence[str]]
 _Records = list[dict[str, str]]

@@ -13,8 +13,6 @@ from labkit.dockerapi.digests import hex_of
 from labkit.host.image.store.index import ImageIndex, LayerRow
 from labkit.host.image.store.layer_store import LayerStore
 
-__all__ = ["layers_with_blobs", "restore_layers"]
-
 
 def layers_with_blobs(root: Path) -> set[str]:
     """Return the names of the directories in `overlay2` that `restore_layers` can recreate."""

@@ -7,8 +7,6 @@ from pathlib import Path
 
 from labkit.host.image.store.index import ImageIndex, ImageRow, LayerRow
 
-__all__ = ["import_shared"]
-
 
 def import_shared(index: ImageIndex, root: Path, now_ns: Callable[[], int]) -> None:
     """Register each image of a read-only store once; its layers are used in place."""

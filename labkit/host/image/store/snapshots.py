@@ -20,9 +20,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
+from labkit.base.directories import open_directory
 from labkit.base.errors import Conflict, NotFound, SystemFailure
 from labkit.dockerapi.digests import chain_ids
-from labkit.host.image.confined_fs import open_directory
 from labkit.host.image.model import Image
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.isolation.spec import RootSpec
@@ -31,7 +31,6 @@ if TYPE_CHECKING:
     from labkit.host.image.layers.changes import Change
     from labkit.host.image.layers.union import UnionEntry, UnionView
 
-__all__ = ["Snapshotter", "tree_size"]
 
 _MOUNT_POINTS: tuple[tuple[str, Literal["dir", "file", "link"]], ...] = (
     (".dockerenv", "file"),

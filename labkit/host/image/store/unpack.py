@@ -10,8 +10,6 @@ from labkit.host.image.layers.flatten import copy_stack
 if TYPE_CHECKING:
     from labkit.host.image.store.image_store import ImageStore
 
-__all__ = ["unpack_tree"]
-
 
 def unpack_tree(store: ImageStore, reference: str, target: Path) -> None:
     """Write a private copy of an image's tree into the existing, empty directory `target`."""

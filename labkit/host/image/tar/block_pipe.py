@@ -8,8 +8,6 @@ from __future__ import annotations
 import threading
 from collections import deque
 
-__all__ = ["BlockPipe"]
-
 _BLOCKS_MAX = 4
 
 

@@ -11,7 +11,6 @@ from labkit.base.errors import InvalidParameter
 if TYPE_CHECKING:
     from labkit.host.image.tar.reader import ByteSource
 
-__all__ = ["PeekedSource", "decompressor", "open_decompressed"]
 
 _GZIP_CHUNK = 1 << 20
 _ZLIB_ERROR = cast("type[Exception]", isal_zlib.error)

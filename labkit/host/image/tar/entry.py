@@ -10,9 +10,6 @@ from typing import Literal
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["OPAQUE_MARK", "WHITEOUT_PREFIX", "Kind", "TarEntry", "clean_name"]
-
-
 Kind = Literal["file", "dir", "symlink", "link", "char", "block", "fifo"]
 
 WHITEOUT_PREFIX = ".wh."

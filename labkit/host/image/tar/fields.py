@@ -6,16 +6,6 @@ from typing import Final
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = [
-    "checked_size",
-    "corrupt_archive_error",
-    "decimal",
-    "number_field",
-    "parse_pax",
-    "pax_time_ns",
-    "text_field",
-]
-
 _MAX_INT: Final = (1 << 63) - 1
 
 

@@ -17,8 +17,6 @@ from typing import Self
 
 from isal import isal_zlib
 
-__all__ = ["BLOCK", "GzipWriter"]
-
 BLOCK = 4 << 20
 """The number of bytes that one thread compresses at a time."""
 _MAX_USEFUL_RATIO = 0.98

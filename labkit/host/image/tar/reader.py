@@ -22,8 +22,6 @@ from labkit.host.image.tar.fields import (
     text_field,
 )
 
-__all__ = ["BLOCK", "ByteSource", "TarLimits", "TarReader"]
-
 BLOCK: Final = 512
 _MAX_SECONDS: Final = 1 << 34  # what ext4 can store
 _KINDS: Mapping[bytes, Kind] = {

@@ -12,8 +12,6 @@ from collections.abc import Callable, Iterable
 from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.reader import BLOCK
 
-__all__ = ["TarWriter", "header_bytes"]
-
 _FLAGS = {
     "file": b"0",
     "link": b"1",

@@ -21,7 +21,7 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure, Unavailable
 from labkit.base.syscalls import pidfd_open
-from labkit.host.isolation.anchor import host_namespace_flags, shim_path
+from labkit.host.isolation.anchor import host_namespace_flags
 from labkit.host.isolation.box import operations, view
 from labkit.host.isolation.box.protocol import MAX_FRAME, BoxReply, decode_reply, encode_request
 from labkit.host.isolation.box.support import (
@@ -33,9 +33,8 @@ from labkit.host.isolation.box.support import (
 )
 from labkit.host.isolation.cgroups import Cgroup, CgroupDriver
 from labkit.host.isolation.idmap import write_maps
+from labkit.host.isolation.shim_file import shim_path
 from labkit.host.isolation.spec import HostNamespaces, IdMapping, Step
-
-__all__ = ["BoxProcess", "BoxReply"]
 
 _REPLY_MAX = 12 << 20
 _REPLY_GRACE_S = 15.0

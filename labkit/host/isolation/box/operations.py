@@ -12,8 +12,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.host.isolation.capabilities import capability_mask, normalize_capability
 from labkit.host.isolation.defaults import DEFAULT_PATH
 
-__all__ = ["OPERATIONS", "encode_arguments", "explain", "mount_flags"]
-
 EncodedArguments = list[str | bytes]
 
 # The MS_* values of linux/mount.h.

@@ -9,8 +9,6 @@ from dataclasses import dataclass, field
 from labkit.base.errors import SystemFailure
 from labkit.host.isolation.spec import Step
 
-__all__ = ["MAX_FRAME", "BoxReply", "decode_reply", "encode_request"]
-
 MAX_FRAME = 1 << 20
 _FIXED_FIELDS = 4
 _FIELDS_PER_STEP = 6

@@ -14,15 +14,6 @@ from labkit.host.isolation.cgroups import CgroupDriver
 from labkit.host.isolation.cgroups.limits import unenforceable
 from labkit.host.isolation.spec import ResourceLimits, Step
 
-__all__ = [
-    "capped_limits",
-    "clean_boxes",
-    "describe_exit",
-    "safety_limits",
-    "timed",
-    "unenforced_limit_warnings",
-]
-
 _MAX_MEMORY_BYTES = 1 << 30
 _MAX_PIDS = 256
 

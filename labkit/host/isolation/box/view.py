@@ -10,8 +10,6 @@ from labkit.host.isolation.cgroups import Cgroup
 from labkit.host.isolation.cgroups.layout import parse_mount_targets
 from labkit.host.isolation.spec import NAMESPACE_KINDS, HostNamespaces
 
-__all__ = ["BoxLike", "counters", "describe", "namespaces_of"]
-
 
 class BoxLike(Protocol):
     """The attributes of a box that `describe` reads."""

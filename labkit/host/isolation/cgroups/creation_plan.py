@@ -10,8 +10,6 @@ from dataclasses import dataclass, replace
 
 from labkit.host.isolation.cgroups.limits import NO_DEVICES, Setting
 
-__all__ = ["CgroupPlan", "split_shim_warnings"]
-
 # The shim reports a refusal as "\x01INDEX ERRNO", with "p" as the index of the device program.
 _REFUSED = "\x01"
 _PROGRAM = "p"

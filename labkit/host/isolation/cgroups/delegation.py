@@ -23,14 +23,6 @@ from labkit.host.isolation.cgroups.directories import move_processes
 from labkit.host.isolation.cgroups.driver import DAEMON_LEAF, usable_unified_base
 from labkit.host.isolation.cgroups.layout import Layout, find_layout
 
-__all__ = [
-    "delegate_process",
-    "delegated_service",
-    "delegation_fix",
-    "enter_delegated_scope",
-    "scope_name",
-]
-
 _MANAGER = (
     "org.freedesktop.systemd1",
     "/org/freedesktop/systemd1",

@@ -14,15 +14,6 @@ from dataclasses import dataclass
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = [
-    "DeviceRule",
-    "attach_device_program",
-    "attach_loaded_program",
-    "device_program",
-    "load_device_program",
-    "parse_device_rule",
-]
-
 # The numbers below are from linux/bpf.h, starting with BPF_DEVCG_DEV_* and BPF_DEVCG_ACC_*.
 _TYPES = {"b": 1, "c": 2}
 _ACCESS = {"m": 1, "r": 2, "w": 4}

@@ -9,8 +9,6 @@ from pathlib import Path
 
 from labkit.host.isolation.cgroups.group import write_file
 
-__all__ = ["has_processes", "inherit_cpuset", "initial_user_namespace", "move_processes", "rmdir"]
-
 
 def rmdir(folder: Path) -> bool:
     """Remove a directory and return whether it is gone."""

@@ -38,7 +38,6 @@ from labkit.host.isolation.spec import ResourceLimits
 if TYPE_CHECKING:
     from labkit.host.isolation.findings import Probe
 
-__all__ = ["DAEMON_LEAF", "PARENT_PREFIX", "CgroupDriver", "usable_unified_base", "vacate"]
 
 _TOP = "labkit"
 _ORDERS_MAX = 256

@@ -27,7 +27,6 @@ from labkit.host.isolation.spec import ResourceLimits
 if TYPE_CHECKING:
     from labkit.host.isolation.cgroups.stats import CgroupStats
 
-__all__ = ["BFQ_FILE_NAMES", "Cgroup", "JoinHandles", "write_file"]
 
 BFQ_FILE_NAMES = {"blkio.weight": "blkio.bfq.weight", "io.weight": "io.bfq.weight"}
 """The names that the weight files have under the bfq scheduler."""

@@ -15,16 +15,6 @@ from pathlib import Path
 
 from labkit.host.isolation.findings import CgroupKind
 
-__all__ = [
-    "WANTED_V2",
-    "Layout",
-    "find_layout",
-    "layout_below",
-    "parse_mount_targets",
-    "parse_mountinfo",
-]
-
-
 _V1_CONTROLLERS = frozenset(
     [
         "blkio",

@@ -17,20 +17,6 @@ from labkit.host.isolation.cgroups.devices import parse_device_rule
 from labkit.host.isolation.defaults import DEFAULT_DEVICE_RULES
 from labkit.host.isolation.spec import ResourceLimits, ThrottleDevice
 
-__all__ = [
-    "DEFAULT_CPU_PERIOD_US",
-    "NO_DEVICES",
-    "Setting",
-    "cpu_quota_and_period",
-    "device_rules",
-    "device_settings",
-    "settings_v1",
-    "settings_v2",
-    "shares_to_weight",
-    "swap_total",
-    "unenforceable",
-]
-
 DEFAULT_CPU_PERIOD_US = 100_000
 _DISCARDED = "or the cgroup is not mounted."
 

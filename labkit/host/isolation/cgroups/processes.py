@@ -8,8 +8,6 @@ from collections.abc import Callable, Iterable
 
 from labkit.base.syscalls import pidfd_open, pidfd_send_signal
 
-__all__ = ["descendants", "kill_all", "process_start_time"]
-
 
 def kill_all(pids: Iterable[int], members: Callable[[], Iterable[int]], number: int) -> None:
     """Signal each of `pids` that is still a member after its pidfd has been opened.

@@ -12,8 +12,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-__all__ = ["BlockCounter", "CgroupStats", "host_cpu_ns", "read_v1", "read_v2"]
-
 # v1 shows "no limit" as 2**63 rounded down to a page, so the exact value depends on the machine.
 _UNLIMITED_V1 = 1 << 62
 _TICK_NS = 1_000_000_000 // os.sysconf("SC_CLK_TCK")

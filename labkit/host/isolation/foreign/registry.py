@@ -10,8 +10,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.host.isolation.foreign.runtime import ForeignRuntime
 from labkit.host.isolation.runtime import Runtime
 
-__all__ = ["DEFAULT_NAME", "EXTERNAL_RUNTIMES", "Runtimes"]
-
 DEFAULT_NAME = "labkit"
 EXTERNAL_RUNTIMES = ("crun", "runc")
 """The runtimes that are searched for on PATH."""

@@ -31,8 +31,6 @@ from labkit.host.isolation.spec import (
     RootSpec,
 )
 
-__all__ = ["ForeignRuntime"]
-
 _HYBRID = "/sys/fs/cgroup/unified"
 _DELETE_S = 30.0
 

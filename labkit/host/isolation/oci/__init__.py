@@ -7,5 +7,3 @@ containers on labkit's core. It starts anew for every command, so imports are ke
 Specification: https://github.com/opencontainers/runtime-spec (runtime.md, config.md,
 config-linux.md). Where it is silent, behaviour and messages follow runc.
 """
-
-__all__ = []

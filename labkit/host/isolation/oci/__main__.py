@@ -2,7 +2,5 @@
 
 from labkit.host.isolation.oci.command import main
 
-__all__ = []
-
 if __name__ == "__main__":
     main()

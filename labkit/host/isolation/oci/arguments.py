@@ -9,8 +9,6 @@ from collections.abc import Sequence
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["COMMANDS", "GLOBAL_FLAGS", "ParsedArgs", "parse", "usage"]
-
 # A flag is its long name, its one-letter name, the name of its value ("" for a switch, a trailing
 # "…" if it may be repeated) and a line of help.
 Flag = tuple[str, str, str, str]

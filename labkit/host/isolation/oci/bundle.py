@@ -31,8 +31,6 @@ from labkit.host.isolation.spec import (
     RootSpec,
 )
 
-__all__ = ["OCI_VERSION", "Bundle", "container_from", "process_from", "read_config"]
-
 OCI_VERSION = "1.0.2"
 _INFINITY = (1 << 64) - 1
 _KINDS: Mapping[str, NamespaceKind] = {

@@ -17,8 +17,6 @@ from labkit.host.isolation.cgroups.layout import WANTED_V2, Layout, find_layout
 from labkit.host.isolation.cgroups.limits import device_rules, unenforceable
 from labkit.host.isolation.spec import ResourceLimits
 
-__all__ = ["group_at"]
-
 
 def group_at(place: str, limits: ResourceLimits) -> Cgroup:
     """Create the cgroup at the path `place` and set `limits`.

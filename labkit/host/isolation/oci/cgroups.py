@@ -16,15 +16,6 @@ if TYPE_CHECKING:
     from labkit.host.isolation.cgroups import Cgroup
     from labkit.host.isolation.spec import ResourceLimits
 
-__all__ = [
-    "Groups",
-    "freeze",
-    "group_of",
-    "is_frozen",
-    "make_group",
-    "members",
-    "remove_groups",
-]
 
 Groups = Mapping[str, Any]
 """A cgroup's paths: `v1` maps controllers to directories; `unified` is the v2 directory, if any."""

@@ -19,8 +19,6 @@ from labkit.base.errors import InvalidParameter, LabkitError, Unsupported
 from labkit.host.isolation.oci.arguments import ParsedArgs, parse, usage
 from labkit.host.isolation.oci.state import ContainerRecord, default_root, open_record
 
-__all__ = ["main"]
-
 _EXEC_FAILED = 255
 _NO_PIVOT = "without pivot_root the old root stays within reach"
 

@@ -22,8 +22,6 @@ from labkit.host.isolation.spec import (
     ThrottleDevice,
 )
 
-__all__ = ["config_from", "process_to"]
-
 _KINDS: Mapping[NamespaceKind, str] = {
     "mnt": "mount",
     "pid": "pid",

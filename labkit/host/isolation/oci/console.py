@@ -10,8 +10,6 @@ from typing import Any, Self
 
 from labkit.base.errors import SystemFailure
 
-__all__ = ["Terminal", "send_master"]
-
 
 def send_master(path: str, master: int) -> None:
     """Send a terminal's master descriptor to the console socket at `path`.

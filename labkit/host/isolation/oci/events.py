@@ -15,8 +15,6 @@ from labkit.host.isolation.oci.cgroups import group_of
 from labkit.host.isolation.oci.state import STOPPED, ContainerRecord
 from labkit.host.isolation.oci.statistics import statistics
 
-__all__ = ["follow", "statistics"]
-
 _OOM_POLL_S = 0.5
 _UNITS = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0}
 

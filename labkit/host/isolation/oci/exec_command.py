@@ -14,8 +14,6 @@ from labkit.host.isolation.oci.exec_process import check_can_exec, launch_inside
 from labkit.host.isolation.oci.lifecycle import write_pid_file
 from labkit.host.isolation.oci.state import ContainerRecord
 
-__all__ = ["execute"]
-
 _SETS = ("bounding", "effective", "permitted", "inheritable", "ambient")
 
 

@@ -16,8 +16,6 @@ from labkit.host.isolation.oci.launch import Launch, Launched
 from labkit.host.isolation.oci.state import CREATED, PAUSED, STOPPED, ContainerRecord
 from labkit.host.isolation.spec import ProcessSpec
 
-__all__ = ["check_can_exec", "launch_inside", "read_process", "run_inside", "wait_for_exit"]
-
 
 def check_can_exec(record: ContainerRecord, *, ignore_paused: bool = False) -> None:
     """Raise Conflict, with runc's message, if the container's state does not allow exec."""

@@ -12,8 +12,6 @@ from labkit.host.isolation.capabilities import ALL_CAPABILITIES
 from labkit.host.isolation.oci.hooks import HOOKS
 from labkit.host.isolation.oci.mounts import MOUNT_OPTIONS
 
-__all__ = ["features"]
-
 _ACTIONS = ("ALLOW", "ERRNO", "KILL", "KILL_PROCESS", "KILL_THREAD", "LOG", "TRACE", "TRAP")
 _OPERATORS = ("EQ", "GE", "GT", "LE", "LT", "MASKED_EQ", "NE")
 

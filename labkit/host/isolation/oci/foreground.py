@@ -12,8 +12,6 @@ if TYPE_CHECKING:
 
 from labkit.base.syscalls import pidfd_open, pidfd_send_signal
 
-__all__ = ["Waiter"]
-
 _NOT_FORWARDED = {
     signal.SIGCHLD,
     signal.SIGWINCH,

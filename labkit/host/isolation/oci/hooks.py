@@ -9,8 +9,6 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter, SystemFailure
 
-__all__ = ["HOOKS", "check_hooks", "hooks_of", "run_hooks"]
-
 HOOKS = (
     "prestart",
     "createRuntime",

@@ -10,8 +10,6 @@ from typing import Any
 from labkit.base.errors import InvalidParameter
 from labkit.host.isolation.oci.mounts import id_map_requests
 
-__all__ = ["mapped_mounts"]
-
 
 def mapped_mounts(config: Mapping[str, Any], stack: contextlib.ExitStack) -> dict[int, int]:
     """Return a user namespace descriptor with the ID map of each idmapped mount, by mount index.

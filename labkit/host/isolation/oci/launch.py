@@ -22,7 +22,6 @@ from labkit.host.isolation.start_errors import format_start_error
 if TYPE_CHECKING:
     from labkit.host.isolation.cgroups import Cgroup
 
-__all__ = ["Launch", "Launched", "hierarchy_name", "listen_for_start", "release"]
 
 # struct lk_message of native/protocol.h; the last two event numbers are from native/oci.c.
 _HEADER = struct.Struct("=HHIiIqq")

@@ -26,8 +26,6 @@ if TYPE_CHECKING:
     from labkit.host.isolation.oci.bundle import Bundle
     from labkit.host.isolation.spec import ContainerSpec
 
-__all__ = ["CreateOptions", "create", "delete", "signal_process", "start"]
-
 
 @dataclass(frozen=True)
 class CreateOptions:
@@ -211,7 +209,7 @@ def _nsenter_prefix(pid: int, cwd: str) -> tuple[list[str], int]:
 
     It is used before pivot_root, so paths are still those of the host.
     """
-    from labkit.host.isolation.native import shim_path
+    from labkit.host.isolation.shim_file import shim_path
 
     kinds = 0
     for name, flag in _NAMESPACES:

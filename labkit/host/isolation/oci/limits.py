@@ -11,8 +11,6 @@ from typing import Any
 from labkit.base.errors import InvalidParameter
 from labkit.host.isolation.spec import ResourceLimits, ThrottleDevice
 
-__all__ = ["device_rules_from", "limits_from", "merge_resources"]
-
 
 def _number(data: Mapping[str, Any], key: str) -> int:
     value = data.get(key)

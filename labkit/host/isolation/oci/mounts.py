@@ -9,8 +9,6 @@ from typing import Any, NamedTuple, cast
 from labkit.base.errors import InvalidParameter, Unsupported
 from labkit.host.isolation.spec import AccessTimes, Mount
 
-__all__ = ["MOUNT_OPTIONS", "SUPERBLOCK_OPTIONS", "id_map_requests", "mounts_from"]
-
 _PROPAGATIONS = ("private", "rprivate", "slave", "rslave", "shared", "rshared")
 
 # Option: (attribute, value). See mount(8), "filesystem-independent mount options". With the prefix

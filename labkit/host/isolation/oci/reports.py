@@ -11,8 +11,6 @@ from labkit.base.errors import InvalidParameter, Unsupported
 from labkit.host.isolation.oci.cgroups import members
 from labkit.host.isolation.oci.state import STOPPED, ContainerRecord, records
 
-__all__ = ["list_text", "ps_text", "state_text"]
-
 
 def _describe(record: ContainerRecord) -> dict[str, Any]:
     status = record.status()

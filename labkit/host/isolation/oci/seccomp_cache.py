@@ -13,8 +13,6 @@ from binascii import crc32
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-__all__ = ["compile_cached", "set_cache_directory"]
-
 _FORMAT = "2"
 _cache_directory = ""
 

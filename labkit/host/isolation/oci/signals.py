@@ -6,8 +6,6 @@ import signal
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["signal_number"]
-
 
 def signal_number(text: str) -> int:
     """Parse a signal such as `9`, `KILL`, `SIGKILL` or `SIGRTMIN+3`; 0 tests whether a process

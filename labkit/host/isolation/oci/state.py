@@ -16,19 +16,6 @@ from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, SystemFailure
 
-__all__ = [
-    "CREATED",
-    "CREATING",
-    "PAUSED",
-    "RUNNING",
-    "STOPPED",
-    "ContainerRecord",
-    "default_root",
-    "open_record",
-    "records",
-    "start_time",
-]
-
 CREATING, CREATED, RUNNING, PAUSED, STOPPED = "creating", "created", "running", "paused", "stopped"
 _NAME = re.compile(r"[\w+.-]+\Z", re.ASCII)
 _NAME_MAX = 120

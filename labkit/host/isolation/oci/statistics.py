@@ -15,8 +15,6 @@ from typing import Any
 from labkit.host.isolation.cgroups import Cgroup
 from labkit.host.isolation.cgroups.stats import CgroupStats
 
-__all__ = ["statistics"]
-
 _CPUSET_FLAGS = (
     "cpu_exclusive",
     "mem_hardwall",

@@ -10,8 +10,6 @@ from labkit.base.errors import Conflict
 from labkit.host.isolation.defaults import DEFAULT_PATH, MASKED_PATHS, READONLY_PATHS
 from labkit.host.isolation.oci.bundle import OCI_VERSION
 
-__all__ = ["template", "write_template"]
-
 _CAPABILITIES = ["CAP_AUDIT_WRITE", "CAP_KILL", "CAP_NET_BIND_SERVICE"]
 
 

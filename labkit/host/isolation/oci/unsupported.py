@@ -12,8 +12,6 @@ from typing import Any
 
 from labkit.host.isolation.oci.mounts import SUPERBLOCK_OPTIONS
 
-__all__ = ["UNSUPPORTED", "unsupported"]
-
 _PRIORITIES = "the process inherits the priorities of its parent"
 _REMOVED_FROM_KERNEL = "the kernel no longer has this limit"
 UNSUPPORTED: Mapping[str, str] = {

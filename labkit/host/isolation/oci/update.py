@@ -13,8 +13,6 @@ from labkit.host.isolation.oci.cgroups import group_of
 from labkit.host.isolation.oci.limits import merge_resources
 from labkit.host.isolation.oci.state import STOPPED, ContainerRecord
 
-__all__ = ["update"]
-
 # Flag: the path of its number or list in linux.resources.
 _NUMBERS = {
     "blkio-weight": ("blockIO", "weight"),

@@ -21,8 +21,6 @@ from typing import NamedTuple
 from labkit.base.errors import InvalidParameter
 from labkit.host.isolation.seccomp.rules import ArgumentTest, Rule, SeccompAction, syscall_numbers
 
-__all__ = ["AUDIT_ARCH", "MAX_INSTRUCTIONS", "action_value", "build_filter"]
-
 MAX_INSTRUCTIONS = 4096  # BPF_MAXINSNS
 
 AUDIT_ARCH = {"x86_64": 0xC000003E, "i386": 0x40000003, "aarch64": 0xC00000B7}

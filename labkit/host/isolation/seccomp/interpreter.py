@@ -12,8 +12,6 @@ from collections.abc import Sequence
 
 from labkit.host.isolation.seccomp.bpf import AUDIT_ARCH
 
-__all__ = ["run"]
-
 _ACTIONS = {
     0x80000000: "KILL_PROCESS",
     0x00000000: "KILL_THREAD",

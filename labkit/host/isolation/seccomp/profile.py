@@ -27,23 +27,7 @@ from labkit.host.isolation.seccomp.rules import (
     Condition,
     Rule,
     SeccompAction,
-    syscall_numbers,
 )
-
-__all__ = [
-    "ARCHITECTURES",
-    "ArgumentTest",
-    "Profile",
-    "Rule",
-    "SeccompAction",
-    "applicable_rules",
-    "compile_profile",
-    "load_profile",
-    "parse_profile",
-    "source_of",
-    "syscall_numbers",
-    "verdict",
-]
 
 _COMPARISONS = frozenset(
     f"SCMP_CMP_{name}" for name in ("NE", "LT", "LE", "EQ", "GE", "GT", "MASKED_EQ")

@@ -10,8 +10,6 @@ from importlib import resources
 
 from labkit.base.errors import Unsupported
 
-__all__ = ["UINT64_MAX", "ArgumentTest", "Condition", "Rule", "SeccompAction", "syscall_numbers"]
-
 UINT64_MAX = (1 << 64) - 1
 
 

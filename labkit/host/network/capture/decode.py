@@ -15,8 +15,6 @@ from typing import Any
 
 from labkit.host.network.dns import wire
 
-__all__ = ["Layer", "Packet", "decode_packet"]
-
 Fields = dict[str, Any]
 
 ETHERTYPES = {0x0800: "IPv4", 0x0806: "ARP", 0x86DD: "IPv6", 0x8100: "VLAN"}

@@ -25,9 +25,6 @@ from labkit.host.network.capture.recorder import HOP_GAP_NS, Capture, Captured
 from labkit.host.network.firewall.nft_text import RuleText
 from labkit.host.network.overlay.esp import SEALED
 
-__all__ = ["flows"]
-
-
 _FLOWS_MAX = 400
 
 

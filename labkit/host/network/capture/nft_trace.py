@@ -20,8 +20,6 @@ from labkit.host.network.firewall import nft
 from labkit.host.network.firewall.nft import expr
 from labkit.host.network.netlink.sockets import NETLINK_NETFILTER, NetlinkSocket, parse_attributes
 
-__all__ = ["Step", "Trace", "Tracer", "open_tracer"]
-
 # linux/netfilter/nfnetlink.h and nf_tables.h: NFNLGRP_NFTRACE, NFNL_SUBSYS_NFTABLES and
 # NFT_MSG_TRACE.
 _SOL_NETLINK, _ADD_MEMBERSHIP, _GROUP_TRACE = 270, 1, 9

@@ -15,9 +15,6 @@ from labkit.host.network.capture.recorder import Capture, Captured
 from labkit.host.network.firewall.nft_text import RuleText
 from labkit.host.network.firewall.rules import MEANINGS, TABLE
 
-__all__ = ["RuleDecision", "Traces", "delivery_outcome", "link_replies", "rule_json"]
-
-
 _ERRORS = {
     ("ICMP", 3, 0): "there is no route to {dst}",
     ("ICMP", 3, 1): "no host on the link answers for {dst}",

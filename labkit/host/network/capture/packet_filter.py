@@ -14,8 +14,6 @@ from collections.abc import Callable
 from labkit.base.errors import InvalidParameter
 from labkit.host.network.capture.decode import Packet
 
-__all__ = ["parse_filter"]
-
 Test = Callable[[Packet], bool]
 
 _LAYERS = {

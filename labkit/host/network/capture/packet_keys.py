@@ -11,8 +11,6 @@ from typing import Any
 
 from labkit.host.network.capture.decode import Packet
 
-__all__ = ["Ends", "ends", "header_key", "invariant_key"]
-
 _PAYLOAD_KEY_BYTES = 64
 """The payload prefix that, with its length, distinguishes otherwise identical packets."""
 

@@ -8,8 +8,6 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterable, Iterator
 
-__all__ = ["ETHERNET", "write_pcap"]
-
 ETHERNET = 1
 _MAGIC_NANOSECONDS = 0xA1B23C4D
 SNAP_BYTES = 65535

@@ -24,8 +24,6 @@ from labkit.host.network.capture.nft_trace import Tracer
 from labkit.host.network.capture.packet_keys import ends, invariant_key
 from labkit.host.network.capture.pcap import write_pcap
 
-__all__ = ["HOP_GAP_NS", "Capture", "CapturePoint", "Captured", "Interface", "packet_socket"]
-
 HOP_GAP_NS = 2_000_000_000
 """Hops of one packet follow each other within microseconds; retransmissions take longer."""
 

@@ -12,8 +12,6 @@ from ipaddress import ip_address
 
 from labkit.base.socket_probe import read_listeners
 
-__all__ = ["connect", "listening_ports", "open_socket", "send_https_request", "send_request"]
-
 _TIMEOUT_S = 2.0
 _REPLY_BYTES_MAX = 16_384
 # Without a Host header, which Redis would log as an attack.

@@ -19,16 +19,6 @@ from labkit.host.network.dns import wire
 from labkit.host.network.firewall import nft
 from labkit.host.network.netlink.sockets import Address, NetlinkError
 
-__all__ = [
-    "ADDRESS",
-    "DnsServer",
-    "Forwarder",
-    "NameLookup",
-    "make_container_sockets",
-    "make_redirected_sockets",
-    "make_sockets",
-]
-
 ADDRESS = "127.0.0.11"
 PORT = 53
 _BURST = 32

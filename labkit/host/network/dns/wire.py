@@ -13,31 +13,6 @@ import struct
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-__all__ = [
-    "AAAA",
-    "ANY",
-    "FORMERR",
-    "NOERROR",
-    "NOTIMP",
-    "NXDOMAIN",
-    "PTR",
-    "RCODES",
-    "REFUSED",
-    "SERVFAIL",
-    "TYPES",
-    "A",
-    "DnsError",
-    "DnsMessage",
-    "Question",
-    "ResourceRecord",
-    "answer",
-    "decode",
-    "query",
-    "read_question",
-    "reverse_address",
-    "reverse_name",
-]
-
 A, NS, CNAME, SOA, PTR, MX, TXT, AAAA, SRV, OPT, ANY = 1, 2, 5, 6, 12, 15, 16, 28, 33, 41, 255
 TYPES = {
     A: "A", NS: "NS", CNAME: "CNAME", SOA: "SOA", PTR: "PTR", MX: "MX", TXT: "TXT",

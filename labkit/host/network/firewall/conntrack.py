@@ -20,8 +20,6 @@ from labkit.host.network.netlink.sockets import (
     parse_attributes,
 )
 
-__all__ = ["delete_udp_flows", "list_translations"]
-
 # linux/netfilter/nfnetlink_conntrack.h
 _GET, _DELETE = 1 << 8 | 1, 1 << 8 | 2
 _ORIGINAL, _REPLY = 1, 2

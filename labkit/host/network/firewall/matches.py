@@ -15,8 +15,6 @@ from labkit.host.network.firewall import nft
 from labkit.host.network.firewall.nft import expr
 from labkit.host.network.netlink.sockets import NetlinkError
 
-__all__ = ["LOCAL_DESTINATION", "LOCAL_SOCKET", "Match", "prepare_match"]
-
 _NEW = struct.pack("=I", 1 << 3)
 _MANGLE = -150
 """The chain priority between connection tracking and destination NAT."""

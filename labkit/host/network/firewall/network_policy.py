@@ -17,8 +17,6 @@ from labkit.host.network.firewall.nft import expr
 from labkit.host.network.firewall.rules import PROTOCOLS
 from labkit.host.network.netlink.sockets import Message
 
-__all__ = ["set_network_policies"]
-
 _TABLE = ("inet", "labkit-policies")
 _SOURCE, _DESTINATION = 12, 16
 # linux/netfilter/nf_conntrack_common.h: the state bit of IP_CT_NEW, and IPS_DST_NAT.

@@ -22,34 +22,6 @@ from labkit.host.network.netlink.sockets import (
     nested,
 )
 
-__all__ = [
-    "ACCEPT",
-    "DROP",
-    "FAMILIES",
-    "IFNAME",
-    "IPV4",
-    "IPV6",
-    "PORT",
-    "PROTOCOL",
-    "RETURN",
-    "VERDICT",
-    "Element",
-    "add_chain",
-    "add_elements",
-    "add_rule",
-    "add_set",
-    "add_table",
-    "commit",
-    "delete_chain",
-    "delete_elements",
-    "delete_set",
-    "delete_table",
-    "expr",
-    "flush_chain",
-    "interval",
-    "key",
-]
-
 FAMILIES = {"inet": 1, "ip": 2, "arp": 3, "netdev": 5, "bridge": 7, "ip6": 10}
 HOOKS = {"prerouting": 0, "input": 1, "forward": 2, "output": 3, "postrouting": 4}
 ACCEPT, DROP, RETURN, _GOTO, _JUMP = 1, 0, -5, -4, -3

@@ -18,8 +18,6 @@ from labkit.host.network.netlink.sockets import (
     parse_attributes,
 )
 
-__all__ = ["RuleText", "read_rules"]
-
 _META = {
     3: "meta mark", 4: "iif", 5: "oif", 6: "iifname", 7: "oifname", 12: "meta nftrace",
     15: "meta nfproto", 16: "meta l4proto", 24: "meta random",

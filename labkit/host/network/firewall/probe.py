@@ -13,8 +13,6 @@ from labkit.host.network.firewall.services import Backend, Frontend, Service, Se
 from labkit.host.network.namespaces import enter_new
 from labkit.host.network.netlink.sockets import NetlinkError
 
-__all__ = ["refused_rules"]
-
 _SUBNET = IPv4Network("192.0.2.0/24")
 
 

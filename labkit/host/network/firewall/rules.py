@@ -46,8 +46,6 @@ from labkit.host.network.firewall.nft import (
 )
 from labkit.host.network.netlink.sockets import Address, Message, NetlinkError
 
-__all__ = ["MEANINGS", "TABLE", "BridgeRules", "PortRule", "Rules"]
-
 TABLE = "labkit"
 _FAMILY = "inet"
 _NFPROTO_V4, _NFPROTO_V6 = b"\x02", b"\x0a"

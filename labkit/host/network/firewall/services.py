@@ -52,8 +52,6 @@ from labkit.host.network.firewall.nft import (
 from labkit.host.network.firewall.rules import PROTOCOLS
 from labkit.host.network.netlink.sockets import Message, NetlinkError
 
-__all__ = ["Backend", "Frontend", "Service", "ServiceTable"]
-
 Address = ipaddress.IPv4Address
 _FAMILY = "inet"
 _INTEGER = (4, 4)

@@ -12,8 +12,6 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter, Unsupported
 
-__all__ = ["METHODS", "NetlinkRefusal", "call_iproute"]
-
 METHODS = frozenset(
     {"addr", "fdb", "link", "link_lookup", "neigh", "route", "rule", "tc", "wireguard"}
 )

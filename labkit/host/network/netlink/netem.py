@@ -14,8 +14,6 @@ from collections.abc import Mapping
 from labkit.base.errors import InvalidParameter
 from labkit.host.network.netlink.sockets import NLM_F_CREATE, NLM_F_EXCL, Message, attribute, nested
 
-__all__ = ["DELAYED_MAX", "messages"]
-
 RTM_NEWQDISC, RTM_DELQDISC, RTM_NEWTFILTER = 36, 37, 44
 _ROOT = 0xFFFFFFFF
 _HANDLE = 1 << 16

@@ -27,27 +27,6 @@ from labkit.host.network.netlink.sockets import (
     parse_link,
 )
 
-__all__ = [
-    "add_address",
-    "add_bridge",
-    "add_link",
-    "add_neighbour",
-    "add_route",
-    "add_veth",
-    "bridge_port",
-    "delete_address",
-    "delete_link",
-    "delete_neighbour",
-    "delete_route",
-    "disable_port",
-    "index_of",
-    "list_addresses",
-    "list_links",
-    "list_routes",
-    "mac_bytes",
-    "set_link",
-]
-
 RTM_NEWLINK, RTM_DELLINK, RTM_GETLINK, RTM_SETLINK = 16, 17, 18, 19
 RTM_NEWADDR, RTM_DELADDR, RTM_GETADDR = 20, 21, 22
 RTM_NEWROUTE, RTM_DELROUTE, RTM_GETROUTE = 24, 25, 26

@@ -23,19 +23,6 @@ from typing import Self
 
 from labkit.base.errors import SystemFailure
 
-__all__ = [
-    "Address",
-    "Attributes",
-    "Link",
-    "Message",
-    "NetlinkError",
-    "NetlinkSocket",
-    "attribute",
-    "nested",
-    "parse_attributes",
-    "parse_link",
-]
-
 NETLINK_ROUTE, NETLINK_NETFILTER = 0, 12
 NLM_F_REQUEST, NLM_F_ACK, NLM_F_DUMP = 0x1, 0x4, 0x300
 NLM_F_EXCL, NLM_F_CREATE, NLM_F_REPLACE, NLM_F_APPEND = 0x200, 0x400, 0x100, 0x800

@@ -33,21 +33,6 @@ from labkit.host.network.namespaces import enter
 from labkit.host.network.netlink import rtnetlink
 from labkit.host.network.netlink.sockets import Message, NetlinkSocket
 
-__all__ = [
-    "DEVICE",
-    "OVERLAY_MTU",
-    "SEALED",
-    "TABLE",
-    "Inbound",
-    "Keys",
-    "Outbound",
-    "drop_unencrypted",
-    "key_material",
-    "remove",
-    "tunnel_address",
-    "tunnel_address_requests",
-]
-
 DEVICE = "seal0"
 _MTU = 1440
 """ESP in tunnel mode adds up to 57 bytes, and an Ethernet frame carries 1500."""

@@ -41,8 +41,6 @@ from labkit.host.network.overlay.esp import (
     tunnel_address_requests,
 )
 
-__all__ = ["is_supported", "mark", "remove", "sync_encryption"]
-
 _NETLINK_XFRM = 6
 _NEWSA, _DELSA, _GETSA, _DELPOLICY, _GETPOLICY, _UPDPOLICY = 0x10, 0x11, 0x12, 0x14, 0x15, 0x19
 _TEMPLATE, _AEAD, _MARK, _REPLAY = 5, 18, 21, 23

@@ -42,8 +42,6 @@ from labkit.host.network.netlink.rtnetlink import (
 )
 from labkit.host.network.netlink.sockets import Message, NetlinkError, NetlinkSocket
 
-__all__ = ["BRIDGE", "GATEWAY", "INTERFACE", "SUBNET", "PacketLoss", "Underlay", "address_of"]
-
 SUBNET = NODES
 GATEWAY = FIRST_NODES[1]
 _FIRST = FIRST_NODES[100]

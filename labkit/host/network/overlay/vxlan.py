@@ -36,18 +36,6 @@ from labkit.host.network.netlink.sockets import (
     parse_attributes,
 )
 
-__all__ = [
-    "Device",
-    "Tunnel",
-    "VxlanEntry",
-    "device_of",
-    "list_devices",
-    "read_tunnel",
-    "remove_tunnel",
-    "sync_bridge_addresses",
-    "sync_tunnel",
-]
-
 # linux/if_link.h: IFLA_VXLAN_…
 _ID, _LOCAL, _LEARNING, _PORT, _PROXY = 1, 4, 7, 15, 11
 # linux/neighbour.h

@@ -34,8 +34,6 @@ from labkit.host.offline.host_files.programs import (
     installed_version,
 )
 
-__all__ = ["DebianPackage", "catalog_directory", "obtain_packages"]
-
 _INFO = Path("/var/lib/dpkg/info")
 _APT_TIMEOUT_S = 300
 _OPTIONS = (

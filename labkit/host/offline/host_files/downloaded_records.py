@@ -14,8 +14,6 @@ from labkit.host.offline.host_files.dpkg import requirements
 from labkit.host.offline.host_files.programs import usr_merged_path
 from labkit.host.offline.host_files.rootfs import RootBuilder
 
-__all__ = ["add_fetched", "dependency_names"]
-
 _DOCUMENTS = re.compile(r"/usr/share/(doc|man|locale|lintian|info|bug|bash-completion)/")
 
 

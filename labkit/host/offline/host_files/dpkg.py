@@ -17,30 +17,15 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from pathlib import Path
 
+from labkit.host.image.platforms import architecture
 from labkit.host.offline.host_files.programs import (
     PackageSource,
-    architecture,
     diversions,
     diverted,
     has_its_files,
     usr_merged_path,
 )
 from labkit.host.offline.host_files.rootfs import RootBuilder
-
-__all__ = [
-    "BASE_PACKAGES",
-    "DpkgRecord",
-    "add_files",
-    "add_records",
-    "base_records",
-    "control_files",
-    "debian_architecture",
-    "installed_closure",
-    "record",
-    "required",
-    "requirements",
-]
-
 
 _DPKG = Path("/var/lib/dpkg")
 _LEFT_OUT = re.compile(

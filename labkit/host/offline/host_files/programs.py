@@ -9,25 +9,8 @@ from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 
-from labkit.host.image.platforms import architecture
 from labkit.host.offline.host_files.elf import library_closure, read_program
 from labkit.host.offline.host_files.rootfs import RootBuilder
-
-__all__ = [
-    "PackageSource",
-    "add_programs",
-    "architecture",
-    "diversions",
-    "diverted",
-    "find_program",
-    "has_its_files",
-    "installed_version",
-    "os_name",
-    "package_of",
-    "package_programs",
-    "packages_changed_ns",
-    "usr_merged_path",
-]
 
 _PATH = ("/usr/local/bin", "/usr/bin", "/bin", "/usr/sbin", "/sbin")
 _DPKG_INFO = Path("/var/lib/dpkg/info")

@@ -12,8 +12,6 @@ from typing import IO
 from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.writer import TarWriter
 
-__all__ = ["RootBuilder"]
-
 
 @dataclass(slots=True)
 class _Member:

@@ -14,7 +14,5 @@ from __future__ import annotations
 
 from labkit.base.package_index import ADDRESS
 
-__all__ = ["INDEX"]
-
 INDEX = f"{ADDRESS}:3142"
 """The address of the index for containers on non-internal networks."""

@@ -19,8 +19,6 @@ from urllib.parse import urlsplit
 
 from labkit.base.errors import Unavailable
 
-__all__ = ["ForbiddenAddress", "HTTPHandler", "HTTPSHandler", "IndexConnections"]
-
 
 class ForbiddenAddress(OSError):
     """A name resolves to an address that its index must not refer to."""

@@ -12,18 +12,16 @@ import stat
 import tempfile
 from pathlib import Path
 
+from labkit.base.directories import open_directory
 from labkit.base.ids import new_id
 from labkit.base.image_reference import parse
 from labkit.base.package_index import KINDS
-from labkit.host.image.confined_fs import open_directory
 from labkit.host.image.layers.walk import read_file, walk
 from labkit.host.image.store.commit import import_image
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.tar.writer import TarWriter
 from labkit.host.offline.host_files.apt_packages import catalog_directory
 from labkit.host.offline.host_files.rootfs import RootBuilder
-
-__all__ = ["NAME", "export_package_cache", "import_package_cache"]
 
 NAME = "labkit/packages:latest"
 _CACHE_PATH = re.compile(r"(?:(?:deb|mirror|npm|pypi)/[^/]+|apk)/[A-Za-z0-9_][^/]*\Z")

@@ -23,8 +23,6 @@ from labkit.base.ids import new_id
 from labkit.host.offline.host_files.apt_packages import catalog_directory
 from labkit.host.offline.package_index.eviction import evict_packages, mark_used
 
-__all__ = ["Download", "PackageCache"]
-
 _CHUNK = 1 << 18
 _MAX_CACHED_BYTES = 256 << 20
 """Larger files are streamed but not cached, because students have little disk space."""

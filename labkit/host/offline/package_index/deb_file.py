@@ -9,8 +9,6 @@ from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["read_control", "without_fields"]
-
 # A package may come from an untrusted bundle, so the reads are bounded.
 _CONTROL_MAX = 16 << 20
 _TEXT_MAX = 1 << 20

@@ -48,8 +48,6 @@ from labkit.host.offline.package_index.package_list import (
 )
 from labkit.host.offline.package_index.repack import pack_deb
 
-__all__ = ["DebianIndex"]
-
 _LOG = logging.getLogger("labkit.packages")
 
 _RELEASE_TTL_S = 600.0

@@ -15,8 +15,6 @@ from labkit.host.offline.package_index.cache import Download, PackageCache
 from labkit.host.offline.package_index.fallbacks import record_source
 from labkit.host.offline.package_index.fetcher import Fetcher
 
-__all__ = ["DistributionMirror"]
-
 
 class DistributionMirror:
     """The mirror of one host. All methods block."""

@@ -18,8 +18,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.package_index import KINDS
 from labkit.base.quantities import parse_bytes
 
-__all__ = ["KEY", "cache_limit_bytes", "evict_packages", "mark_used"]
-
 KEY = "packages-keep-storage"
 """The setting in daemon.json."""
 _DEFAULT_LIMIT = 4 << 30

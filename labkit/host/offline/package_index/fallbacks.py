@@ -7,8 +7,6 @@ from __future__ import annotations
 
 import time
 
-__all__ = ["offline_managers", "record_source"]
-
 _CURRENT_S = 600
 """Once the network is back, an official image bypasses the index, which then learns nothing."""
 _offline_until: dict[str, float] = {}

@@ -23,8 +23,6 @@ from labkit.host.offline.package_index.address_policy import (
     IndexConnections,
 )
 
-__all__ = ["Fetcher"]
-
 _CONNECT_TIMEOUT_S = 10.0
 _RETRY_DELAY_S = 30.0
 _PAGE_MAX = 32 << 20

@@ -20,8 +20,6 @@ from labkit.base.errors import NotFound, Unavailable
 from labkit.base.stored_file import locked
 from labkit.host.offline.host_files.dpkg import debian_architecture
 
-__all__ = ["HostApt", "IndexFile"]
-
 _LOG = logging.getLogger("labkit.packages")
 _HOST_LISTS = Path("/var/lib/apt/lists")
 _HELPER = "/usr/lib/apt/apt-helper"

@@ -24,8 +24,6 @@ from labkit.host.offline.package_index.fallbacks import record_source
 from labkit.host.offline.package_index.fetcher import Fetcher
 from labkit.host.offline.package_index.sources import NpmSource, npm_source
 
-__all__ = ["NodeIndex"]
-
 _NAME = re.compile(r"(@[a-z0-9~-][a-z0-9._~-]{0,100}/)?[A-Za-z0-9~_-][A-Za-z0-9._~-]{0,100}\Z")
 _TARBALL_URL_TTL_S = 600.0
 _JSON_MAX = 1 << 20

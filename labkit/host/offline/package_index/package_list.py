@@ -13,8 +13,6 @@ from typing import IO
 
 from labkit.base.ids import new_id
 
-__all__ = ["PackageList", "file_name", "paragraphs", "release", "relocate_paragraph", "write_list"]
-
 _BLOCK = 1 << 20
 # Fields that apt does not need: hashes other than SHA-256, translation keys and tags.
 _UNUSED = re.compile(rb"\n(?:MD5sum|SHA1|SHA512|Description-md5|Tag):.*(?:\n[ \t].*)*")

@@ -17,17 +17,6 @@ from labkit.base.ids import new_id
 from labkit.base.package_index import ADDRESS, PYPI_SERVERS
 from labkit.host.offline.package_index import INDEX
 
-__all__ = [
-    "FILES",
-    "FOLDER",
-    "LABEL",
-    "NAMES",
-    "SECURE_PORT",
-    "host_line",
-    "uses_package_index",
-    "write_settings",
-]
-
 NAMES = PYPI_SERVERS
 FILES = NAMES[1]
 SECURE_PORT = 3143

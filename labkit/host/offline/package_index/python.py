@@ -23,8 +23,6 @@ from labkit.host.offline.package_index.fetcher import Fetcher
 from labkit.host.offline.package_index.sources import PipSources, pip_sources
 from labkit.host.offline.package_index.wheels import find_installed, normalised, pack_wheel
 
-__all__ = ["DistributionFile", "PythonIndex"]
-
 _JSON = "application/vnd.pypi.simple.v1+json"
 _ACCEPT = f"{_JSON}, text/html;q=0.5"
 _PAGE_TTL_S = 60.0

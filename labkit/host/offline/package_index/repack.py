@@ -17,8 +17,6 @@ from labkit.host.offline.host_files.dpkg import DpkgRecord, add_files, control_f
 from labkit.host.offline.host_files.rootfs import RootBuilder
 from labkit.host.offline.package_index.deb_file import without_fields
 
-__all__ = ["pack_deb"]
-
 
 def pack_deb(one: DpkgRecord, target: Path) -> None:
     """Write an installed package to `target` as a .deb file. Raises OSError."""

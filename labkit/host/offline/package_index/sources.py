@@ -19,8 +19,6 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-__all__ = ["NpmSource", "PipSources", "npm_source", "pip_sources"]
-
 _PYPI = "https://pypi.org/simple"
 _NPM = "https://registry.npmjs.org"
 _TIMEOUT_S = 10.0

@@ -21,8 +21,6 @@ from pathlib import Path
 
 from labkit.base.ids import new_id
 
-__all__ = ["InstalledDistribution", "find_installed", "installed_files", "normalised", "pack_wheel"]
-
 _DEBIAN = Path("/usr/lib/python3/dist-packages")
 _DPKG = Path("/var/lib/dpkg/info")
 _COMPILED = re.compile(r"\.cpython-3(\d+)-(\w+)-linux-gnu\.so\Z")

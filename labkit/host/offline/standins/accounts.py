@@ -10,16 +10,6 @@ from dataclasses import dataclass, replace
 
 from labkit.host.offline.host_files.rootfs import RootBuilder
 
-__all__ = [
-    "ALPINE",
-    "ALPINE_TO_3_10",
-    "BUSYBOX",
-    "DEBIAN",
-    "Account",
-    "DistroAccounts",
-    "add_accounts",
-]
-
 Account = tuple[str, int, str, str]
 """An account: name, id (both uid and gid), home, and shell ("" for root's shell)."""
 

@@ -22,8 +22,6 @@ from labkit.host.offline.standins.busybox import (
 from labkit.host.offline.standins.common import PATH, StandIn, add_skeleton, os_release
 from labkit.host.offline.standins.index_settings import add_index_settings
 
-__all__ = ["build_alpine"]
-
 _VERSION = "3.20.0"
 _SBIN_NAMES = (
     "adjtimex arp blkid blockdev brctl depmod fdisk findfs fsck fstrim getty halt hwclock ifconfig "

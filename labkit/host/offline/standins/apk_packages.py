@@ -27,9 +27,6 @@ from labkit.host.offline.package_index.eviction import evict_packages, mark_used
 from labkit.host.offline.standins.python import python_packages
 from labkit.host.offline.standins.recipe import Recipe, add_packages
 
-__all__ = ["PACKAGES", "ApkPackage", "available", "needs_all_dependencies", "pack", "sources_of"]
-
-
 _OTHER_NAMES = {
     "alpine-sdk": "gcc g++ libc6-dev make git",
     "build-base": "gcc g++ libc6-dev make",

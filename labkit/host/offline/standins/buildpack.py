@@ -21,8 +21,6 @@ from labkit.host.offline.standins.busybox import merge_usr
 from labkit.host.offline.standins.common import PATH, StandIn
 from labkit.host.offline.standins.debian import build_debian
 
-__all__ = ["add_certificates", "build_buildpack", "build_gcc"]
-
 _TOOLS = ("gcc", "g++", "make", "git", "wget", "curl")
 """Tools that Dockerfiles call by name. `_OTHERS` is what they and C extensions need."""
 _OTHERS = (

@@ -23,16 +23,6 @@ from labkit.host.offline.host_files.rootfs import RootBuilder
 from labkit.host.offline.standins.accounts import BUSYBOX, add_accounts
 from labkit.host.offline.standins.common import NSSWITCH, StandIn
 
-__all__ = [
-    "TOOLS",
-    "add_busybox",
-    "add_missing",
-    "applets",
-    "build_busybox",
-    "find_busybox",
-    "merge_usr",
-]
-
 _BUSYBOX_PATHS = ("/bin/busybox", "/usr/bin/busybox", "/usr/lib/initramfs-tools/bin/busybox")
 _PACKAGES = ("busybox-static", "busybox", "busybox-initramfs")
 

@@ -12,8 +12,6 @@ from labkit.host.offline.host_files.elf import read_program
 from labkit.host.offline.host_files.programs import PackageSource
 from labkit.host.offline.host_files.rootfs import RootBuilder
 
-__all__ = ["NSSWITCH", "PATH", "StandIn", "add_skeleton", "find_native_program", "os_release"]
-
 NSSWITCH = "passwd: files\ngroup: files\nshadow: files\nhosts: files dns\n"
 PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 

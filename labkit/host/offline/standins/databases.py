@@ -13,8 +13,6 @@ from labkit.host.offline.host_files.rootfs import RootBuilder
 from labkit.host.offline.standins.common import PATH, StandIn
 from labkit.host.offline.standins.recipe import Recipe, build_from_recipe, on_alpine, script
 
-__all__ = ["build_mariadb", "build_mysql", "build_postgres"]
-
 _MAJORS = ("18", "17", "16", "15", "14", "13")
 
 

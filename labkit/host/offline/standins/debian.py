@@ -38,8 +38,6 @@ from labkit.host.offline.standins.debian_config import (
 )
 from labkit.host.offline.standins.index_settings import add_index_settings
 
-__all__ = ["add_installed", "build_debian", "build_ubuntu"]
-
 _TERMINALS = ("l/linux", "s/screen", "v/vt100", "x/xterm", "x/xterm-256color", "x/xterm-color")
 _PAM = """# Root may be anybody; others say their password.
 auth sufficient pam_rootok.so

@@ -9,8 +9,6 @@ from labkit.host.offline.host_files.rootfs import RootBuilder
 from labkit.host.offline.package_index import INDEX
 from labkit.host.offline.standins.accounts import DEBIAN, Account, add_accounts
 
-__all__ = ["add_apt_settings", "add_debian_accounts", "add_pam_settings", "add_postinst_files"]
-
 _MASTERS = Path("/usr/share/base-passwd")
 _DEFAULTS = Path("/usr/share/base-files")
 # The IDs of these groups, which base-passwd fixes on every Debian system.

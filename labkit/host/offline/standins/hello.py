@@ -7,8 +7,6 @@ from labkit.host.offline.host_files.rootfs import RootBuilder
 from labkit.host.offline.standins.busybox import build_busybox
 from labkit.host.offline.standins.common import PATH, StandIn, find_native_program
 
-__all__ = ["GREETING", "build_hello"]
-
 GREETING = """
 Hello from Docker!
 You can read this, so every part of the road it travelled works.

@@ -9,8 +9,6 @@ from labkit.host.offline.host_files.rootfs import RootBuilder
 from labkit.host.offline.package_index import INDEX
 from labkit.host.offline.package_index.pypi_redirect import FOLDER
 
-__all__ = ["add_home_settings", "add_index_settings"]
-
 _HOST = INDEX.partition(":")[0]
 _NPM = f"""; The lab's own package index, as for pip. npm, yarn and pnpm read this file.
 ; Your own --registry or npm_config_registry comes before it.

@@ -19,8 +19,6 @@ from labkit.host.offline.standins.common import PATH, StandIn
 from labkit.host.offline.standins.index_settings import add_home_settings
 from labkit.host.offline.standins.recipe import Recipe, build_from_recipe, on_alpine, script
 
-__all__ = ["build_node"]
-
 _COREPACK = f"""#!/usr/bin/env node
 // Part of labkit's stand-in for node: corepack fetches package managers from the lab's index.
 process.env.COREPACK_NPM_REGISTRY ??= "http://{INDEX}/npm";

@@ -7,8 +7,6 @@ from labkit.host.offline.host_files.rootfs import RootBuilder
 from labkit.host.offline.standins.busybox import build_busybox
 from labkit.host.offline.standins.common import PATH, StandIn, find_native_program
 
-__all__ = ["build_pause"]
-
 
 def build_pause() -> StandIn:
     """Build the pause image from labkit's native program, or else from busybox's sleep."""

@@ -13,8 +13,6 @@ from labkit.host.offline.host_files.rootfs import RootBuilder
 from labkit.host.offline.standins.common import PATH, StandIn
 from labkit.host.offline.standins.recipe import Recipe, build_from_recipe, script
 
-__all__ = ["build_php", "build_wordpress"]
-
 _EXTENSIONS = ("curl", "gd", "intl", "mbstring", "mysql", "opcache", "pgsql", "readline", "sqlite3",
           "xml", "zip")  # fmt: skip
 _ENABLED = (

@@ -17,8 +17,6 @@ from labkit.host.offline.standins.buildpack import add_certificates
 from labkit.host.offline.standins.common import PATH, StandIn
 from labkit.host.offline.standins.recipe import Recipe, build_from_recipe, on_alpine, script
 
-__all__ = ["build_python", "python_packages"]
-
 _PIP = """#!/usr/local/bin/python3
 import sys
 from pip._internal.cli.main import main

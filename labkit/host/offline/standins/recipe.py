@@ -33,8 +33,6 @@ from labkit.host.offline.standins.common import StandIn
 from labkit.host.offline.standins.debian import add_installed, build_debian
 from labkit.host.offline.standins.debian_config import add_debian_accounts
 
-__all__ = ["Recipe", "add_packages", "build_from_recipe", "on_alpine", "script"]
-
 _LEFT_OUT = re.compile(
     r"/usr/share/(doc|man|locale|lintian|info|bug|apport|doc-base|bash-completion|upstart)/"
     r"|/(usr/)?lib/(systemd|tmpfiles\.d|sysusers\.d|udev)/|/etc/(init\.d|cron\.[a-z]+|logrotate\.d"

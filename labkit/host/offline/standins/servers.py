@@ -9,8 +9,6 @@ from labkit.host.offline.host_files.rootfs import RootBuilder
 from labkit.host.offline.standins.common import PATH, StandIn
 from labkit.host.offline.standins.recipe import Recipe, build_from_recipe, on_alpine, script
 
-__all__ = ["build_httpd", "build_nginx", "build_redis"]
-
 
 def _nginx(root: RootBuilder, _: Sequence[DebianPackage]) -> None:
     root.text("docker-entrypoint.sh", script("nginx-entrypoint.sh"), 0o755)

@@ -18,8 +18,6 @@ from labkit.host.offline.standins.common import PATH, StandIn
 from labkit.host.offline.standins.python import python_packages
 from labkit.host.offline.standins.recipe import Recipe, build_from_recipe, script
 
-__all__ = ["build_bash", "build_docker", "build_registry", "registry_modules"]
-
 _REGISTRY_DEPENDENCIES = (
     "aiohappyeyeballs", "aiohttp", "aiosignal", "attrs", "bcrypt", "frozenlist", "idna",
     "multidict", "propcache", "typing-extensions", "yarl",
@@ -63,7 +61,6 @@ def registry_modules() -> list[str]:
     directories = (
         "",
         "base",
-        "_compat",
         "daemon",
         "daemon/common",
         "daemon/http",
@@ -71,7 +68,6 @@ def registry_modules() -> list[str]:
         "daemon/api/registry",
     )
     paths = [path for directory in directories for path in (package / directory).glob("*.py")]
-    paths.append(package / "_compat" / "released.txt")
     return sorted(str(path.relative_to(package.parent)) for path in paths)
 
 

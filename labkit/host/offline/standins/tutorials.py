@@ -11,8 +11,6 @@ from labkit.host.offline.standins.common import PATH, StandIn
 from labkit.host.offline.standins.recipe import Recipe, build_from_recipe, script
 from labkit.host.offline.standins.servers import build_nginx
 
-__all__ = ["build_echo", "build_perl", "build_toolbox"]
-
 
 def build_perl() -> StandIn:
     """Build the perl stand-in, with the standard modules. Raises Unsupported without them."""

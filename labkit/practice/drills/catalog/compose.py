@@ -5,13 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import product
 
-from labkit.judging.checks import (
-    Missing,
-    Verdict,
-    expect,
-)
+from labkit.judging.checks import Verdict, expect
+from labkit.judging.state.engine_view import Container
+from labkit.judging.state.errors import Missing
 from labkit.judging.state.leaks import fields_with
-from labkit.judging.state.world import Container
 from labkit.practice.drills.catalog.docker import (
     COMPANION,
     DOCKERFILE,
@@ -32,9 +29,8 @@ from labkit.practice.drills.catalog.shop import (
     restart_of,
     tokens_of,
 )
-from labkit.practice.drills.model import App, Fault, Goal, Scenario, Shell, task
-
-__all__ = ["COMPOSE", "ISOLATED"]
+from labkit.practice.drills.instances import Shell
+from labkit.practice.drills.model import App, Fault, Goal, Scenario, task
 
 _FILE = """\
 name: <app>

@@ -12,11 +12,11 @@ from typing import Any
 
 from labkit.judging.checks import Verdict, expect, expect_all
 from labkit.judging.state.commands import recording
+from labkit.judging.state.engine_view import Container
 from labkit.judging.state.leaks import (
     DISTINCTIVE_LENGTH,
     fields_with,
 )
-from labkit.judging.state.world import Container
 from labkit.practice.drills.catalog.shop import (
     AWAIT_API,
     CATALOG,
@@ -34,19 +34,8 @@ from labkit.practice.drills.catalog.shop import (
     restart_of,
     tokens_of,
 )
-from labkit.practice.drills.model import App, Fault, Goal, Relapse, Scenario, Shell, task
-
-__all__ = [
-    "COMPANION",
-    "DOCKER",
-    "DOCKERFILE",
-    "ISOLATED",
-    "expect_healthy",
-    "expect_isolated",
-    "expect_published",
-    "health_requirement",
-    "no_secret_requirement",
-]
+from labkit.practice.drills.instances import Shell
+from labkit.practice.drills.model import App, Fault, Goal, Relapse, Scenario, task
 
 COMPANION = (
     "docker run -d --name <name> --network <network> --dns-search . --restart always -u <uid> "

@@ -23,12 +23,8 @@ from labkit.base.paths import LabPaths
 from labkit.base.text_files import read_text
 from labkit.commands import kubectl
 from labkit.commands.surface import BufferSurface
-from labkit.judging.checks import (
-    Missing,
-    Verdict,
-    expect,
-    expect_all,
-)
+from labkit.judging.checks import Verdict, expect, expect_all
+from labkit.judging.state.errors import Missing
 from labkit.judging.state.permissions import Permission, permissions_of
 from labkit.judging.state.reachability import other_sources
 from labkit.kubeapi.quantity import exact
@@ -38,8 +34,6 @@ from labkit.practice.drills.catalog.shop import (
     expect_none,
 )
 from labkit.practice.drills.model import App, Goal, Scenario, fill, task
-
-__all__ = ["EXAM_TASKS"]
 
 _Json = dict[str, Any]
 _K = "kubectl -n <app>"

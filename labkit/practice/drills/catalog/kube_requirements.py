@@ -13,18 +13,13 @@ from itertools import product
 from typing import Any
 
 from labkit.base.polling import wait_until
-from labkit.judging.checks import (
-    CannotJudge,
-    Missing,
-    Verdict,
-    eventually,
-    expect,
-    expect_all,
-)
+from labkit.judging.checks import Verdict, eventually, expect, expect_all
+from labkit.judging.state.engine_view import Container
+from labkit.judging.state.errors import CannotJudge, Missing
 from labkit.judging.state.leaks import leaks_in_namespace
 from labkit.judging.state.permissions import Permission, permissions_of
 from labkit.judging.state.reachability import other_destinations, other_sources
-from labkit.judging.state.world import Container, World
+from labkit.judging.state.world import World
 from labkit.kubeapi.gateway_api import GATEWAYS
 from labkit.kubeapi.quantity import exact
 from labkit.practice.drills.catalog.shop import (
@@ -37,40 +32,8 @@ from labkit.practice.drills.catalog.shop import (
     shop_url,
     tokens_of,
 )
-from labkit.practice.drills.model import App, Disturbance, Goal, Shell, fill
-
-__all__ = [
-    "AUTOSCALED",
-    "CANARY",
-    "CONFINED",
-    "CRON_JOB",
-    "CUSTOM_RESOURCE",
-    "DAEMON_SET",
-    "HARDENED",
-    "HIDDEN_TOKEN",
-    "HISTORY",
-    "INGRESS",
-    "ISOLATED",
-    "JOB",
-    "LISTS_PODS",
-    "LIVENESS",
-    "LIVENESS_ON_PATH",
-    "NEW_NODE",
-    "NEW_PODS",
-    "NODE_PORT",
-    "NO_DOWNTIME",
-    "ON_CLAIM",
-    "READINESS",
-    "RELEASED",
-    "RESOURCES",
-    "ROLLED_OUT",
-    "ROUTE",
-    "SIDECAR",
-    "WAITS_FOR_API",
-    "connects",
-    "require_proxy_image",
-    "shells",
-]
+from labkit.practice.drills.instances import Shell
+from labkit.practice.drills.model import App, Disturbance, Goal, fill
 
 HISTORY = "labkit.io/earlier-orders"
 """The annotation by which a drill's namespace records that its claim was given earlier orders."""

@@ -10,8 +10,6 @@ from labkit.practice.drills.catalog import kube_requirements as must
 from labkit.practice.drills.catalog.shop import GENUINE, NOT_ROOT, PAGE, READ_ONLY, SERVER
 from labkit.practice.drills.model import Fault, Relapse, Scenario, task
 
-__all__ = ["COUPONS", "GATEWAY", "KUBERNETES"]
-
 # Names are fully qualified, so that the cluster's DNS server never forwards a wrong one.
 _MANIFEST = """\
 apiVersion: v1

@@ -17,8 +17,6 @@ from labkit.practice.drills.catalog.shop import (
 )
 from labkit.practice.drills.model import App, Fault, Goal, Relapse
 
-__all__ = ["COMPOSE_FAULTS", "DOCKER_FAULTS"]
-
 
 def _judge_catalog(app: App) -> Iterator[Verdict]:
     for result in app.run("api", 'echo "${CATALOG:-/app/catalog.txt}"'):

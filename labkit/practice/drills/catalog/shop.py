@@ -12,44 +12,12 @@ from random import Random
 
 from labkit.base.errors import NotFound
 from labkit.base.polling import wait_until
-from labkit.judging.checks import (
-    Missing,
-    Verdict,
-    expect,
-    expect_all,
-)
+from labkit.judging.checks import Verdict, expect, expect_all
 from labkit.judging.state.commands import recording
-from labkit.judging.state.world import Container
-from labkit.practice.drills.instances import shells_in
-from labkit.practice.drills.model import App, Companion, Disturbance, Goal, Scenario, Shell
-
-__all__ = [
-    "AWAIT_API",
-    "CATALOG",
-    "COMPANIONS_RUN",
-    "GENUINE",
-    "KEEPS_ORDERS",
-    "NOT_ROOT",
-    "PAGE",
-    "READ_ONLY",
-    "RECOVERY_S",
-    "SEED_VOLUME",
-    "SERVER",
-    "SERVER_PIDS",
-    "WRONG_PAGE",
-    "companions_of",
-    "container_shells",
-    "draw_values",
-    "entry_url",
-    "expect_no_capabilities",
-    "expect_none",
-    "expect_order",
-    "notices_outage",
-    "restart_of",
-    "shop_url",
-    "token_in_use",
-    "tokens_of",
-]
+from labkit.judging.state.engine_view import Container
+from labkit.judging.state.errors import Missing
+from labkit.practice.drills.instances import Shell, shells_in
+from labkit.practice.drills.model import App, Companion, Disturbance, Goal, Scenario
 
 SERVER = Path(__file__).with_name("server.sh").read_text(encoding="utf-8")
 SERVER_PIDS = "$(for p in /proc/[0-9]*; do [ $p/cwd -ef /tmp/www ] && basename $p; done)"

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from labkit.judging.checks import Verdict, expect, expect_all
+from labkit.judging.state.engine_view import Container
 from labkit.judging.state.leaks import leaks_in_swarm
-from labkit.judging.state.world import Container
 from labkit.practice.drills.catalog.docker import health_requirement
 from labkit.practice.drills.catalog.shop import (
     CATALOG,
@@ -23,9 +23,8 @@ from labkit.practice.drills.catalog.shop import (
     token_in_use,
     tokens_of,
 )
-from labkit.practice.drills.model import App, Fault, Goal, Scenario, Shell, task
-
-__all__ = ["SWARM"]
+from labkit.practice.drills.instances import Shell
+from labkit.practice.drills.model import App, Fault, Goal, Scenario, task
 
 _COMMON = """-d -q --no-resolve-image --user <uid> --stop-grace-period 1s \\
   --restart-delay 2s --update-parallelism 0 --update-monitor 1s --dns-search . \\

@@ -16,10 +16,11 @@ import pytest
 
 from labkit.base.image_reference import parse
 from labkit.host.image.registry.options import RegistryOptions
+from labkit.host.image.registry.pull_options import PullOptions
 from labkit.host.image.registry.push import push
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.offline.catalog import Catalog
-from labkit.host.offline.pull import PullOptions, pull
+from labkit.host.offline.pull import pull
 
 ROOT = Path(__file__).resolve().parents[4]
 OPTIONS = RegistryOptions(mirrors=(), insecure=(), pause_seconds=0.05)

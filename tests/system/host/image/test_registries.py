@@ -15,9 +15,10 @@ from typing import Any
 import pytest
 
 from labkit.host.image.registry.options import RegistryOptions
+from labkit.host.image.registry.pull_options import PullOptions
 from labkit.host.image.registry.push import push
 from labkit.host.image.store.image_store import ImageStore
-from labkit.host.offline.pull import PullOptions, pull
+from labkit.host.offline.pull import pull
 
 ROOT = Path(__file__).parents[4]
 OPTIONS = PullOptions(registry=RegistryOptions(mirrors=(), insecure=()))

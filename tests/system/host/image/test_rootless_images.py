@@ -31,7 +31,7 @@ import asyncio, io, json, os, sys
 from pathlib import Path
 sys.path.insert(0, sys.argv[2])
 from tests.unit.host.image.trees import members
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry as Entry
 from labkit.host.offline.pull import PullOptions, pull
 from labkit.host.image.store.snapshots import Snapshotter
 from labkit.host.image.store.image_store import ImageStore

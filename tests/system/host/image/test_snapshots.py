@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from labkit.host.image.confined_fs import open_directory, remove_tree
+from labkit.base.directories import open_directory
+from labkit.host.image.confined_fs import remove_tree
 from labkit.host.image.layers.apply import LayerApplier
 from labkit.host.image.layers.diff import write_upper
 from labkit.host.image.store.image_store import ImageStore

@@ -14,8 +14,10 @@ from typing import Any
 
 from labkit.host.isolation import defaults
 from labkit.host.isolation.capabilities import DEFAULT_CAPABILITIES
-from labkit.host.isolation.runtime import ExitStatus, Runtime, Shim
+from labkit.host.isolation.exit_status import ExitStatus
+from labkit.host.isolation.runtime import Runtime
 from labkit.host.isolation.seccomp.profile import compile_profile, load_profile
+from labkit.host.isolation.shim import Shim
 from labkit.host.isolation.spec import (
     CapabilitySets,
     ContainerSpec,

@@ -15,7 +15,9 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import LabkitError
-from labkit.host.isolation.runtime import ExitStatus, Runtime, Shim
+from labkit.host.isolation.exit_status import ExitStatus
+from labkit.host.isolation.runtime import Runtime
+from labkit.host.isolation.shim import Shim
 from tests.support.seed import SEED
 from tests.system.host.isolation.isolation_kit import Host, process_state
 

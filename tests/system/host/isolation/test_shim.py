@@ -15,10 +15,13 @@ import pytest
 
 from labkit.base.errors import Conflict, Unavailable
 from labkit.base.syscalls import pidfd_open, pidfd_send_signal
-from labkit.host.isolation.protocol import Connection, Kind, Message, connect
-from labkit.host.isolation.runtime import ExitStatus, Runtime, Shim
+from labkit.host.isolation.exit_status import ExitStatus
+from labkit.host.isolation.protocol import Connection, Message, connect
+from labkit.host.isolation.runtime import Runtime
+from labkit.host.isolation.shim import Shim
 from labkit.host.isolation.spec import IoSpec, Mount, ProcessSpec, Streams
 from labkit.host.isolation.start_errors import ContainerStartFailure
+from labkit.host.isolation.wirenumbers import Kind
 from tests.system.host.isolation.isolation_kit import Host, has_all_ids, process_state, split_frames
 
 

@@ -12,9 +12,11 @@ import pytest
 
 from labkit.base.errors import Unsupported
 from labkit.base.paths import LabPaths
-from labkit.host.isolation.anchor import find_anchor, shim_path, start_anchor, stop_anchor
+from labkit.host.isolation.anchor import find_anchor, start_anchor, stop_anchor
 from labkit.host.isolation.cgroups import CgroupDriver
-from labkit.host.isolation.probe import Probe, probe
+from labkit.host.isolation.findings import Probe
+from labkit.host.isolation.probe import probe
+from labkit.host.isolation.shim_file import shim_path
 from labkit.host.isolation.spec import HostNamespaces
 
 

@@ -9,9 +9,10 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import InvalidParameter, Unavailable
-from labkit.host.isolation.anchor import process_start_time
-from labkit.host.isolation.box.box import BoxProcess, BoxReply
+from labkit.host.isolation.box.box import BoxProcess
+from labkit.host.isolation.box.protocol import BoxReply
 from labkit.host.isolation.cgroups import CgroupDriver
+from labkit.host.isolation.cgroups.processes import process_start_time
 from labkit.host.isolation.seccomp.profile import compile_profile, load_profile
 from labkit.host.isolation.spec import HostNamespaces
 

@@ -10,14 +10,9 @@ import pytest
 
 from labkit.base.errors import SystemFailure, Unavailable
 from labkit.base.paths import LabPaths
-from labkit.host.isolation.anchor import (
-    find_anchor,
-    process_start_time,
-    run_on_host,
-    start_anchor,
-    stop_anchor,
-)
-from labkit.host.isolation.probe import Probe
+from labkit.host.isolation.anchor import find_anchor, run_on_host, start_anchor, stop_anchor
+from labkit.host.isolation.cgroups.processes import process_start_time
+from labkit.host.isolation.findings import Probe
 from labkit.host.isolation.spec import HostNamespaces
 
 pytestmark = pytest.mark.root

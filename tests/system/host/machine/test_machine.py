@@ -10,7 +10,8 @@ import pytest
 
 from labkit.base.paths import LabPaths
 from labkit.host.isolation.doctor import examine
-from labkit.host.isolation.probe import Probe, probe
+from labkit.host.isolation.findings import Probe
+from labkit.host.isolation.probe import probe
 
 
 def test_probing_changes_nothing(machine: Probe) -> None:

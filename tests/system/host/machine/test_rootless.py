@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.host.isolation.anchor import shim_path
+from labkit.host.isolation.shim_file import shim_path
 
 PACKAGE_ROOT = Path(__file__).resolve().parents[4]
 UNUSED_ID = 64321

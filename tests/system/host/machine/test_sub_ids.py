@@ -14,8 +14,9 @@ import pytest
 from labkit.base.paths import LabPaths
 from labkit.host.isolation.anchor import run_on_host, start_anchor, stop_anchor
 from labkit.host.isolation.doctor import examine
+from labkit.host.isolation.findings import Probe
 from labkit.host.isolation.idmap import subordinate_ranges
-from labkit.host.isolation.probe import Probe, probe
+from labkit.host.isolation.probe import probe
 from labkit.host.isolation.spec import HostNamespaces
 
 pytestmark = pytest.mark.namespaces

@@ -27,7 +27,8 @@ from labkit.cluster.kube.network_policy import (
 )
 from labkit.cluster.kube.scheduler.controller import Scheduler
 from labkit.daemon.controlplane.runner import Runner
-from labkit.daemon.http.certificates import Authority, Subject
+from labkit.daemon.http.certificates import Authority
+from labkit.daemon.http.tls import Subject
 from labkit.daemon.kube.kubelet import node_context
 from labkit.daemon.kube.kubelet.kubelet import Kubelet
 from labkit.daemon.kube.proxy.cluster_dns import ClusterNames

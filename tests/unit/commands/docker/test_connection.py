@@ -13,7 +13,8 @@ import pytest
 from labkit.client import Client
 from labkit.commands.docker_cli import main
 from labkit.commands.surface import BufferSurface
-from labkit.daemon.http.certificates import Authority, Subject
+from labkit.daemon.http.certificates import Authority
+from labkit.daemon.http.tls import Subject
 from tests.unit.commands.fake_daemon import Answer, FakeEngine
 
 CLIENT_FILES = "--tlscert cert.pem --tlskey key.pem"

@@ -16,7 +16,8 @@ from typing import Any, Self
 from aiohttp.test_utils import TestServer
 
 from labkit.base.paths import LabPaths
-from labkit.client.kube import KubeClient, KubeError
+from labkit.client.kube import KubeClient
+from labkit.client.kube_api import KubeError
 from labkit.client.kubeconfig import read_context
 from labkit.commands.kubectl import main
 from labkit.commands.surface import BufferSurface

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from labkit.cluster.raft.node import Options
+from labkit.cluster.raft.state import Options
 from labkit.cluster.raft.types import Config, Role
 from labkit.daemon.controlplane.members.link_faults import LinkFaults
 from labkit.daemon.controlplane.members.member import Member

@@ -17,7 +17,7 @@ from labkit.daemon.common.machine import Machine
 from labkit.daemon.controlplane.supervisor import ControlProcesses
 from labkit.daemon.nodes.fleet import Fleet
 from labkit.daemon.nodes.node import Node
-from labkit.host.isolation.probe import Probe
+from labkit.host.isolation.findings import Probe
 from tests.unit.daemon.controlplane.member_group import until
 from tests.unit.daemon.controlplane.test_members import as_the_first_release_left_it
 

@@ -13,8 +13,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from labkit._compat.cluster_names import encode
-from labkit.cluster.raft.encoding import decode
+from labkit.cluster.raft.encoding import decode, encode_body, encode_numbered
 from labkit.cluster.raft.errors import BadMessage
 from labkit.cluster.raft.types import Vote
 from labkit.world.real.addresses import UnixAddress
@@ -63,12 +62,12 @@ def test_no_frame_whatsoever_breaks_the_decoder(value: object) -> None:
     except BadMessage:
         return
     assert number == 1
-    assert decode(encode(1, message)) == (1, message)
+    assert decode(encode_numbered(1, encode_body(message))) == (1, message)
 
 
 def test_a_message_round_trips_through_encoding() -> None:
     message = Vote(3, 2, 9, 3, True, False)
-    assert decode(encode(7, message)) == (7, message)
+    assert decode(encode_numbered(7, encode_body(message))) == (7, message)
 
 
 async def two(folder: Path) -> tuple[Transport, Transport, Ear, Ear]:

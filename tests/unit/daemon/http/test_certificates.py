@@ -10,15 +10,12 @@ import pytest
 from labkit.base.errors import InvalidParameter
 from labkit.daemon.http.certificates import (
     Authority,
-    KeyPair,
-    Subject,
-    chain,
     new_key,
     new_request,
     read_certificate,
     read_request,
-    tls_context,
 )
+from labkit.daemon.http.tls import KeyPair, Subject, chain, tls_context
 
 NOW = datetime.now(UTC).replace(microsecond=0)
 MONTHS = timedelta(days=90)

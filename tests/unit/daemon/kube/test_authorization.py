@@ -11,7 +11,8 @@ from labkit.cluster.control import Write
 from labkit.cluster.kube.apiserver.discovery import routes_of
 from labkit.cluster.kube.apiserver.resources import BUILT_IN
 from labkit.daemon.controlplane.memory_store import MemoryStore
-from labkit.daemon.http.certificates import Subject, new_key, new_request
+from labkit.daemon.http.certificates import new_key, new_request
+from labkit.daemon.http.tls import Subject
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
 from labkit.daemon.kube.apiserver.tokens import Tokens

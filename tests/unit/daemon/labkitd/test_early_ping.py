@@ -1,7 +1,6 @@
 from __future__ import annotations
 
 import contextlib
-import queue
 import socket
 import time
 from collections.abc import Iterator
@@ -10,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.polling import wait_until
 from labkit.daemon.common.sockets import listen_unix
 from labkit.daemon.labkitd.early_ping import EarlyPing, ping_response
 
@@ -64,18 +64,14 @@ def test_everything_else_waits_unread_for_the_server(listener: socket.socket) ->
 
 def test_the_server_gets_held_and_later_connections_but_no_ping(listener: socket.socket) -> None:
     early_ping = EarlyPing([listener])
-    received: queue.Queue[socket.socket] = queue.Queue()
     with _connect_to(listener) as early, _connect_to(listener) as late:
         early.sendall(b"GET /info")
         late.sendall(b"GET /_ping HTTP/1.1\r\n\r\n")
         assert _answer(late, b"OK")
-        early_ping.forward_to(lambda _, connection: received.put(connection))
-        late.sendall(b"GET /_ping HTTP/1.1\r\n\r\n")
-        assert _answer(late, b"OK")
         late.sendall(b"GET /version")
-        with received.get(timeout=5) as first, received.get(timeout=5) as second:
+        first, second = early_ping.hand_over()[listener]
+        with first, second:
             assert {first.recv(100), second.recv(100)} == {b"GET /info", b"GET /version"}
-    assert early_ping.hand_over() == {listener: []}
 
 
 def test_a_client_that_leaves_or_closes_is_forgotten(listener: socket.socket) -> None:
@@ -118,13 +114,12 @@ def test_the_response_has_the_current_date(listener, monkeypatch) -> None:
 )
 def test_a_request_that_only_resembles_a_ping_reaches_the_server(listener, request_bytes) -> None:
     early_ping = EarlyPing([listener])
-    received = queue.Queue()
-    early_ping.forward_to(lambda _, connection: received.put(connection))
     with _connect_to(listener) as client:
         client.sendall(request_bytes)
-        with received.get(timeout=5) as connection:
+        assert wait_until(lambda: early_ping._deferred, 5)
+        [connection] = early_ping.hand_over()[listener]
+        with connection:
             assert connection.recv(1 << 16) == request_bytes
-    early_ping.hand_over()
 
 
 def test_many_idle_connections_are_kept_and_do_not_block_a_ping(listener) -> None:

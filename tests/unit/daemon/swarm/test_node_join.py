@@ -17,7 +17,7 @@ from labkit.base.errors import Forbidden, InvalidParameter, NotFound, Unauthoriz
 from labkit.cluster.control import View
 from labkit.cluster.swarm.join_tokens import read_token
 from labkit.cluster.swarm.objects import Cluster, Node
-from labkit.daemon.http.certificates import tls_context
+from labkit.daemon.http.tls import tls_context
 from labkit.daemon.swarm.ca import root_rotation
 from labkit.daemon.swarm.ca.certificates import NodeIdentity, member_of, renewal_at
 from labkit.daemon.swarm.ca.client import join, renew, renew_expired

@@ -6,7 +6,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from labkit.daemon.http.certificates import Subject
+from labkit.daemon.http.tls import Subject
 from labkit.daemon.swarm.ca.root_rotation import signer, start_rotation
 from labkit.daemon.swarm.ca.signer import new_root
 

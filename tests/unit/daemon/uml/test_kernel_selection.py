@@ -81,15 +81,6 @@ def test_guest_memory_needs_a_directory_that_allows_execution(tmp_path):
 
 
 @pytest.mark.uml_host
-def test_memory_directory_and_size_can_be_chosen_separately(tmp_path):
-    choices = [str(tmp_path / "missing"), str(tmp_path)]
-    assert kernel.memory_directory(choices) == str(tmp_path)
-    with pytest.raises(Unsupported, match="no program may run from any"):
-        kernel.memory_directory(choices[:1])
-    assert [kernel.memory_mib(mib << 20) for mib in (100, 1024, 1 << 20)] == [256, 768, 2048]
-
-
-@pytest.mark.uml_host
 def test_guest_memory_goes_to_a_directory_with_enough_free_space(monkeypatch, tmp_path):
     free = {"small": 300 << 20, "large": 1 << 30, "larger": 1 << 40}
     for name in free:

@@ -5,9 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from labkit.gradebook.merging import ABSENT, MARKED
+from labkit.gradebook.merging import ABSENT
 from labkit.gradebook.pages.review_page import render_review
 from labkit.gradebook.resemblance import Pair
+from labkit.grading.reports.result import MARKED
 from tests.unit.gradebook.pages.pages import parse, table, text, texts
 from tests.unit.gradebook.test_gradebook import result
 

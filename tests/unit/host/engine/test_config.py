@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-from labkit._compat.host_names import parse
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.signals import parse_signal
 from labkit.host.engine.model.config import (
@@ -261,13 +260,6 @@ async def test_status_texts_are_dockers(world: World) -> None:
     )
     assert text(status="restarting") == "Restarting (137) 3 minutes ago"
     container.state = container.state.changed(status="exited")
-
-
-def test_filters_are_parsed_in_list_and_map_notation() -> None:
-    assert parse('{"name":["a"],"x":{"b":true,"c":false}}') == {"name": ["a"], "x": ["b"]}
-    assert parse("") == {}
-    with pytest.raises(InvalidParameter):
-        parse("[1]")
 
 
 def test_times_are_parsed_as_timestamps_dates_or_relative_durations() -> None:

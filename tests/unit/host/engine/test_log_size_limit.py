@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.host.engine.containers.validation import log_limits
-from labkit.host.engine.core.log_drivers import DEFAULT_LOG_LIMITS
+from labkit.host.engine.core.log_drivers import DEFAULT_LOG_LIMITS, log_limits
 from labkit.host.engine.model.host_config import LogConfig
 
 

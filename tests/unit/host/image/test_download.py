@@ -15,12 +15,14 @@ import pytest_asyncio
 from labkit.base.errors import LabkitError, NotFound, SystemFailure, Unauthorized, Unavailable
 from labkit.host.image.registry import availability
 from labkit.host.image.registry.auth import Authorizer, parse_challenges
+from labkit.host.image.registry.credentials import options_from_auth
 from labkit.host.image.registry.endpoints import endpoints, is_insecure
-from labkit.host.image.registry.login import check_login, options_from_auth
+from labkit.host.image.registry.login import check_login
 from labkit.host.image.registry.options import RegistryOptions
+from labkit.host.image.registry.pull_options import PullOptions
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.tar.entry import TarEntry
-from labkit.host.offline.pull import PullOptions, pull
+from labkit.host.offline.pull import pull
 from tests.unit.host.image.fake_registry import INDEX, FakeRegistry, digest_of, serve
 from tests.unit.host.image.trees import members
 

@@ -13,9 +13,10 @@ from aiohttp import web
 from labkit.base.errors import Forbidden, LabkitError
 from labkit.host.image.registry import availability, endpoints
 from labkit.host.image.registry.options import RegistryOptions
+from labkit.host.image.registry.pull_options import PullOptions
 from labkit.host.image.registry.push import push
 from labkit.host.image.tar.entry import TarEntry
-from labkit.host.offline.pull import PullOptions, pull
+from labkit.host.offline.pull import pull
 from tests.unit.host.image.fake_registry import FakeRegistry, serve
 from tests.unit.host.image.trees import members
 

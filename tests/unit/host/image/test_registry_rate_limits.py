@@ -14,9 +14,10 @@ from labkit.base.image_reference import parse
 from labkit.host.image.builder.cache_mounts import CacheMounts
 from labkit.host.image.registry.client import RegistryClient
 from labkit.host.image.registry.options import RegistryOptions
+from labkit.host.image.registry.pull_options import PullOptions
 from labkit.host.image.registry.responses import retry_delay
 from labkit.host.image.tar.entry import TarEntry
-from labkit.host.offline.pull import PullOptions, pull
+from labkit.host.offline.pull import pull
 from tests.unit.host.image.fake_registry import CONFIG, MANIFEST, FakeRegistry, serve
 from tests.unit.host.image.trees import members
 

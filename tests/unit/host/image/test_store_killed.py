@@ -16,7 +16,7 @@ VICTIM = """
 import os, signal, sys
 sys.path[:0] = [{project!r}]
 from tests.unit.host.image.trees import members
-from labkit.host.image.tar.entry import Entry
+from labkit.host.image.tar.entry import TarEntry as Entry
 from labkit.host.image.store.ingest import ingest
 from labkit.host.image.store.commit import add_layer
 from labkit.base.image_reference import parse

@@ -11,8 +11,9 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Literal
 
-from labkit.host.image.confined_fs import open_directory
-from labkit.host.image.layers.apply import ApplyResult, LayerApplier
+from labkit.base.directories import open_directory
+from labkit.host.image.layers.apply import LayerApplier
+from labkit.host.image.layers.metadata import ApplyResult
 from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.reader import TarReader
 from labkit.host.image.tar.writer import TarWriter, header_bytes

@@ -11,7 +11,8 @@ import pytest
 from labkit.base.errors import InvalidParameter, NotFound
 from labkit.host.isolation.capabilities import DEFAULT_CAPABILITIES
 from labkit.host.isolation.confinement import confinement_of, syscall_verdict
-from labkit.host.isolation.seccomp.profile import load_profile, syscall_numbers, verdict
+from labkit.host.isolation.seccomp.profile import load_profile, verdict
+from labkit.host.isolation.seccomp.rules import syscall_numbers
 
 MACHINE = "x86_64"
 

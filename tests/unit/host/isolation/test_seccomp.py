@@ -13,12 +13,8 @@ from labkit.base.errors import InvalidParameter, Unsupported
 from labkit.host.isolation.capabilities import ALL_CAPABILITIES, DEFAULT_CAPABILITIES
 from labkit.host.isolation.seccomp import profile as seccomp
 from labkit.host.isolation.seccomp.bpf import AUDIT_ARCH, action_value
-from labkit.host.isolation.seccomp.profile import (
-    SeccompAction,
-    compile_profile,
-    load_profile,
-    parse_profile,
-)
+from labkit.host.isolation.seccomp.profile import compile_profile, load_profile, parse_profile
+from labkit.host.isolation.seccomp.rules import SeccompAction, syscall_numbers
 from tests.unit.host.isolation.bpf_machine import run_filter, validate
 
 KERNEL = (6, 1)
@@ -34,7 +30,7 @@ def decide(
     machine = "x86_64" if table == "i386" else table
     code = compile_profile(profile, caps, machine, kernel=KERNEL)  # type: ignore[arg-type]
     assert code is not None
-    number = seccomp.syscall_numbers(table)[name]
+    number = syscall_numbers(table)[name]
     return run_filter(code, AUDIT_ARCH[table], number, arguments)
 
 
@@ -125,7 +121,7 @@ def test_every_named_call_gets_the_verdict_the_profile_states(
     validate(code)
     values = [0, 1, 17, 38, 40, 0x10000000, 0xFFFFFFFF, 1 << 32, (1 << 64) - 1]
     for table in (machine, *dict(profile.tables)[machine]):
-        for name, number in seccomp.syscall_numbers(table).items():
+        for name, number in syscall_numbers(table).items():
             for value in values:
                 arguments = (value, 0, 0, 0, 0, 0)
                 expected = seccomp.verdict(
@@ -163,7 +159,7 @@ def _random_profile(rng: random.Random, names: list[str]) -> str:
 @pytest.mark.parametrize("seed", range(25))
 def test_a_compiled_random_profile_agrees_with_direct_evaluation(seed: int) -> None:
     rng = random.Random(seed)
-    numbers = seccomp.syscall_numbers("x86_64")
+    numbers = syscall_numbers("x86_64")
     names = sorted(numbers)
     profile = parse_profile(_random_profile(rng, names))
     code = compile_profile(profile, (), "x86_64", kernel=KERNEL)

@@ -13,11 +13,13 @@ import pytest
 
 from labkit.base.errors import LabkitError, NotFound, Unavailable, Unsupported
 from labkit.base.image_reference import parse
+from labkit.dockerapi.labels import STAND_IN_LABEL
+from labkit.host.image.registry.pull_options import PullOptions
 from labkit.host.image.store.image_store import ImageStore
-from labkit.host.offline.catalog import STAND_IN_LABEL, Catalog
+from labkit.host.offline.catalog import Catalog
 from labkit.host.offline.host_files import apt_packages, elf
 from labkit.host.offline.host_files.rootfs import RootBuilder
-from labkit.host.offline.pull import PullOptions, pull
+from labkit.host.offline.pull import pull
 from labkit.host.offline.standins import debian
 from labkit.host.offline.standins.busybox import applets, find_busybox
 from labkit.host.offline.standins.debian import build_debian

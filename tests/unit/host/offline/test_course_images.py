@@ -11,11 +11,12 @@ import pytest
 from labkit.base.errors import LabkitError
 from labkit.base.image_reference import parse
 from labkit.commands.lab.images import catalog_page
+from labkit.host.image.registry.pull_options import PullOptions
 from labkit.host.image.registry.settings import certificate_dirs
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.offline import bundles
 from labkit.host.offline.course import course_images, default_bundle_images
-from labkit.host.offline.pull import PullOptions, pull
+from labkit.host.offline.pull import pull
 
 ROOT = Path(__file__).parents[4]
 OFFLINE = PullOptions(offline=True)

@@ -7,7 +7,6 @@ from functools import partial
 
 import pytest
 
-from labkit._compat.judging_names import connect_address
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, SystemFailure, Unavailable
 from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
 
@@ -129,25 +128,12 @@ def test_a_unix_socket_is_reached_whatever_the_length_of_its_path(
         server.bind("docker.sock")
         server.listen()
         descriptors = os.listdir("/proc/self/fd")
-        with connect_address(f"unix://{short_tmp}/{directory}/docker.sock", timeout_s=7) as client:
+        with connect_unix(f"{short_tmp}/{directory}/docker.sock", timeout_s=7) as client:
             assert (client.getpeername(), client.gettimeout()) == ("docker.sock", 7)
         assert os.listdir("/proc/self/fd") == descriptors
-
-
-def test_a_tcp_address_is_reached():
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        host, port = server.getsockname()
-        with connect_address(f"tcp://{host}:{port}") as client:
-            assert client.getpeername() == (host, port)
 
 
 def test_a_socket_that_is_not_there_says_how_to_start_the_lab(short_tmp):
     with pytest.raises(Unavailable, match="cannot reach the lab") as raised:
         connect_unix(short_tmp / "docker.sock")
     assert raised.value.hint == "start it with: labkit up"
-
-
-@pytest.mark.parametrize("address", ["ftp://127.0.0.1:x", "tcp://127.0.0.1"])
-def test_an_address_of_no_known_form_is_refused(address):
-    with pytest.raises(InvalidParameter):
-        connect_address(address)

@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from labkit.base.errors import Unavailable
-from labkit.judging.checks import Check, Missing, evaluate, expect
+from labkit.judging.checks import Check, evaluate, expect
+from labkit.judging.state.errors import Missing
 from labkit.judging.state.world import World
 
 NODES = [

@@ -6,7 +6,7 @@ from labkit.authoring.course.scaffold import take_over
 from labkit.coursecopy.start_page import start_page
 from labkit.coursefiles.answers_directory import answers_of_copy
 from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.files import course_files
+from labkit.coursefiles.course_directory import course_files
 from labkit.notebook.jupyter.course_handlers import find_course
 from labkit.notebook.jupyter.course_outline import outline, revision
 from labkit.notebook.jupyter.workloads import container_row

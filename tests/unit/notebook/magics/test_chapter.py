@@ -10,7 +10,6 @@ from unittest.mock import Mock
 import pytest
 from IPython.utils.capture import capture_output
 
-from labkit._compat.notebook_names import LabelledClient, chapter_labels
 from labkit.base.errors import Unavailable
 from labkit.cells.execution import extension_of
 from labkit.notebook.magics import chapter, course_images
@@ -78,7 +77,6 @@ def test_a_chapter_starts_with_plain_words_and_folds_the_details(shell: Any, lab
     ):
         assert phrase in text
     assert os.environ["LABKIT_CHAPTER"] == "01"
-    assert chapter_labels() == {"labkit.chapter": "01"}
 
 
 def test_leaving_lists_what_only_carries_the_label_and_does_not_remove_it(
@@ -88,7 +86,7 @@ def test_leaving_lists_what_only_carries_the_label_and_does_not_remove_it(
     captured = run(shell, "%lab leave")
     assert captured.stdout.startswith("chapter 01: nothing to remove\nkept container web; box mine")
     assert {method for client in lab for method, _, _ in client.asked} == {"GET"}
-    assert chapter_labels() == {}
+    assert "LABKIT_CHAPTER" not in os.environ
     assert run(shell, "%lab leave").stdout.startswith("chapter 01: ")  # the last cell, run twice
     os.environ.pop("LABKIT_CHAPTER_LEFT")
 
@@ -100,7 +98,7 @@ def test_without_a_chapter_there_is_nothing_to_leave(shell: Any, lab: Any) -> No
 def test_tidying_up_after_an_earlier_run_does_not_end_the_chapter(shell: Any, lab: Any) -> None:
     run(shell, "%lab chapter 01")
     run(shell, "%lab leave 01")
-    assert chapter_labels() == {"labkit.chapter": "01"}
+    assert os.environ["LABKIT_CHAPTER"] == "01"
     run(shell, "%lab leave")
     os.environ.pop("LABKIT_CHAPTER_LEFT")
 
@@ -116,28 +114,6 @@ def test_the_first_cell_reports_an_unreachable_lab(
     assert "cannot start the lab: no privileges" in captured.stderr
     assert captured.outputs[0].data["text/plain"] == "try next: labkit doctor"
     os.environ.pop("LABKIT_CHAPTER", None)
-
-
-def test_created_objects_carry_the_label_beside_their_own() -> None:
-    inner = FakeClient({("POST", "/containers/create"): {}, ("POST", "/build"): []})
-    client = LabelledClient(inner, lambda: {"labkit.chapter": "02"})
-    client.request("POST", "/containers/create", json={"Image": "x", "Labels": {"a": "b"}})
-    client.request("POST", "/containers/create", json={"Image": "x", "Labels": None})
-    list(client.stream("POST", "/build", query={"t": "x"}))
-    list(client.stream("POST", "/build", query={"labels": '{"a":"b"}'}))
-    bodies = [arguments for _, _, arguments in inner.asked]
-    assert bodies[0]["json"] == {"Image": "x", "Labels": {"labkit.chapter": "02", "a": "b"}}
-    assert bodies[1]["json"]["Labels"] == {"labkit.chapter": "02"}
-    assert bodies[2]["query"]["labels"] == '{"labkit.chapter":"02"}'
-    assert bodies[3]["query"]["labels"] == '{"labkit.chapter":"02","a":"b"}'
-    assert client.address == inner.address
-
-
-def test_without_a_chapter_nothing_is_added() -> None:
-    inner = FakeClient({("POST", "/containers/create"): {}})
-    body = {"Image": "x"}
-    LabelledClient(inner, dict).request("POST", "/containers/create", json=body)
-    assert inner.asked[0][2]["json"] is body
 
 
 def test_limits_may_be_given_as_a_list_of_names() -> None:

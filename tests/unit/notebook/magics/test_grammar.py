@@ -10,7 +10,8 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from labkit.notebook.magics.grammar import GrammarError, MagicLine, parse, substitute_text
+from labkit.notebook.magics.grammar import MagicLine, parse, substitute_text
+from labkit.notebook.magics.quotes import GrammarError
 from labkit.notebook.magics.results import Lines
 
 

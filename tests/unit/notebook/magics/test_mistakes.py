@@ -6,11 +6,12 @@ from types import SimpleNamespace
 import pytest
 from IPython.core.error import UsageError
 
-from labkit._compat.commands_names import remark_on_run
 from labkit.base.errors import CommandError
 from labkit.commands.advice.cells import advise_on_cell
-from labkit.commands.advice.docker import advise_on_docker
+from labkit.commands.advice.docker import _evidence, _mounts_and_ports, advise_on_docker
 from labkit.commands.advice.remarks import remark
+from labkit.commands.advice.typed_line import read_line
+from labkit.commands.docker import COMMANDS as DOCKER_COMMANDS
 from labkit.commands.kubectl.suggestions import advise_on_kubectl
 from labkit.commands.terminal import IN_CELL_VARIABLE, TerminalSurface
 
@@ -178,7 +179,8 @@ def test_swapped_ports_and_a_folder_taken_for_a_volume_get_a_remark(
 ):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "site").mkdir()
-    text = remark_on_run(["run", "-d", *flags.split(), "shop:1"], lambda: ENGINE)
+    argv = ["run", "-d", *flags.split(), "shop:1"]
+    text = _mounts_and_ports(read_line(DOCKER_COMMANDS, "", argv), _evidence(argv, lambda: ENGINE))
     assert expected in text if expected else text is None
 
 

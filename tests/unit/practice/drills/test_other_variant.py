@@ -6,7 +6,7 @@ import pytest
 
 from labkit import cli
 from labkit.coursecopy.copy_seed import SEED_FILE, seeded
-from labkit.coursefiles.files import course_files
+from labkit.coursefiles.course_directory import course_files
 from labkit.lesson_labs.incident_records import IncidentRecord, save_incident
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.choice import other_variant, unrepaired_variants

@@ -16,9 +16,11 @@ from labkit import cli
 from labkit.checks import Check, evaluate_all
 from labkit.coursecopy.start_page import start_page
 from labkit.coursefiles.answers import answers_file, record
-from labkit.coursefiles.files import chapter_document, course_files
+from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.files import chapter_document
 from labkit.coursefiles.notebook_file import read_notebook
-from labkit.exam.cli import DOMAINS, choose_tasks, earned_share, score
+from labkit.exam.cli import DOMAINS, choose_tasks, score
+from labkit.exam.task_points import earned_share
 from labkit.judging.exercise import Exercise
 from labkit.outline.lesson import read_lesson
 from labkit.practice.drills.catalog import FAULTS, SCENARIOS
@@ -27,8 +29,8 @@ from labkit.practice.drills.catalog.shop import PAGE
 from labkit.practice.drills.catalog.starters import STARTERS
 from labkit.practice.drills.choice import suitable_drill
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
-from labkit.practice.drills.model import Scenario
-from labkit.practice.drills.runner import command_lines
+from labkit.practice.drills.model import Fault, Scenario
+from labkit.practice.drills.scripts import command_lines
 from labkit.progress.released import current_key
 from labkit.progress.review import DAY_S, ReviewCard, cards, due_cards, record_result
 from labkit.progress.store import TOPICS
@@ -48,7 +50,7 @@ def test_the_catalog_has_sixty_faults_with_unique_names() -> None:
     assert len(FAULTS) == sum(
         len(scenario.faults) for scenario in (*SCENARIOS, *EXAM_TASKS, *STARTERS)
     )
-    names = [name for name, (_, fault) in FAULTS.items() if not fault.is_task]
+    names = [name for name, (_, fault) in FAULTS.items() if isinstance(fault, Fault)]
     assert len(names) >= 60
     assert {topic_of_fault(name) for name in names} == set(TOPICS)
 
@@ -59,10 +61,14 @@ def test_every_declaration_is_complete() -> None:
         broken, healthy = drill.files(broken=True), drill.files(broken=False)
         assert broken != healthy or fault.repair, name
         assert fault.repair or scenario.redeploy, name
-        assert fault.is_task or (fault.diagnose and fault.shows), name
-        scripts = drill.fill(f"{fault.diagnose}\n{fault.after}\n{fault.repair}")
-        texts = (scripts, fault.cause, fault.hint, fault.breaks.symptom, fault.report)
-        texts += tuple(broken.values())
+        scripts, texts = fault.repair, [fault.hint, fault.breaks.symptom, *broken.values()]
+        if isinstance(fault, Fault):
+            assert fault.diagnose, name
+            assert fault.shows, name
+            scripts = f"{fault.diagnose}\n{fault.after}\n{fault.repair}"
+            texts += [fault.cause, fault.report]
+        scripts = drill.fill(scripts)
+        texts.append(scripts)
         assert set(re.findall(r"<(\w+)>", drill.fill("".join(texts)))) <= {"node"}, name
         for line, stdin in command_lines(scripts):
             assert shlex.split(line), name
@@ -82,7 +88,7 @@ def test_every_kind_has_a_plausible_wrong_repair() -> None:
 
 @pytest.mark.parametrize("scenario", SCENARIOS[:2], ids=lambda scenario: scenario.name)
 def test_half_of_the_faults_are_in_no_file(scenario: Scenario) -> None:
-    faults = [fault for fault in scenario.faults if not fault.is_task]
+    faults = [fault for fault in scenario.faults if isinstance(fault, Fault)]
     hidden = [Drill(1, (fault.name,)) for fault in faults if fault.in_state]
     assert 2 * len(hidden) >= len(faults)
     for drill in hidden:
@@ -295,6 +301,7 @@ def test_the_curriculum_map_names_only_existing_drills() -> None:
 def test_a_build_names_every_container_so_that_a_killed_one_can_be_removed() -> None:
     for name, (_, fault) in FAULTS.items():
         drill = Drill(7, (name,))
-        for line, _ in command_lines(drill.fill(f"{drill.prepare}\n{fault.after}")):
+        after = fault.after if isinstance(fault, Fault) else ""
+        for line, _ in command_lines(drill.fill(f"{drill.prepare}\n{after}")):
             if line.startswith(("docker run", "docker create")):
                 assert f"--name {drill.values['app']}" in line, name

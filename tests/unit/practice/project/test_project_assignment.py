@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
@@ -106,13 +105,3 @@ def test_every_requirement_has_a_wrong_answer() -> None:
             [title] = [title for title in titles if part in title]
             untested.discard(title)
     assert not untested
-
-
-def test_a_milestone_still_gives_and_takes_the_requirements_of_earlier_releases():
-    given = MILESTONES[8]
-    mine = replace(given.requirements[0], title="Mine", symptom="A hint.", judge=str)
-    own = replace(replace(given, requirements=(*given.requirements, mine)), title="Own")
-    assert own.goals == [*given.goals, mine]
-    assert own.tool_images == given.tool_images != ["busybox"]
-    result = evaluate(own.checks[-1], "it is down")
-    assert (result.losses[0].found, result.hints) == ("it is down", ("A hint.",))

@@ -10,7 +10,8 @@ import pytest
 
 from labkit import cli
 from labkit.base.errors import InvalidParameter
-from labkit.judging.checks import CannotJudge, check_of, evaluate
+from labkit.judging.checks import check_of, evaluate
+from labkit.judging.state.errors import CannotJudge
 from labkit.practice.project import kubernetes_checks, service_checks
 from labkit.practice.project.builds import base_images, build_steps, download_failure
 from labkit.practice.project.check import check_project

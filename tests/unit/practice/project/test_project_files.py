@@ -13,9 +13,9 @@ import pytest
 
 from labkit import cli
 from labkit.base.written_files import content_hash
-from labkit.coursecopy.learner_copy import MARK, copy_course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.course_location import course_files
+from labkit.coursecopy.learner_copy import copy_course
+from labkit.coursefiles.course_copy import MARK
+from labkit.coursefiles.course_directory import builtin_course, course_files
 from labkit.practice.project.files import catch_up, default_directory, files_after, files_of
 from labkit.practice.project.milestones import MILESTONES
 from labkit.progress.store import record_milestone

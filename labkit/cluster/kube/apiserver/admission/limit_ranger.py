@@ -12,9 +12,6 @@ from labkit.kubeapi.errors import forbidden, invalid
 from labkit.kubeapi.pod_resources import pod_totals
 from labkit.kubeapi.quantity import exact
 
-__all__ = ["apply_limit_ranges"]
-
-
 ListObjects: TypeAlias = Callable[[str], Iterable[Mapping[str, Any]]]
 
 

@@ -10,8 +10,6 @@ from labkit.kubeapi.errors import forbidden
 from labkit.kubeapi.pod_resources import pod_totals
 from labkit.kubeapi.quantity import exact
 
-__all__ = ["check_node_capacity"]
-
 
 def check_node_capacity(get_latest: Callable[[str], Json | None], pod: Json) -> None:
     """Raise Forbidden if a pod requests more than its node has."""

@@ -13,8 +13,6 @@ from labkit.cluster.kube.apiserver.validation.warnings import POD_SPEC_PATHS
 from labkit.kubeapi import errors
 from labkit.kubeapi.version import MINOR
 
-__all__ = ["check_security_labels", "enforce_pod_security", "pod_security_warnings"]
-
 GetLatest: TypeAlias = Callable[[str], Json | None]
 _PREFIX = "pod-security.kubernetes.io/"
 _MODES = ("enforce", "audit", "warn")

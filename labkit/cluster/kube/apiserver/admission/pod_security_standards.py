@@ -7,8 +7,6 @@ from typing import Any, NamedTuple
 
 from labkit.base.types import Json
 
-__all__ = ["Violation", "violations_of"]
-
 _APPARMOR_ANNOTATION = "container.apparmor.security.beta.kubernetes.io/"
 _PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
 _CONFINED = ("RuntimeDefault", "Localhost")

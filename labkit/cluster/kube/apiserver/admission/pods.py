@@ -12,9 +12,6 @@ from labkit.cluster.kube.apiserver.name_generator import SUFFIX_LETTERS
 from labkit.cluster.kube.kubelet.qos import qos_class
 from labkit.kubeapi.errors import forbidden
 
-__all__ = ["TOKEN_MOUNT_PATH", "add_default_tolerations", "admit_pod"]
-
-
 GetLatest: TypeAlias = Callable[[str], Mapping[str, Any] | None]
 
 TOKEN_MOUNT_PATH = "/var/run/secrets/kubernetes.io/serviceaccount"  # noqa: S105  a path

@@ -10,8 +10,6 @@ from typing import Any
 
 from labkit.kubeapi import errors
 
-__all__ = ["check_replicas", "max_replicas"]
-
 _BASE_LIMIT = 5000
 _PODS_PER_NODE = 110
 _CLUSTER_PODS_MAX = 150_000

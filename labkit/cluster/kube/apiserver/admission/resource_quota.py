@@ -12,9 +12,6 @@ from labkit.kubeapi.errors import forbidden
 from labkit.kubeapi.pod_resources import format_amount, pod_totals
 from labkit.kubeapi.quantity import exact
 
-__all__ = ["check_quotas", "object_usage", "quota_usage"]
-
-
 ListObjects: TypeAlias = Callable[[str], Iterable[Json]]
 _COUNTED = frozenset(
     {

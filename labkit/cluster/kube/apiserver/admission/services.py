@@ -12,9 +12,6 @@ from labkit.cluster.kube.apiserver.validation.services import is_externally_acce
 from labkit.kubeapi.errors import Cause, invalid
 from labkit.world.interfaces import Rng
 
-__all__ = ["NODE_PORTS", "SERVICE_CIDR", "allocate_service", "drop_stale_node_ports"]
-
-
 SERVICE_CIDR = SERVICES
 NODE_PORTS = range(30000, 32768)
 _RESERVED = 256

@@ -18,9 +18,6 @@ from labkit.cluster.kube.volumes import (
 from labkit.kubeapi import errors
 from labkit.kubeapi.quantity import amount
 
-__all__ = ["add_protection_finalizer", "check_claim_resize", "set_default_storage_class"]
-
-
 _PROTECTION_FINALIZERS = {CLAIMS: PVC_PROTECTION, VOLUMES: PV_PROTECTION}
 
 

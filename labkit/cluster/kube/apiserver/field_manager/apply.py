@@ -27,8 +27,6 @@ from labkit.cluster.kube.apiserver.schema.decoder import DecodeError, ObjectDeco
 from labkit.kubeapi.errors import StatusError
 from labkit.kubeapi.schema_types import ANY, SchemaField, SchemaType
 
-__all__ = ["server_side_apply"]
-
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _EMPTY: Mapping[str, Any] = {"metadata": {}}
 

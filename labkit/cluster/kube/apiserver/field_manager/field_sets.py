@@ -14,8 +14,6 @@ import orjson
 
 from labkit.kubeapi.schema_types import ANY, SchemaField, SchemaType
 
-__all__ = ["FieldSet", "changed_fields", "fields_of", "item_key", "paths", "union", "without"]
-
 FieldSet: TypeAlias = dict[str, Any]
 _UNMANAGED = frozenset(
     {

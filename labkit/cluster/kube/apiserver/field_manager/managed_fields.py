@@ -16,8 +16,6 @@ from labkit.cluster.kube.apiserver.field_manager.field_sets import (
 )
 from labkit.kubeapi.schema_types import SchemaType
 
-__all__ = ["FieldManager", "entries_of", "track_update", "with_entries"]
-
 Entry: TypeAlias = Mapping[str, Any]
 
 

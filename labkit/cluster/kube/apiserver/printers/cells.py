@@ -9,23 +9,6 @@ from labkit.base.types import Json
 from labkit.kubeapi.duration import human_duration
 from labkit.kubeapi.timestamps import seconds_of
 
-__all__ = [
-    "NONE",
-    "UNKNOWN",
-    "UNSET",
-    "AgeCell",
-    "age",
-    "containers",
-    "labels",
-    "marked_default",
-    "name_of",
-    "selector",
-    "shortened",
-    "since",
-    "spec_of",
-    "status_of",
-]
-
 NONE, UNSET, UNKNOWN = "<none>", "<unset>", "<unknown>"
 
 

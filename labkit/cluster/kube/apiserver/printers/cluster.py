@@ -19,8 +19,6 @@ from labkit.cluster.kube.conditions import condition, is_condition_true
 from labkit.kubeapi.duration import human_duration
 from labkit.kubeapi.quantity import amount, millis
 
-__all__ = ["ROWS"]
-
 
 def _node(node: Json) -> list[Any]:
     spec, status = spec_of(node), status_of(node)

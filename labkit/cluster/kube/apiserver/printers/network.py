@@ -17,8 +17,6 @@ from labkit.cluster.kube.apiserver.printers.cells import (
     status_of,
 )
 
-__all__ = ["ROWS"]
-
 
 def _load_balancer_addresses(obj: Json) -> str:
     ingresses = (status_of(obj).get("loadBalancer") or {}).get("ingress") or ()

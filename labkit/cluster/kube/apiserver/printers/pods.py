@@ -9,8 +9,6 @@ from labkit.cluster.kube.apiserver.printers.cells import NONE, age, since
 from labkit.cluster.kube.conditions import is_condition_true
 from labkit.cluster.kube.pods import has_ended
 
-__all__ = ["pod", "pod_status"]
-
 
 def _restarts_always(container: Json | None) -> bool:
     return container is not None and container.get("restartPolicy") == "Always"

@@ -16,9 +16,6 @@ from labkit.cluster.kube.apiserver.printers.cells import (
     status_of,
 )
 
-__all__ = ["ROWS"]
-
-
 _MODES = {
     "ReadWriteOnce": "RWO",
     "ReadOnlyMany": "ROX",

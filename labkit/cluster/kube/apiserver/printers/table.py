@@ -20,8 +20,6 @@ from labkit.cluster.kube.apiserver.printers.pods import pod
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.kubeapi.timestamps import seconds_of
 
-__all__ = ["ROWS", "RowEncoder", "cells_of", "columns_of"]
-
 Cells: TypeAlias = Callable[[Json], list[Any]]
 
 ROWS: Mapping[str, Cells] = {

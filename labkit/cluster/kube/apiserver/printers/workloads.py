@@ -20,20 +20,6 @@ from labkit.cluster.kube.conditions import is_condition_true
 from labkit.kubeapi.duration import human_duration
 from labkit.kubeapi.timestamps import seconds_of
 
-__all__ = [
-    "autoscaler",
-    "cron_job",
-    "daemon_set",
-    "deployment",
-    "disruption_budget",
-    "job",
-    "pod_template",
-    "replica_set",
-    "replication_controller",
-    "revision",
-    "stateful_set",
-]
-
 
 def _name_spec_status(obj: Json) -> tuple[str, Json, Json]:
     return obj["metadata"]["name"], obj.get("spec") or {}, obj.get("status") or {}

@@ -10,9 +10,6 @@ from labkit.cluster.control import View
 from labkit.cluster.kube.apiserver.rbac.users import MASTERS, User
 from labkit.kubeapi.errors import StatusError, forbidden
 
-__all__ = ["AccessAttributes", "allows", "check", "role_key", "rule_allows", "rules_for"]
-
-
 _GROUP = "rbac.authorization.k8s.io"
 _EVERYTHING: tuple[Json, ...] = (
     {"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]},

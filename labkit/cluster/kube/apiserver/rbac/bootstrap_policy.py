@@ -8,9 +8,6 @@ from labkit.base.types import JsonDict
 from labkit.cluster.control import View, Write
 from labkit.cluster.kube.apiserver.resources import BUILT_IN, Resource
 
-__all__ = ["aggregation_upgrade", "standard_roles"]
-
-
 _GROUP = "rbac.authorization.k8s.io"
 _LABELS = {"kubernetes.io/bootstrapping": "rbac-defaults"}
 _READ = ("get", "list", "watch")

@@ -23,9 +23,6 @@ from labkit.cluster.kube.apiserver.rbac.users import MASTERS, User
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.kubeapi.errors import forbidden, not_found
 
-__all__ = ["check_escalation"]
-
-
 _GROUP = "rbac.authorization.k8s.io"
 _GRANTING_FIELDS = ("rules", "aggregationRule", "roleRef", "subjects")
 _FULL_AUTHORITY = (AccessAttributes("*", "*", "*"), AccessAttributes("*", path="*"))

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-__all__ = ["ADMINISTRATOR", "ANONYMOUS", "MASTERS", "User", "account_user"]
-
 MASTERS = "system:masters"
 """The superuser group, whose members bypass RBAC."""
 _AUTHENTICATED = "system:authenticated"

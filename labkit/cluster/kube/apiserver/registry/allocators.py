@@ -12,8 +12,6 @@ from typing import Any
 from labkit.cluster.control.view import kind_of
 from labkit.cluster.store.interface import Op
 
-__all__ = ["allocation_ops"]
-
 _PREFIX = "kube-claims/"
 """A prefix outside that of the objects, so that watches do not see these keys."""
 

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 import zstandard
 
-__all__ = ["compress", "decompress"]
-
 _MAGIC = b"\x28\xb5\x2f\xfd"
 _COMMON = (
     b'{"apiVersion":"v1","kind":"Event","involvedObject":{"kind":"Pod","namespace":"default","name"'

@@ -15,8 +15,6 @@ from labkit.cluster.control import Write
 from labkit.cluster.control.controller import Event
 from labkit.cluster.kube.apiserver.registry.metadata import timestamp
 
-__all__ = ["EventRecorder"]
-
 T = TypeVar("T")
 _CACHE_MAX = 4096
 _AGGREGATE_AFTER = 9

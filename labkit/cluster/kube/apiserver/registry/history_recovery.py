@@ -10,8 +10,6 @@ from labkit.cluster.kube.apiserver.registry.watch_history import ChangeOrigin, H
 from labkit.cluster.store.interface import Change, Stored
 from labkit.kubeapi.timestamps import seconds_of
 
-__all__ = ["manager_of", "recover_entries"]
-
 
 def recover_entries(
     changes: Iterable[Change], read: Callable[[Stored], Object]

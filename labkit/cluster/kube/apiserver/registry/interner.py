@@ -11,8 +11,6 @@ from typing import Any
 
 import orjson
 
-__all__ = ["Interner"]
-
 _KEPT_MAX = 50_000
 
 

@@ -13,15 +13,6 @@ from labkit.kubeapi.errors import forbidden
 from labkit.kubeapi.timestamps import seconds_of, stamp
 from labkit.world.interfaces import Rng
 
-__all__ = [
-    "check_deletable",
-    "is_ready_for_removal",
-    "prepare_for_create",
-    "prepare_for_delete",
-    "prepare_for_update",
-    "timestamp",
-]
-
 _GRACE_S = 30
 
 

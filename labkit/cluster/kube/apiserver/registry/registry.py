@@ -33,8 +33,6 @@ from labkit.cluster.store.interface import Batch, Change, Op, Page, Stored
 from labkit.kubeapi import errors
 from labkit.world.interfaces import Rng
 
-__all__ = ["STORE_PREFIX", "PendingWrite", "Registry"]
-
 STORE_PREFIX = "kube/"
 """The prefix of the objects' keys in the store. Keys in the cache omit it."""
 

@@ -11,18 +11,6 @@ from labkit.cluster.control import Object, View
 from labkit.cluster.kube.apiserver.registry.watch_history import HistoryEntry, WatchHistory
 from labkit.cluster.kube.kubelet.volume_files import referenced_objects
 
-__all__ = [
-    "KINDS",
-    "RelatedObjects",
-    "changes_after",
-    "facts_of",
-    "is_deployment_pod",
-    "labels_of",
-    "related_objects",
-    "used_by",
-]
-
-
 KINDS = ("services", "endpoints", "persistentvolumeclaims", "configmaps", "secrets")
 _TYPO_SIMILARITY = 0.6
 _ROOT_CA = ("configmaps", "kube-root-ca.crt")

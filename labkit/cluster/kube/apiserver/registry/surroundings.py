@@ -11,8 +11,6 @@ from labkit.cluster.kube.apiserver.registry.watch_history import HistoryEntry, W
 from labkit.cluster.kube.conditions import is_condition_true
 from labkit.cluster.kube.manual_control import LEASE
 
-__all__ = ["cluster_objects", "node_facts"]
-
 _NODES_MAX = 4
 """A view has no room for more nodes, and a simulated cluster has thousands."""
 _LEASES = LEASE.partition("/")[0]

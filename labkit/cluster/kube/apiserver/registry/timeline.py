@@ -31,11 +31,8 @@ from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.conditions import condition
 from labkit.cluster.kube.manual_control import LEASE
 from labkit.cluster.kube.pods import is_ready, is_terminating, node_of, phase
-from labkit.cluster.kube.selectors import matches
+from labkit.kubeapi.label_selector import matches
 from labkit.kubeapi.workloads import WORKLOADS
-
-__all__ = ["WORKLOADS", "newest_workload", "past_of"]
-
 
 _CHANGES_MAX = 3_000
 

@@ -33,9 +33,6 @@ from labkit.cluster.kube.apiserver.validation.warnings import warnings_for
 from labkit.cluster.kube.conditions import with_condition
 from labkit.kubeapi import errors, json_patch, strategic_merge
 
-__all__ = ["Admit", "RequestOptions", "RequestResult", "Requests"]
-
-
 Admit: TypeAlias = Callable[[JsonDict, JsonDict | None], JsonDict]
 """Takes a valid object and its stored state; returns what to store, or raises StatusError."""
 _NAME_MAX = 63 - 5

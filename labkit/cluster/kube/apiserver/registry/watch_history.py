@@ -13,8 +13,6 @@ from typing import Any, NamedTuple
 from labkit.cluster.control import Object, Update
 from labkit.cluster.control.view import kind_of
 
-__all__ = ["KEPT_MAX", "UNKNOWN", "ChangeOrigin", "HistoryEntry", "WatchHistory"]
-
 KEPT_MAX = 20_000
 
 

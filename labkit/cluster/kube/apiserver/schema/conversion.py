@@ -6,9 +6,6 @@ from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.apiserver.schema.events import EVENTS_API, from_core_event
 
-__all__ = ["as_served", "as_stored"]
-
-
 _PERCENT = "targetCPUUtilizationPercentage"
 
 

@@ -15,8 +15,6 @@ from typing import Any, TypeAlias
 from labkit.kubeapi.quantity import InvalidQuantity, canonical
 from labkit.kubeapi.schema_types import SchemaType
 
-__all__ = ["DecodeError", "Defaulter", "ObjectDecoder"]
-
 Defaulter: TypeAlias = Callable[[dict[str, Any]], None]
 """A function that sets the missing fields of a struct."""
 

@@ -16,8 +16,6 @@ from labkit.base.types import JsonDict
 from labkit.cluster.kube.apiserver.schema.decoder import Defaulter
 from labkit.kubeapi.pod_resources import container_totals, format_amount
 
-__all__ = ["DEFAULTS"]
-
 
 def _static_defaults(values: Mapping[str, Any]) -> Defaulter:
     scalars = {k: v for k, v in values.items() if not isinstance(v, dict | list)}

@@ -8,8 +8,6 @@ from typing import Any
 
 from labkit.base.types import Json
 
-__all__ = ["EVENTS_API", "core_field_selector", "from_core_event", "to_core_event"]
-
 EVENTS_API = "events.k8s.io/v1"
 _CORE_NAMES = {
     "deprecatedCount": "count",

@@ -10,8 +10,6 @@ from labkit.cluster.kube.apiserver.schema.decoder import ObjectDecoder
 from labkit.cluster.kube.apiserver.schema.defaults import DEFAULTS
 from labkit.kubeapi.schema_types import ANY, SchemaType, type_of
 
-__all__ = ["read", "type_of_resource", "with_defaults"]
-
 _PACKAGES = {
     "": "core",
     "admissionregistration.k8s.io": "admissionregistration",

@@ -21,8 +21,6 @@ from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
 from labkit.kubeapi.errors import bad_request
 from labkit.kubeapi.schema_types import SchemaField, SchemaType, type_of
 
-__all__ = ["MEDIA_TYPE", "decode_protobuf"]
-
 MEDIA_TYPE = "application/vnd.kubernetes.protobuf"
 _MAGIC = b"k8s\0"
 _ZERO_TIME_S, _YEAR_10000_S = -62_135_596_800, 253_402_300_800

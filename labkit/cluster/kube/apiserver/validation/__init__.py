@@ -39,9 +39,6 @@ from labkit.cluster.kube.apiserver.validation.pods import (
 from labkit.kubeapi.errors import Cause
 from labkit.kubeapi.gateway_api import HTTP_ROUTES
 
-__all__ = ["validate"]
-
-
 Validator: TypeAlias = Callable[[FieldErrors, Json, Json | None], None]
 
 

@@ -6,8 +6,6 @@ from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.kubeapi.quantity import exact
 
-__all__ = ["check_autoscaler"]
-
 _METRIC_TYPES = ("ContainerResource", "External", "Object", "Pods", "Resource")
 
 

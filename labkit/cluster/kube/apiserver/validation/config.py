@@ -11,9 +11,6 @@ from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 
-__all__ = ["check_config", "check_secret"]
-
-
 _DATA_MAX = 1 << 20
 _BASIC_AUTH_KEYS = ("username", "password")
 

@@ -10,9 +10,6 @@ from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.kubeapi.quantity import InvalidQuantity, exact
 
-__all__ = ["check_containers", "check_port", "check_resource_name", "check_resources"]
-
-
 PROTOCOLS = ("SCTP", "TCP", "UDP")
 _PORT = "must be between 1 and 65535, inclusive"
 _SOURCES = ("fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef")

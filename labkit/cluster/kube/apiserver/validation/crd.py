@@ -12,9 +12,6 @@ from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.kubeapi.schema_types import type_of
 
-__all__ = ["check_crd"]
-
-
 _UNSUPPORTED_KEYWORDS = (
     "$ref",
     "additionalItems",

@@ -7,8 +7,6 @@ from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.containers import PROTOCOLS, check_port
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 
-__all__ = ["check_endpoint_slice", "check_endpoints"]
-
 
 def check_endpoints(faults: FieldErrors, endpoints: Json) -> None:
     """Validate an Endpoints object."""

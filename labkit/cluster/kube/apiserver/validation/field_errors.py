@@ -16,8 +16,6 @@ import orjson
 from labkit.cluster.kube.apiserver.validation.names import FormatCheck
 from labkit.kubeapi.errors import Cause
 
-__all__ = ["FieldErrors", "GoLiteral", "format_go_selector", "format_go_value"]
-
 
 class GoLiteral(str):
     """A value that is already formatted as Go prints it."""

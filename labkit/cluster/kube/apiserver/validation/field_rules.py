@@ -13,8 +13,6 @@ from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.apiserver.validation.metadata import check_selector
 from labkit.kubeapi.schema_types import SchemaType
 
-__all__ = ["check_field_rules"]
-
 Rule: TypeAlias = Callable[[FieldErrors, Json], None]
 _UNCHECKED_FIELDS = ("metadata", "status")
 _CHECKED_BY_PARENT = ("core.v1.DownwardAPIVolumeFile.resourceFieldRef", "core.v1.PodSpec.volumes")

@@ -9,8 +9,6 @@ from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.kubeapi.gateway_api import NEEDS_PORT, REDIRECT_WITH_BACKEND
 
-__all__ = ["check_http_route"]
-
 
 def check_http_route(errors: FieldErrors, route: Json, before: Json | None) -> None:
     """Check a new or changed spec, so that a route stored earlier can still be labelled."""

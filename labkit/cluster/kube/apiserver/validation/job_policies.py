@@ -7,8 +7,6 @@ from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.index_set import IndexSet
 
-__all__ = ["check_job_policies"]
-
 _ACTIONS = ("Count", "FailIndex", "FailJob", "Ignore")
 _EXIT_CODES_MAX = 255
 _NEEDS_INDEXES = "requires indexed completion mode"

@@ -9,9 +9,6 @@ from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 
-__all__ = ["check_labels", "check_metadata", "check_requirement", "check_selector"]
-
-
 _ANNOTATIONS_BYTES_MAX = 256 * 1024
 _NAMES: Mapping[str, names.FormatCheck] = {
     "ipaddresses.networking.k8s.io": names.ip,

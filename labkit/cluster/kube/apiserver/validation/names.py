@@ -7,25 +7,6 @@ from collections.abc import Callable
 from ipaddress import ip_address, ip_network
 from typing import TypeAlias
 
-__all__ = [
-    "FormatCheck",
-    "cidr",
-    "config_key",
-    "dns_label",
-    "dns_label_1035",
-    "dns_subdomain",
-    "env_name",
-    "http_header",
-    "ip",
-    "label_value",
-    "path_segment",
-    "port_name",
-    "qualified",
-    "relative_path",
-    "routable_ip",
-    "search_domain",
-]
-
 FormatCheck: TypeAlias = Callable[[str], list[str]]
 """A function that returns the errors in a string, or an empty list if it is valid."""
 

@@ -10,8 +10,6 @@ from labkit.cluster.kube.apiserver.validation.containers import check_port
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.apiserver.validation.metadata import check_selector
 
-__all__ = ["check_network_policy"]
-
 
 def check_network_policy(faults: FieldErrors, policy: Json) -> None:
     """Validate a NetworkPolicy."""

@@ -16,9 +16,6 @@ from labkit.cluster.kube.apiserver.validation.storage import check_claim
 from labkit.kubeapi.pod_resources import amounts_of, container_totals, format_amount
 from labkit.kubeapi.schema_types import type_of
 
-__all__ = ["check_pod_spec", "check_pod_status", "check_pod_update"]
-
-
 _REQUIRED_VOLUME_FIELDS: Mapping[str, tuple[str, ...]] = {
     "secret": ("secretName",),
     "configMap": ("name",),

@@ -10,9 +10,6 @@ from labkit.cluster.kube.apiserver.validation.containers import check_resource_n
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.kubeapi.quantity import exact
 
-__all__ = ["check_limit_range", "check_quota"]
-
-
 _STANDARD_RESOURCE = re.compile(
     r"((requests|limits)\.)?(cpu|memory|ephemeral-storage)|(requests\.)?hugepages-.+"
     r"|requests\.storage|services(\.nodeports|\.loadbalancers)?|configmaps|persistentvolumeclaims"

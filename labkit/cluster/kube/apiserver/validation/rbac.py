@@ -5,8 +5,6 @@ from __future__ import annotations
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 
-__all__ = ["check_binding", "check_role"]
-
 _GROUP = "rbac.authorization.k8s.io"
 
 

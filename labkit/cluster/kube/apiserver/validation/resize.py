@@ -7,8 +7,6 @@ from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.kubelet.qos import qos_class
 from labkit.kubeapi.errors import Cause
 
-__all__ = ["resize_errors", "resized_spec"]
-
 _LISTS = ("initContainers", "containers")
 _RESIZABLE = ("cpu", "memory")
 _ONLY_RESOURCES = "only cpu and memory resources are mutable"

@@ -7,15 +7,6 @@ from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.apiserver.validation.metadata import check_requirement, check_selector
 
-__all__ = [
-    "TAINT_EFFECTS",
-    "check_node",
-    "check_node_selector",
-    "check_placement",
-    "check_priority_class",
-]
-
-
 TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"

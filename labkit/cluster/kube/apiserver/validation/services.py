@@ -8,9 +8,6 @@ from labkit.cluster.kube.apiserver.validation.containers import PROTOCOLS, check
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.apiserver.validation.metadata import check_labels
 
-__all__ = ["check_ingress", "check_service", "is_externally_accessible"]
-
-
 _TYPES = ("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")
 
 

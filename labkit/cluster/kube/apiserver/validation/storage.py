@@ -8,9 +8,6 @@ from labkit.cluster.kube.apiserver.validation.metadata import check_selector
 from labkit.cluster.kube.apiserver.validation.scheduling import check_node_selector
 from labkit.kubeapi.quantity import amount
 
-__all__ = ["check_claim", "check_storage_class", "check_volume"]
-
-
 _MODES = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
 
 

@@ -8,8 +8,6 @@ from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.kubeapi.quantity import exact
 
-__all__ = ["API_DEPRECATIONS", "POD_SPEC_PATHS", "warnings_for"]
-
 API_DEPRECATIONS = {
     ("componentstatuses", "v1"): "v1 ComponentStatus is deprecated in v1.19+",
     (

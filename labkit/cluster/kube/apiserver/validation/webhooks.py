@@ -5,8 +5,6 @@ from __future__ import annotations
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 
-__all__ = ["check_webhooks"]
-
 
 def check_webhooks(faults: FieldErrors, configuration: Json) -> None:
     """Validate a ValidatingWebhookConfiguration or MutatingWebhookConfiguration."""

@@ -16,17 +16,7 @@ from labkit.cluster.kube.apiserver.validation.job_policies import check_job_poli
 from labkit.cluster.kube.apiserver.validation.metadata import check_labels, check_selector
 from labkit.cluster.kube.apiserver.validation.pods import check_pod_spec
 from labkit.cluster.kube.apiserver.validation.storage import check_claim
-from labkit.cluster.kube.selectors import matches
-
-__all__ = [
-    "check_budget",
-    "check_cron_job",
-    "check_job",
-    "check_pod_template",
-    "check_replication_controller",
-    "check_set",
-]
-
+from labkit.kubeapi.label_selector import matches
 
 _IMMUTABLE = "field is immutable"
 _JOB_NAME_LABEL = "batch.kubernetes.io/job-name"

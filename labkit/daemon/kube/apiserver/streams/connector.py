@@ -7,8 +7,6 @@ from typing import Any, Protocol
 
 from labkit.cluster.control.executor import Logs, Request, Stream
 
-__all__ = ["PodConnector", "PodStream"]
-
 
 class PodStream(Stream, Protocol):
     """A bidirectional stream to a container. `write(b"")` closes its input."""

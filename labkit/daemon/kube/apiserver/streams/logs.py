@@ -17,8 +17,6 @@ from labkit.daemon.kube.apiserver.request_info import is_set, seconds_of
 from labkit.daemon.kube.apiserver.streams.connector import PodConnector
 from labkit.kubeapi.errors import bad_request
 
-__all__ = ["container_of", "send_logs"]
-
 _FIELDS = ("initContainers", "containers", "ephemeralContainers")
 _BINARY, _BASE64 = "binary.k8s.io", "base64.binary.k8s.io"
 

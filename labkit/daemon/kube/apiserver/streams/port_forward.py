@@ -15,8 +15,6 @@ from labkit.daemon.kube.apiserver.streams.spdy import SpdyConnection, SpdyStream
 from labkit.daemon.kube.apiserver.streams.spdy_transport import over_socket, over_websocket
 from labkit.kubeapi.errors import bad_request
 
-__all__ = ["forward"]
-
 _TUNNEL = "SPDY/3.1+portforward.k8s.io"
 _CHANNELS = ("v4.channel.k8s.io", "portforward.k8s.io")
 Open = Callable[[int], Awaitable[Stream]]

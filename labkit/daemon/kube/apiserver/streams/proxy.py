@@ -21,9 +21,6 @@ from labkit.daemon.kube.apiserver.streams.tls_stream import wrap_tls
 from labkit.kubeapi.endpoint_slices import endpoints_at_port
 from labkit.kubeapi.errors import StatusError, not_found
 
-__all__ = ["proxy_request"]
-
-
 _HEAD_MAX = 1 << 16
 _PAGE_BYTES_MAX = 4 << 20
 """Links are rewritten in this much of a page. The rest passes unchanged."""

@@ -18,8 +18,6 @@ from labkit.daemon.kube.apiserver.streams.connector import PodStream
 from labkit.daemon.kube.apiserver.streams.spdy import SpdyConnection, SpdyStream
 from labkit.daemon.kube.apiserver.streams.spdy_transport import over_socket
 
-__all__ = ["serve_remote_command"]
-
 _WEBSOCKETS = (
     "v5.channel.k8s.io",
     "v4.channel.k8s.io",

@@ -13,8 +13,6 @@ from collections.abc import Awaitable, Callable, Mapping
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["SpdyConnection", "SpdyStream"]
-
 _SYN_STREAM, _SYN_REPLY, _RST_STREAM, _PING, _GOAWAY = 1, 2, 3, 6, 7
 _FIN = 1
 _FRAME_MAX = 1 << 24

@@ -12,8 +12,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.daemon.http.hijack import hijack
 from labkit.daemon.kube.apiserver.streams.spdy import SpdyConnection
 
-__all__ = ["over_socket", "over_websocket"]
-
 _CHUNK = 1 << 16
 Serve = Callable[[SpdyConnection], Awaitable[None]]
 

@@ -8,8 +8,6 @@ from typing import Any
 from labkit.base.errors import LabkitError, Unavailable
 from labkit.cluster.control.executor import Stream
 
-__all__ = ["wrap_tls"]
-
 _CHUNK = 1 << 16
 
 

@@ -20,8 +20,6 @@ from labkit.dockerapi.dockerignore import IgnoreRules
 from labkit.host.image.builder.dockerfile import instructions as ins
 from labkit.host.image.builder.dockerfile.expand import expand, variable_names
 
-__all__ = ["CheckOptions", "Finding", "StageScope", "check_sources", "check_stage", "check_text"]
-
 _SECRET = re.compile(
     r"(?i)(_|^)(apikey|auth|credentials?|key|passwd|password|pword|secret|token)(_|$)"
 )

@@ -6,8 +6,6 @@ import re
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["changed_mode", "check_mode"]
-
 _OCTAL = re.compile(r"0?[0-7]{1,4}\Z")
 _CLAUSE = re.compile(r"([ugoa]*)((?:[-+=](?:[rwxXst]*|[ugo]))+)\Z")
 _ACTION = re.compile(r"([-+=])([rwxXst]*|[ugo])(?=[-+=]|\Z)")

@@ -18,8 +18,6 @@ from labkit.host.image.builder.dockerfile.patterns import (
     without_suffix,
 )
 
-__all__ = ["expand", "expand_words", "variable_names"]
-
 # The shell's special and positional parameters, whose names are one character.
 _SPECIAL = frozenset("@*#?-$!0123456789")
 # Limits for a hostile Dockerfile: nesting recurses, and each `ENV A=$A$A` doubles a value.

@@ -11,8 +11,6 @@ from labkit.host.image.builder.dockerfile.lexer import DockerfileError, LogicalL
 
 _BLANKS = re.compile(r"[ \t\v\f\r]+")
 
-__all__ = ["InstructionLine", "instruction_word", "json_words", "split_words"]
-
 
 class InstructionLine:
     """An instruction's keyword, flags and remaining text; `fail` builds an error for its line."""

@@ -10,34 +10,6 @@ from dataclasses import dataclass, field
 
 from labkit.host.image.builder.dockerfile.lexer import Heredoc
 
-__all__ = [
-    "Add",
-    "Arg",
-    "Cmd",
-    "CommandLine",
-    "Copy",
-    "CopyFlags",
-    "Dockerfile",
-    "Entrypoint",
-    "Env",
-    "Expose",
-    "From",
-    "Healthcheck",
-    "Instruction",
-    "Label",
-    "Maintainer",
-    "OnBuild",
-    "Run",
-    "RunMount",
-    "Shell",
-    "Stage",
-    "StopSignal",
-    "User",
-    "Volume",
-    "Workdir",
-    "origins_of",
-]
-
 
 @dataclass(frozen=True, slots=True)
 class Instruction:

@@ -14,8 +14,6 @@ from dataclasses import dataclass
 from labkit.base.errors import InvalidParameter
 from labkit.base.text_files import decode
 
-__all__ = ["DockerfileError", "Heredoc", "Lexed", "LogicalLine", "lex"]
-
 _DIRECTIVE = re.compile(r"#\s*([A-Za-z][A-Za-z0-9]*)\s*=\s*(.+?)\s*\Z")
 _DIRECTIVES = frozenset({"syntax", "escape", "check"})
 _HEREDOC = re.compile(r"(?<![<\d])(\d*)<<(-?)\s*([^<]*)\Z")

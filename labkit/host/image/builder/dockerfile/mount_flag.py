@@ -10,8 +10,6 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.quantities import parse_bytes
 from labkit.host.image.builder.dockerfile.instructions import RunMount
 
-__all__ = ["parse_mount"]
-
 _KINDS = ("bind", "cache", "tmpfs", "secret", "ssh")
 _KEYS = {
     "type": "kind",

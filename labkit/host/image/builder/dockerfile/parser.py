@@ -49,9 +49,6 @@ from labkit.host.image.builder.dockerfile.instructions import (
 from labkit.host.image.builder.dockerfile.lexer import DockerfileError, LogicalLine, lex
 from labkit.host.image.builder.dockerfile.mount_flag import parse_mount
 
-__all__ = ["parse", "parse_copy", "parse_trigger"]
-
-
 _COMMON = ("chown", "chmod")
 _REPEATABLE = ("exclude",)
 _FROM_HINT = "put the ARG before the first FROM, add `FROM $NAME AS source`, and use that stage"

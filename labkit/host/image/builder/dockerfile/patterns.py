@@ -11,8 +11,6 @@ from collections.abc import Callable, Sequence
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["replace_pattern", "without_prefix", "without_suffix"]
-
 # Two characters each, so that they differ from an escaped, literal `*` or `?`.
 _STAR, _ANY = "**", "??"
 _STEPS_MAX, _RESULT_MAX = 1 << 18, 1 << 20

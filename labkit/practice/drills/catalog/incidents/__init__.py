@@ -11,8 +11,6 @@ from importlib import import_module
 
 from labkit.practice.drills.scene import Incident
 
-__all__ = ["INCIDENTS"]
-
 INCIDENTS: dict[str, Incident] = {
     incident.name: incident
     for module in pkgutil.iter_modules(__path__, f"{__name__}.")

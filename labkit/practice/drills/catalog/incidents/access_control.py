@@ -26,8 +26,6 @@ from labkit.practice.drills.catalog.shop import READ_ONLY
 from labkit.practice.drills.model import App, Goal, fill
 from labkit.practice.drills.scene import Evidence, Incident
 
-__all__ = ["INCIDENTS"]
-
 _ENFORCE = "pod-security.kubernetes.io/enforce"
 _ACCOUNT = """---
 apiVersion: v1

@@ -18,8 +18,6 @@ from labkit.practice.drills.catalog.incidents.one_host import (
 from labkit.practice.drills.model import App, Goal
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
-__all__ = ["INCIDENTS"]
-
 _DOCKERFILE = """\
 FROM <app>-tools:1 AS build
 ARG EDITION=<edition>

@@ -8,7 +8,7 @@ from random import Random
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig
-from labkit.judging.state.world import Container
+from labkit.judging.state.engine_view import Container
 from labkit.practice.drills.catalog.docker import expect_published
 from labkit.practice.drills.catalog.incidents.losses import loss_of_program
 from labkit.practice.drills.catalog.incidents.probes import (
@@ -25,8 +25,6 @@ from labkit.practice.drills.catalog.incidents.small_apps import (
 )
 from labkit.practice.drills.model import App, Goal
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
-
-__all__ = ["INCIDENTS"]
 
 _SHOP_FILE = """\
 name: <app>

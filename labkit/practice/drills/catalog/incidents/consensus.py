@@ -11,8 +11,6 @@ from labkit.judging.checks import Verdict, expect
 from labkit.practice.drills.model import App, Goal
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
-__all__ = ["INCIDENTS"]
-
 _ITEMS = (
     *("apples", "beans", "bread", "butter", "cheese", "cocoa", "coffee", "eggs"),
     *("flour", "honey", "milk", "olives", "pepper", "rice", "sugar", "tea"),

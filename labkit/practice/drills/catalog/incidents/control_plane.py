@@ -21,8 +21,6 @@ from labkit.practice.drills.catalog.incidents.kube_damage import (
 from labkit.practice.drills.model import App, Goal
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
-__all__ = ["INCIDENTS"]
-
 _COMPONENTS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _WORKLOAD = """\
 apiVersion: apps/v1

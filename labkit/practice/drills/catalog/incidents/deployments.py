@@ -29,8 +29,6 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
 from labkit.practice.drills.model import App, Goal
 from labkit.practice.drills.scene import Evidence, Incident
 
-__all__ = ["INCIDENTS"]
-
 _HISTORY = f"{KUBECTL} rollout history deployment/<web>"
 _SET = f"{KUBECTL} set env deployment/<web>"
 # The controller counts on from the highest revision, so the numbers differ between students.

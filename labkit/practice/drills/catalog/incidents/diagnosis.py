@@ -41,8 +41,6 @@ from labkit.practice.drills.catalog.shop import expect_none
 from labkit.practice.drills.model import App, Goal
 from labkit.practice.drills.scene import Evidence, Incident
 
-__all__ = ["INCIDENTS"]
-
 _PODS = f"{KUBECTL} get pods"
 _WARNINGS = f"{_PODS}\n{KUBECTL} events --types Warning"
 _TEMPLATE = f"{KUBECTL} describe deployment <web>"

@@ -26,8 +26,6 @@ from labkit.practice.drills.catalog.shop import RECOVERY_S, expect_none
 from labkit.practice.drills.model import App, Disturbance, Goal, fill
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
-__all__ = ["INCIDENTS"]
-
 _TEST_VOTES = 20
 """If half of all votes are lost, this many all arrive once in a million times."""
 _PROGRAM = """\

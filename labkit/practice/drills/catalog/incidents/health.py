@@ -25,8 +25,6 @@ from labkit.practice.drills.catalog.incidents.small_apps import (
 from labkit.practice.drills.model import App, Goal
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
-__all__ = ["INCIDENTS"]
-
 _MAX_INTERVAL_NS = 5 * 10**9
 _MAX_DELAY_NS = 60 * 10**9
 _DEFAULT_RETRIES = 3

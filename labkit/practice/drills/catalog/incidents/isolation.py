@@ -13,8 +13,6 @@ from labkit.practice.drills.catalog.incidents.probes import succeeds
 from labkit.practice.drills.model import App, Goal
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
-__all__ = ["INCIDENTS"]
-
 _DOCKERFILE = """\
 FROM busybox
 COPY serve /

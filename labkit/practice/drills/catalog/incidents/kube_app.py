@@ -19,10 +19,11 @@ from typing import Any
 
 from labkit.base.polling import wait_until
 from labkit.base.types import Json
-from labkit.judging.checks import Missing, Verdict, expect
+from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.commands import recording
+from labkit.judging.state.engine_view import ExecResult
+from labkit.judging.state.errors import Missing
 from labkit.judging.state.leaks import leaks_in_namespace
-from labkit.judging.state.world import ExecResult
 from labkit.kubeapi.label_selector import matches
 from labkit.practice.drills.catalog import kube_requirements as must
 from labkit.practice.drills.catalog.incidents.kube_damage import (
@@ -33,53 +34,9 @@ from labkit.practice.drills.catalog.incidents.kube_damage import (
     restore_cluster,
 )
 from labkit.practice.drills.catalog.shop import SERVER_PIDS, expect_none
-from labkit.practice.drills.model import App, Disturbance, Draw, Goal, Shell, fill
+from labkit.practice.drills.instances import Shell
+from labkit.practice.drills.model import App, Disturbance, Draw, Goal, fill
 from labkit.practice.drills.scene import Evidence, Scene, Variant
-
-__all__ = [
-    "API",
-    "API_READY",
-    "CALLING_WEB",
-    "CATALOG",
-    "KUBECTL",
-    "NEW_PODS",
-    "OLD_PRICES",
-    "ONE_TIER",
-    "ORIGINAL_CATALOG",
-    "ROLLED_OUT",
-    "SERVES",
-    "TOKEN_ENFORCED",
-    "TOKEN_REQUIRED",
-    "TWO_TIERS",
-    "VISIT",
-    "WEB",
-    "WEB_LOG",
-    "WEB_READY",
-    "WEB_RESTART",
-    "apply",
-    "deployment",
-    "edited",
-    "in_pod",
-    "in_server",
-    "once_met",
-    "once_serving",
-    "patch",
-    "patch_pod",
-    "patch_server",
-    "refused_token",
-    "run_in_client",
-    "safeguard",
-    "secret",
-    "seen_from",
-    "service",
-    "shop_scene",
-    "variant",
-    "with_catalog",
-    "with_token",
-    "with_variable",
-    "with_volume",
-    "wrong_value",
-]
 
 Edit = tuple[str, ...]
 

@@ -15,23 +15,12 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 
 from labkit.base.types import Json
-from labkit.judging.checks import Missing
 from labkit.judging.expectations import dig
 from labkit.judging.state.commands import recording
-from labkit.judging.state.world import Container, World
+from labkit.judging.state.engine_view import Container
+from labkit.judging.state.errors import Missing
+from labkit.judging.state.world import World
 from labkit.practice.drills.model import App, fill
-
-__all__ = [
-    "Loss",
-    "are_records_gone",
-    "containers_of",
-    "deleted_deployment",
-    "first_loss",
-    "has_object",
-    "is_value_gone",
-    "restore_cluster",
-    "surviving_volumes",
-]
 
 Loss = Callable[[App], str]
 

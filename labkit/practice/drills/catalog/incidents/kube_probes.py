@@ -10,8 +10,6 @@ from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.commands import recording
 from labkit.practice.drills.model import App
 
-__all__ = ["expect_fallible", "expect_readiness_page"]
-
 _CLOSED_PORT = "1"
 
 

@@ -13,8 +13,6 @@ from labkit.practice.drills.catalog.incidents.one_host import draw_numbers
 from labkit.practice.drills.model import App, Goal
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
-__all__ = ["INCIDENTS"]
-
 _PAGES = ("start", "lost", *(f"page_{letter}" for letter in "abcdefghij"))
 _SLACK_BYTES = 1_000_000
 _DOCKERFILE = """\

@@ -16,8 +16,6 @@ from labkit.practice.drills.catalog.incidents.probes import expect_unchanged, su
 from labkit.practice.drills.model import App, Goal
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
-__all__ = ["INCIDENTS"]
-
 _DOCKERFILE = """\
 FROM busybox
 COPY run prices.csv /till/

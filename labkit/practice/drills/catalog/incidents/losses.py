@@ -7,8 +7,6 @@ from functools import partial
 
 from labkit.practice.drills.model import App, fill
 
-__all__ = ["OWN_COPY", "loss_of", "loss_of_program"]
-
 OWN_COPY = "so only a copy of your own could still help."
 """The end of a sentence on a loss. A learner may have kept the thing in a file or an output."""
 

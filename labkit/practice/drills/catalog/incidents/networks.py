@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from random import Random
 
 from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.world import Container
+from labkit.judging.state.engine_view import Container
 from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.probes import (
     expect_relayed,
@@ -21,8 +21,6 @@ from labkit.practice.drills.catalog.incidents.small_apps import (
 from labkit.practice.drills.catalog.shop import restart_of
 from labkit.practice.drills.model import App, Goal, Relapse
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
-
-__all__ = ["INCIDENTS"]
 
 _SERVER = """\
 trap exit TERM

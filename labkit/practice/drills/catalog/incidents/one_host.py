@@ -8,8 +8,6 @@ from random import Random
 from labkit.judging.checks import Verdict, expect
 from labkit.practice.drills.model import App
 
-__all__ = ["draw_numbers", "expect_own_program", "expect_status"]
-
 
 def draw_numbers(*names: str) -> Callable[[Random, Mapping[str, str]], dict[str, object]]:
     """Return a scene's `draw` that gives each name another number of five digits."""

@@ -20,8 +20,6 @@ from labkit.practice.drills.catalog.incidents.swarm_services import (
 from labkit.practice.drills.model import App, Goal
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
-__all__ = ["INCIDENTS"]
-
 _PROGRAM = """\
 trap exit TERM
 if [ -f /data/close ]; then

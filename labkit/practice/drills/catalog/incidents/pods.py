@@ -22,8 +22,6 @@ from labkit.practice.drills.catalog.incidents.kube_probes import (
 from labkit.practice.drills.model import App, Goal, fill
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
-__all__ = ["INCIDENTS"]
-
 _PROGRAM = """\
 #!/bin/sh
 die() { echo "$*" >&2; exit 1; }

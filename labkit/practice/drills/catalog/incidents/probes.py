@@ -11,10 +11,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.commands import recording
-from labkit.judging.state.world import Container
+from labkit.judging.state.engine_view import Container
 from labkit.practice.drills.model import App, fill
-
-__all__ = ["expect_notices_errors", "expect_relayed", "expect_unchanged", "succeeds"]
 
 
 def succeeds(app: App, role: str, script: str) -> bool:

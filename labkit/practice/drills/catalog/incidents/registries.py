@@ -13,8 +13,6 @@ from labkit.practice.drills.catalog.incidents.one_host import draw_numbers
 from labkit.practice.drills.model import App, Goal, fill
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
-__all__ = ["INCIDENTS"]
-
 _STORE = "/var/lib/registry/docker/registry/v2"
 # The student's commands name the port, so it is drawn from the seed and cannot be any free one.
 # The range is wide, because students may share a server, and ends below the ephemeral ports.

@@ -8,8 +8,9 @@ from dataclasses import replace
 from functools import partial
 from random import Random
 
-from labkit.judging.checks import Missing, Verdict, expect
+from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig
+from labkit.judging.state.errors import Missing
 from labkit.judging.state.leaks import leaks_in_swarm
 from labkit.practice.drills.catalog.incidents.losses import OWN_COPY
 from labkit.practice.drills.catalog.incidents.probes import expect_unchanged, succeeds
@@ -22,8 +23,6 @@ from labkit.practice.drills.catalog.incidents.swarm_services import (
 from labkit.practice.drills.catalog.shop import expect_none, notices_outage
 from labkit.practice.drills.model import App, Goal, fill
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
-
-__all__ = ["INCIDENTS"]
 
 # Each version's needs are in its image. The provider's answer is imitated by comparing serials.
 _PROGRAM = """\

@@ -28,8 +28,6 @@ from labkit.practice.drills.catalog.incidents.small_apps import (
 from labkit.practice.drills.model import App, Goal
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
-__all__ = ["INCIDENTS"]
-
 _K = "kubectl -n <app>"
 _RULES = """\
 apiVersion: v1

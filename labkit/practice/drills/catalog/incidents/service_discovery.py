@@ -15,8 +15,6 @@ from labkit.practice.drills.catalog.shop import CATALOG, GENUINE, SERVER
 from labkit.practice.drills.model import App, Goal
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
-__all__ = ["INCIDENTS"]
-
 _DOCKERFILE = """\
 FROM busybox
 COPY server catalog.txt /app/

@@ -18,8 +18,6 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
 )
 from labkit.practice.drills.scene import Incident
 
-__all__ = ["INCIDENTS"]
-
 _POLICY = """---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -14,21 +14,9 @@ from typing import Any
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.expectations import dig
 from labkit.judging.state.commands import recording
-from labkit.judging.state.world import Container
+from labkit.judging.state.engine_view import Container
 from labkit.practice.drills.instances import compose_container
 from labkit.practice.drills.model import App, Goal, fill
-
-__all__ = [
-    "AS_APPLIED",
-    "LAST_APPLIED",
-    "build_script",
-    "draw_variable",
-    "expect_original",
-    "expect_printed",
-    "expect_rolled_out",
-    "pod_spec_of",
-    "service_container",
-]
 
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _VARIABLE_WORDS = (

@@ -41,8 +41,6 @@ from labkit.practice.drills.catalog.incidents.kube_damage import are_records_gon
 from labkit.practice.drills.model import App
 from labkit.practice.drills.scene import Evidence, Incident
 
-__all__ = ["INCIDENTS"]
-
 _CLAIM = """---
 apiVersion: v1
 kind: PersistentVolumeClaim

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
+from labkit.judging.state.engine_view import Container
 from labkit.judging.state.swarm import Task
-from labkit.judging.state.world import Container, World
+from labkit.judging.state.world import World
 from labkit.practice.drills.instances import FIRST_MANAGER, container_id
 from labkit.practice.drills.model import App
-
-__all__ = ["UPDATE", "manager", "running_tasks", "task_container"]
 
 UPDATE = "docker service update -d --no-resolve-image"
 

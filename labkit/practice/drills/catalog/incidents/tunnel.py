@@ -9,10 +9,9 @@ from typing import Any
 
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.commands import recording
-from labkit.practice.drills.model import App, Goal, Relapse, Shell
+from labkit.practice.drills.instances import Shell
+from labkit.practice.drills.model import App, Goal, Relapse
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
-
-__all__ = ["INCIDENTS"]
 
 _NODES = {"client": "left", "web": "right"}
 _DEFAULT_ENTRY = "bridge fdb append 00:00:00:00:00:00 dev tunnel0 dst"

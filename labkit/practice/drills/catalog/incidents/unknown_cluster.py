@@ -44,8 +44,6 @@ from labkit.practice.drills.catalog.shop import expect_none
 from labkit.practice.drills.model import App, Goal
 from labkit.practice.drills.scene import Evidence, Incident, Scene
 
-__all__ = ["INCIDENTS"]
-
 _THEIRS = "kubectl -n <api_namespace>"
 _READY = f"{WEB_READY}\n{API_READY}"
 _PLACES = ("atlas", "borealis", "cedar", "delta", "ember", "fjord", "granite", "harbor")

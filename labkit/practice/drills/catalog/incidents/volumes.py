@@ -17,8 +17,6 @@ from labkit.practice.drills.catalog.shop import KEEPS_ORDERS
 from labkit.practice.drills.model import App, Goal
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 
-__all__ = ["INCIDENTS"]
-
 _DOCKERFILE = """\
 FROM busybox
 ENV DATA_DIR=<data>/db

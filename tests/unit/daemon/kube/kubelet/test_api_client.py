@@ -11,7 +11,8 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from labkit.base.errors import NotFound, Unavailable
-from labkit.daemon.http.certificates import Authority, Subject, tls_context
+from labkit.daemon.http.certificates import Authority
+from labkit.daemon.http.tls import Subject, tls_context
 from labkit.daemon.kube.kubelet import api_client
 from labkit.daemon.kube.kubelet.api_client import HttpsKubeletClient, with_keepalive
 

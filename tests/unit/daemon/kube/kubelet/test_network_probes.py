@@ -11,7 +11,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.daemon.http.certificates import Authority, Subject, tls_context
+from labkit.daemon.http.certificates import Authority
+from labkit.daemon.http.tls import Subject, tls_context
 from labkit.daemon.kube.kubelet.probes import HandlerRunner
 
 OK = b"HTTP/1.1 200 OK\r\n\r\n"
