@@ -11,6 +11,7 @@
     - docs/lesson-labs.md
     - docs/troubleshooting.md
     - docs/upgrading.md
+    - CHANGELOG.md
 - Instructors:
     - docs/teaching.md
     - docs/courses.md

@@ -7,12 +7,13 @@ import csv
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
 import sysconfig
 import venv
-from contextlib import closing
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 import nbformat
@@ -29,7 +30,7 @@ from labkit.outline.lesson import read_lesson
 from labkit.progress.store import chosen_route, parts_done, steps_done
 from labkit.sandbox.temporary_lab import temporary_lab
 from labkit.tutor.chapter_checks import load_lesson
-from tests.support.releases import LAST_RELEASE, LAST_TWO, RELEASES
+from tests.support.releases import EVERY_RELEASE, LAST_RELEASE, LAST_TWO, RELEASES
 from tests.support.seed import COPY_SEED, with_copy_seed
 
 from .conftest import ROOT, installed_programs
@@ -39,7 +40,7 @@ from .terminal_student import TerminalStudent
 
 pytestmark = [pytest.mark.slow, pytest.mark.namespaces, pytest.mark.clean_home]
 
-CHAPTERS = os.environ.get("LABKIT_TEST_CHAPTERS", "07 16").split()
+CHAPTERS = os.environ.get("LABKIT_TEST_CHAPTERS", "05 07 16").split()
 NOTE = "A note of my own"
 COURSE = """
 id = "cs340"
@@ -98,6 +99,26 @@ drill = drill_of(name, int(seed), folder=pathlib.Path(exercise))
 evidence = evidence_cells(drill)[-1]
 print(json.dumps({"variant": drill.names[0], "evidence": evidence, "repair": repair_cells(drill)}))
 """
+DRILL_REPAIR = """
+import json, sys
+from labkit.practice.drills.drill import Drill, choose_drill
+from labkit.practice.drills.incident_solution import repair_cells
+
+Drill.variant = property(lambda drill: drill.faults[0])
+print(json.dumps(repair_cells(choose_drill(int(sys.argv[1]), "volumes", 1, assigned=True))))
+"""
+EXAM_REPAIR = """
+from pathlib import Path
+from labkit.exam.definition import Exam
+from labkit.exam.supervised import variant
+
+exam = Exam.load(Path("midterm"))
+drill = variant(exam.seed("ada", "task-1"), exam.tasks[0].kinds, Path("task-1"))
+print(drill.fill(drill.faults[0].repair))
+"""
+RELEASED_OFFER = (
+    "from labkit.notebook.magics.panel_requests import publish_terminal_cells as _offer\n"
+)
 
 
 def run(*command, cwd=None):
@@ -306,16 +327,13 @@ def test_a_student_keeps_their_variant_and_their_marks_in_mid_incident(
     original = released.parents[2] / "exercises" / name
     [incident] = incidents_of(original)
     model = json.loads(run(released, "-Pc", MODEL_ANSWER, incident, str(COPY_SEED), original))
-    with monkeypatch.context() as patch:
-        patch.setattr(sys, "executable", str(released))
-        student = TerminalStudent(path, is_real=False)
-        with closing(student.kernel):
-            where = student.kernel.run("import labkit; labkit.__file__").text
-            assert str(released.parents[2]) in where
-            solution = original / "solution.ipynb"
-            work_until_the_repair(student, solution, model["evidence"], types_last=is_published)
-            points = points_by_check(student)
-            assert student.include()["gaps"] == []
+    with student_of(released, path, monkeypatch) as student:
+        where = student.kernel.run("import labkit; labkit.__file__").text
+        assert str(released.parents[2]) in where
+        solution = original / "solution.ipynb"
+        work_until_the_repair(student, solution, model["evidence"], types_last=is_published)
+        points = points_by_check(student)
+        assert student.include()["gaps"] == []
         student.hand_in()
     assert [check for check in points if not points[check]] == ["incident_repair"]
     half_done = shutil.move(path.with_suffix(".zip"), tmp_path / "half-done.zip")
@@ -352,6 +370,113 @@ def assert_full_marks(folder, python, exercise="25"):
     labkit(f"grade {exercise} --submissions submissions --out grades", python, folder)
     [row] = csv.DictReader((folder / "grades/grades.csv").read_text("utf-8-sig").splitlines())
     assert float(row["score"]) == float(row["max"]) > 0
+
+
+def report_of(out):
+    """Return the only row of a directory of grades, after asserting that nothing is to review."""
+    [row] = csv.DictReader(Path(out, "grades.csv").read_text("utf-8-sig").splitlines())
+    review = Path(out, "needs-review.csv").read_text("utf-8-sig")
+    assert "ada" not in review, review
+    return row
+
+
+def assert_mark_survives(name, released, score):
+    """Grade the directory `in` with the release, and again with today's code, in both ways."""
+    line = f"grade {name} --submissions in --out"
+    labkit(f"{line} grades", released)
+    assert float(report_of("grades")["score"]) == score
+    labkit("down")
+    for out in ("grades", "fresh"):
+        assert "corrected" not in labkit(f"{line} {out}")
+        assert float(report_of(out)["score"]) == score
+
+
+@contextmanager
+def student_of(released, path, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(sys, "executable", str(released))
+        patch.setattr("tests.notebooks.terminal_student.OFFER", RELEASED_OFFER)
+        student = TerminalStudent(path, is_real=False)
+        with closing(student.kernel):
+            yield student
+
+
+@pytest.mark.timeout(900)
+def test_a_hand_in_that_repeats_a_terminal_command_keeps_its_mark(released, tmp_path, monkeypatch):
+    monkeypatch.setenv("LABKIT_LESSON_LABS", "on")
+    labkit("exercise new 30-ticket", released)
+    labkit("exercise release 30-ticket", released)
+    path = tmp_path / "release/30-ticket/30-ticket.ipynb"
+    answers = {cell.id: cell.source for cell in code_cells("30-ticket/solution.ipynb")}
+    with student_of(released, path, monkeypatch) as student:
+        for cell in code_cells(path):
+            if not cell.source.startswith(("%check", "%handin")):
+                student.run(cell.id, answers[cell.id])
+        student.type("echo FROM busybox > Dockerfile; docker build -q -t typed .; rm Dockerfile")
+        assert student.include()["gaps"] == []
+        receipt = student.hand_in()
+    assert "from labkit.commands.recording import repeat" in path.read_text()
+    assert receipt["score"] == receipt["max"] > 0
+    Path("in").mkdir()
+    shutil.copy(path.with_suffix(".zip"), "in/ada.zip")
+    assert_mark_survives("30-ticket", released, receipt["max"] + 1)  # a hidden check
+
+    with closing(TerminalStudent(path, is_real=False)) as student:
+        cells = code_cells(path)
+        for cell in (*cells[:2], *(cell for cell in cells if "repeat." in cell.source)):
+            assert not student.run(cell.id).errors
+        offer = student.include()
+        assert (offer["cells"], offer["gaps"]) == ([], [])
+    assert student.hand_in()["score"] == receipt["max"]
+
+
+@pytest.mark.timeout(900)
+def test_an_assigned_drill_keeps_its_mark(released):
+    labkit("drill assign volumes drill --faults 1", released)
+    seed, notebook = 7, nbformat.read("drill/drill.ipynb", 4)
+    cells = json.loads(run(released, "-Pc", DRILL_REPAIR, str(seed)))
+    first, *others = (re.sub(r"!sh (\S+)/", r"!cd \1 && sh ", cell) for cell in cells)
+    for cell in notebook.cells:
+        cell.source = {"parameters": f"seed = {seed}", "repair": first}.get(cell.id, cell.source)
+    after = [cell.id for cell in notebook.cells].index("check")
+    notebook.cells[after:after] = map(new_code_cell, others)
+    Path("in").mkdir()
+    nbformat.write(notebook, "in/ada.ipynb")
+    assert_mark_survives("drill", released, 10)
+
+
+@pytest.mark.timeout(900)
+def test_an_exam_keeps_its_mark(released, tmp_path):
+    labkit("exam assign midterm set-quota", released)
+    labkit("exercise release midterm", released)
+    room = shutil.copytree("release/midterm", tmp_path / "ada")
+    labkit("exam start --student ada", released, room)
+    labkit("exam task 1", released, room)
+    repair = run(released, "-Pc", EXAM_REPAIR)
+    run(released, "-Pm", "labkit.cli", *shlex.split(repair), cwd=room)
+    labkit("exam finish", released, room)
+    Path("in").mkdir()
+    shutil.copy(room / "midterm-ada.zip", "in")
+    assert_mark_survives("midterm", released, 10)
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("version", EVERY_RELEASE)
+def test_the_home_and_an_exercise_of_every_release_open_whole(version, tmp_path):
+    clone = clone_at(EVERY_RELEASE[version], tmp_path / "clone")
+    python = install(clone)
+    labkit("docker run --name mine -v data:/data busybox touch /data/orders /draft", python)
+    labkit("docker commit mine mine:1", python)
+    labkit("docker network create shop", python)
+
+    labkit("down")
+    assert "A /draft" in labkit("docker diff mine")
+    files = labkit("docker run --rm --network shop -v data:/data mine:1 ls /data/orders /draft")
+    assert files.split() == ["/data/orders", "/draft"]
+    exercise = shutil.copytree(clone / "exercises/07-volumes", tmp_path / "exercises/07-volumes")
+    (tmp_path / "submissions").mkdir()
+    shutil.copy(exercise / "solution.ipynb", "submissions/ada.ipynb")
+    assert_full_marks(tmp_path, sys.executable, exercise)
 
 
 def parts_on_route(folder, name):

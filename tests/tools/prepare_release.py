@@ -16,7 +16,7 @@ from labkit.coursefiles.course_config import load_course
 ROOT = Path(__file__).resolve().parents[2]
 VERSION_FILE = "labkit/base/version.py"
 RELEASES_FILE = "tests/support/releases.py"
-NOTES_FILE = "docs/upgrading.md"
+NOTES_FILE = "CHANGELOG.md"
 
 
 def numbers(version: str) -> list[int]:
@@ -34,7 +34,7 @@ def prepare(root: Path, version: str) -> None:
         raise ValueError(f"give three numbers, such as {previous} or a later version")
     if version != previous:
         replace_text(root / VERSION_FILE, f'"{previous}"', f'"{version}"')
-        replace_text(root / NOTES_FILE, f"\n## After {previous}\n", f"\n## To {version}\n")
+        replace_text(root / NOTES_FILE, "\n## Unreleased\n", f"\n## {version}\n")
         if previous not in runpy.run_path(str(root / RELEASES_FILE))["RELEASES"]:
             replace_text(root / RELEASES_FILE, "\n}\n", f'\n    "{previous}": "v{previous}",\n}}\n')
     # Students' progress is stored under these IDs, and a test fails if a later change loses one.

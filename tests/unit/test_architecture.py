@@ -441,6 +441,7 @@ def test_the_top_level_has_only_the_documented_entries() -> None:
         "binder",
         "Makefile",
         "LICENSE",
+        "CHANGELOG.md",
         "CONTRIBUTING.md",
         "SECURITY.md",
         "docs",

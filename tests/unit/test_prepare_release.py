@@ -13,9 +13,10 @@ from tests.tools.prepare_release import NOTES_FILE, RELEASES_FILE, ROOT, VERSION
 @pytest.fixture
 def clone(tmp_path):
     for name in (VERSION_FILE, RELEASES_FILE, NOTES_FILE, "notebooks/00-why-containers.ipynb"):
-        (tmp_path / name).parent.mkdir(parents=True)
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, tmp_path / name)
-    (tmp_path / NOTES_FILE).write_text(f"# Upgrading\n\n## After {__version__}\n\n- A note.\n")
+    (tmp_path / RELEASES_FILE).write_text('RELEASES = {\n    "0.1.0": "774c4c38",\n}\n')
+    (tmp_path / NOTES_FILE).write_text("# Changelog\n\n## Unreleased\n\n- A note.\n")
     return tmp_path
 
 
@@ -26,8 +27,8 @@ def contents(folder):
 def test_a_release_gets_its_version_its_notes_its_ids_and_an_upgrade_test(clone):
     prepare(clone, "10.0.0")
     assert runpy.run_path(clone / VERSION_FILE)["__version__"] == "10.0.0"
-    assert runpy.run_path(clone / RELEASES_FILE)["LAST_RELEASE"] == f"v{__version__}"
-    assert (clone / NOTES_FILE).read_text() == "# Upgrading\n\n## To 10.0.0\n\n- A note.\n"
+    assert runpy.run_path(clone / RELEASES_FILE)["RELEASES"][__version__] == f"v{__version__}"
+    assert (clone / NOTES_FILE).read_text() == "# Changelog\n\n## 10.0.0\n\n- A note.\n"
     assert json.loads((clone / "notebooks/released-ids.json").read_text())["00"]["step"]
     prepared = contents(clone)
     prepare(clone, "10.0.0")
