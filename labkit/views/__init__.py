@@ -230,8 +230,7 @@ def show_timeline(state: dict[str, Any]) -> None:
     else:
         from labkit.views.timeline import picture
 
-        prepared = picture.prepare(state)
-        show_static(picture.draw(prepared), picture.describe(prepared))
+        show_static(picture.draw(state), picture.describe(state))
 
 
 def show_panel(job: Job) -> None:

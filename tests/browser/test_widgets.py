@@ -7,7 +7,9 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from playwright.sync_api import expect
 
+from tests.browser.audit import audit
 from tests.browser.views import show_details, show_more
 
 QUOTES = """%docker run -d --name quotes busybox \\
@@ -15,6 +17,8 @@ QUOTES = """%docker run -d --name quotes busybox \\
 CONFINED = (
     "--memory 64m --pids-limit 20 --cap-drop ALL --cap-add CHOWN --security-opt no-new-privileges"
 )
+LIFECYCLE = "section[aria-label='Lifecycle view']"
+EVENTS = "section[aria-label='Events view']"
 TILE = ".lkn-card[aria-label='container web'] [data-key$='/{kind}']"
 # What anywidget grants a model to load its module; a busy page exceeds it.
 EXPIRE_LOAD_TIMEOUT = """() => {
@@ -124,16 +128,32 @@ def test_explain_draws_the_timeline(notebook: Callable[..., Any]) -> None:
         ["%load_ext labkit", "%explain docker run --rm busybox echo hello"],
     )
     page.run_all()
-    page.page.locator(".lkt-row").first.wait_for()
-    text = page.page.locator(".lkt").inner_text()
-    assert "create namespaces" in text
-    assert "pivot_root" in text
-    page.page.locator(".lkt-row", has_text="pivot_root").click()
-    assert "no way back" in page.page.locator(".lkt-why").inner_text()
-    page.shoot(".lkt", "timeline-light.png")
-    page.theme("JupyterLab Dark")
-    page.shoot(".lkt", "timeline-dark.png")
-    page.theme("JupyterLab Light")
+    view = page.page.locator("section[aria-label^='Timeline of docker run']")
+    selected, sentence = view.get_by_role("option", selected=True), view.locator(".lkv-say")
+    expect(selected).to_contain_text("create the container")
+    expect(view.get_by_role("listbox")).to_contain_text("create namespaces")
+    row = view.get_by_role("option", name="pivot_root")
+    row.click()
+    expect(sentence).to_contain_text("no way back")
+    row.click()  # one step is always selected
+    page.page.keyboard.press("ArrowDown")
+    expect(sentence).not_to_contain_text("no way back")
+    page.page.keyboard.press("ArrowUp")
+    expect(row).to_be_focused()
+    page.page.keyboard.press("End")
+    expect(selected).to_contain_text("execve()")
+    expect(selected).to_be_in_viewport()
+
+    bar = selected.locator("rect").last
+    position = bar.get_attribute("x")
+    view.get_by_role("button", name="whole command").press("Enter")
+    expect(view.get_by_role("button", pressed=True)).to_contain_text("whole command")
+    expect(bar).not_to_have_attribute("x", position)
+    for theme in ("Dark", "Light"):
+        page.theme(f"JupyterLab {theme}")
+        assert audit(view) == []
+        page.shoot("section.lkd", f"timeline-{theme.lower()}.png")
+    assert page.problems == []
     assert page.errors() == []
 
 
@@ -168,21 +188,26 @@ def test_the_lifecycle_view_and_the_live_log_panel_follow_a_container(
     assert "quotes" in table.inner_text()
     page.shoot("table.lk-table", "ps.png")
 
-    life = page.page.locator(".lkl")
+    life = page.page.locator(LIFECYCLE)
     life.scroll_into_view_if_needed()
-    assert "quotes" in life.inner_text()
+    row = life.get_by_role("option", name="quotes")
+    row.press("Enter")
+    expect(life.locator(".lit[data-part='created>running']")).to_be_attached()
+    expect(life.locator(".lit[data-part=exited]")).not_to_be_attached()
     page.execute("%docker stop -t 0 quotes")
-    life.locator(".lkl-row", has_text="Exited (137)").wait_for(timeout=60_000)
-    life.locator(".lkl-row", has_text="quotes").click()
-    page.shoot(".lkl", "lifecycle.png")
+    row.filter(has_text="Exited (137)").wait_for(timeout=60_000)
+    expect(life.locator(".lkv-say")).to_have_text("quotes has gone from running to exited.")
+    # The selection and the focus outlast a new drawing.
+    expect(life.locator(".lit[data-part='running>exited']")).to_be_attached()
+    expect(row).to_be_focused()
+    page.shoot(LIFECYCLE, "lifecycle.png")
     page.theme("JupyterLab Dark")
-    page.shoot(".lkl", "lifecycle-dark.png")
+    page.shoot(LIFECYCLE, "lifecycle-dark.png")
     page.theme("JupyterLab Light")
+    row.click()
+    expect(life.locator(".lit")).to_have_count(0)
     page.execute("%docker rm -f quotes")
-    page.page.wait_for_function(
-        "() => !document.querySelector('.lkl-list')?.textContent.includes('quotes')",
-        timeout=60_000,
-    )
+    row.wait_for(state="detached", timeout=60_000)
     assert page.errors() == []
 
 
@@ -210,18 +235,20 @@ def test_the_events_view_and_the_stats_chart_are_live(notebook: Callable[..., An
         "window.jupyterapp.shell.currentWidget.sessionContext.session.kernel.interrupt()"
     )
     page.page.locator("text=the kernel lives on").wait_for()
-    view = page.page.locator(".lke")
+    view = page.page.locator(EVENTS)
     view.scroll_into_view_if_needed()
-    view.locator("g[role=button][aria-label*='story: start']").wait_for()
+    view.get_by_role("option", name="story: start").wait_for()
     page.execute("%docker rm -f story")
-    view.locator("g[role=button][aria-label*='story: destroy']").wait_for(timeout=60_000)
+    view.get_by_role("option", name="story: destroy").wait_for(timeout=60_000)
     # With the keyboard alone: a dot says its whole event.
-    view.locator("g[role=button][aria-label*='story: die']").first.focus()
+    view.get_by_role("option", name="story: die").first.focus()
     page.page.keyboard.press("Enter")
     assert "exit code 137" in view.locator(".lkv-say").inner_text()
+    page.page.keyboard.press("End")
+    assert "story: destroy" in view.locator(".lkv-say").inner_text()
     show_more(view)
     assert "destroy" in view.locator("table").inner_text()
-    page.shoot(".lke", "events.png")
+    page.shoot(EVENTS, "events.png")
     assert page.problems == []
 
 
@@ -259,7 +286,7 @@ def test_the_mounts_view_draws_volumes_and_their_containers(notebook: Callable[.
 def test_a_view_rests_out_of_sight_and_catches_up(notebook: Callable[..., Any]) -> None:
     page = notebook("rest.ipynb", ["%load_ext labkit\n%lab view lifecycle\nprint('\\n' * 300)"])
     page.run_all()
-    view = page.page.locator(".lkl")
+    view = page.page.locator(LIFECYCLE)
     view.scroll_into_view_if_needed()
     page.page.locator(".jp-WindowedPanel-outer").evaluate("node => { node.scrollTop = 3000; }")
     page.page.locator("[style*='--play: paused']").wait_for(state="attached")
@@ -267,7 +294,7 @@ def test_a_view_rests_out_of_sight_and_catches_up(notebook: Callable[..., Any]) 
     page.page.wait_for_timeout(2000)
     assert "unseen" not in view.text_content()
     view.scroll_into_view_if_needed()
-    view.locator(".lkl-row", has_text="unseen").wait_for()
+    view.get_by_role("option", name="unseen").wait_for()
     page.execute("%docker rm unseen")
     assert page.problems == []
 
@@ -278,10 +305,10 @@ def test_a_view_stays_live_after_its_widget_module_loads_slowly(
     page = notebook("slow.ipynb", ["%load_ext labkit\n%lab chapter 10", "%lab view events"])
     page.page.evaluate(EXPIRE_LOAD_TIMEOUT)
     page.run_all()
-    view = page.page.locator(".lke")
+    view = page.page.locator(EVENTS)
     view.wait_for()
     page.execute("%docker run -d --name late busybox true")
-    view.locator("g[role=button][aria-label*='late: start']").wait_for()
+    view.get_by_role("option", name="late: start").wait_for()
 
     # A new kernel knows nothing of the picture, which says so.
     page.execute("%lab leave 10")

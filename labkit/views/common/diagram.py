@@ -7,6 +7,7 @@ for networking and red for a failure. Fills are translucent, so text is legible 
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 
 from labkit.views.common.svg import Shapes
 
@@ -52,6 +53,21 @@ def pill(shapes: Shapes, x: float, y: float, text: str, colour: str) -> float:
     box(shapes, x, y, width, 18, colour, tint=0.24, radius=9)
     shapes.text(x + width / 2, y + 13, text, size=11, classes="m", anchor="middle")
     return width
+
+
+def legend(
+    shapes: Shapes, left: float, top: float, right: float, colours: Mapping[str, str]
+) -> float:
+    """Draw each name beside its colour, in as many lines as they need. Return the bottom."""
+    x = left
+    for name, colour in colours.items():
+        width = 17 + 6.6 * len(name)
+        if x > left and x + width > right:
+            x, top = left, top + 20
+        shapes.rect(x, top + 4, 12, 12, fill=colour, radius=3)
+        shapes.text(x + 17, top + 14, name, classes="s")
+        x += width + 18
+    return top + 20
 
 
 def arrowhead(start: Point, tip: Point) -> str:

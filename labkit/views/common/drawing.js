@@ -1,20 +1,15 @@
-// Shows a drawing that Python has made (state.svg), in the colours of the page's theme. Pointing at
-// a group (data-id), or moving to it with the Tab key, lights up its lines (data-from, data-to) and
-// what they lead to. Python escapes every text in the drawing.
-//
-// A view may also provide: state.narrow, a second drawing for narrow layouts; state.details, the content that a click
-// opens below, keyed by data-id; and a trait `live`, with texts for data-live elements (and animated data-flow lines)
-// that change too often to redraw; and state.code, the engine's functions to offer. All are optional.
+// Shows a drawing that Python has made (drawing.py describes the state), in the colours of the page's theme. Pointing
+// at a group (data-id), or moving to it with the Tab key, lights up its lines (data-from, data-to) and what they lead
+// to. Python escapes every text in the drawing.
 
 import { SOURCE_CSS, SourcePanel } from "../source/panel.js";
 import { fitDrawing, h, onTheme, themed, whileVisible } from "./base.js";
-import { focusedIn } from "./controls.js";
+import { Choices } from "./choices.js";
+import { button, focusedIn } from "./controls.js";
 import { Frame, frameStyle } from "./frame.js";
 import CSS from "./drawing.css" with { type: "text" };
 
-const NARROW_PX = 640;
-
-function detailPart({ name, head, rows }) {
+function detailPart({ name = "", head, rows }) {
   const row = (cells, tag) => h("tr", {}, ...cells.map((cell) => h(tag, {}, cell)));
   const body = rows.map((cells) => row(cells, "td"));
   return [name ? h("h5", {}, name) : null, h("div", {}, h("table", {}, head ? row(head, "th") : null, body))];
@@ -31,8 +26,21 @@ function takeHeading(drawn) {
   return heading ? JSON.parse(heading.dataset.heading) : [];
 }
 
+// Returns a button for each variant of a drawing. The first is pressed.
+function variantButtons(variants, onPress) {
+  const press = (index) => {
+    for (const [other, node] of buttons.entries()) node.setAttribute("aria-pressed", String(other === index));
+    onPress(index);
+  };
+  const buttons = variants.map(({ label }, index) =>
+    button(label, () => press(index), { "aria-pressed": String(!index) }),
+  );
+  return h("div", { class: "lkd-variants" }, buttons);
+}
+
 class DrawingView {
   constructor(model, el) {
+    const { name, label, code, table, variants, selected = "" } = model.get("state");
     this.model = model;
     this.el = el;
     this.last = "";
@@ -41,8 +49,15 @@ class DrawingView {
     this.more = h("div");
     this.text = h("div", { class: "lkv-unseen" });
     this.source = new SourcePanel(model);
-    this.frame = new Frame(model, { name: model.get("state").name, kind: "lkd", details: this.source.element });
+    this.table = h("div", { class: "lkd-table", tabindex: 0, role: "group", "aria-label": `${name} as a table` });
+    this.frame = new Frame(model, { name, kind: "lkd", details: [table && this.table, code && this.source.element] });
     this.root = this.frame.element;
+    if (label) this.root.setAttribute("aria-label", label);
+    if (!code) this.root.append(this.source.element); // the code of a choice is not behind "More"
+    this.choices = new Choices(this.frame.picture, selected, () => this.showChoice());
+    this.facts = "";
+    this.variant = 0;
+    if (variants) this.frame.picture.before(variantButtons(variants, (index) => this.showVariant(index)));
     this.frame.picture.after(this.more, this.text);
     this.root.addEventListener("keydown", (event) => {
       if (event.key === "Escape" && this.selected) this.leave();
@@ -86,6 +101,22 @@ class DrawingView {
     before?.focus();
   }
 
+  showVariant(index) {
+    this.variant = index;
+    this.draw();
+  }
+
+  showChoice() {
+    const state = this.model.get("state");
+    const { say = state.say ?? this.facts, code = state.code, parts } = state.choices?.[this.choices.selected] ?? {};
+    this.root.classList.toggle("lkd-lines", say.includes("\n"));
+    this.frame.say(say);
+    this.source.offer(code);
+    this.root.classList.toggle("lkd-lights", Boolean(parts));
+    for (const part of this.root.querySelectorAll("[data-part]"))
+      part.classList.toggle("lit", Boolean(parts?.includes(part.dataset.part)));
+  }
+
   flow() {
     const live = this.model.get("live") || {};
     for (const place of this.root.querySelectorAll("[data-live]")) place.textContent = live[place.dataset.live] || "";
@@ -96,25 +127,28 @@ class DrawingView {
   draw() {
     const state = this.model.get("state");
     const { root, el, frame } = this;
-    const svg = state.narrow && el.clientWidth && el.clientWidth < NARROW_PX ? state.narrow : state.svg;
+    const { svg: widest, narrower = [] } = state.variants?.[this.variant] ?? state;
+    const svg = narrower.find(([pixels]) => el.clientWidth && el.clientWidth < pixels)?.[1] ?? widest;
     this.unfold();
-    this.source.offer(state.code);
     const key = `${svg}|${state.error}`;
-    if (key === this.last) return;
+    if (key === this.last) return this.showChoice();
     this.last = key;
-    const focused = focusedIn(root)?.dataset.id;
+    const focused = focusedIn(root);
     const drawn = themed(svg || "", root);
     const [title = state.name, facts = ""] = drawn ? takeHeading(drawn) : [];
-    frame.showHead({ title, error: state.error });
-    frame.say(facts);
-    const { scrollTop } = frame.picture;
+    this.facts = facts;
+    frame.showHead({ title, facts: state.choices ? [facts] : [], error: state.error });
+    const { scrollTop, scrollLeft } = frame.picture;
     frame.picture.replaceChildren(drawn ?? "");
-    frame.picture.scrollTop = scrollTop;
+    Object.assign(frame.picture, { scrollTop, scrollLeft });
+    if (state.table) this.table.replaceChildren(detailPart(state.table)[1]);
     this.text.textContent = state.text || "";
     for (const group of root.querySelectorAll("[data-id]")) this.makeInteractive(group, state);
     if (this.picked) this.pick(this.picked);
     this.flow();
-    if (focused) [...root.querySelectorAll("[data-id]")].find((group) => group.dataset.id === focused)?.focus();
+    this.choices.draw(focused);
+    this.showChoice();
+    [...root.querySelectorAll("[data-id]")].find((group) => group.dataset.id === focused?.dataset.id)?.focus();
   }
 
   makeInteractive(group, state) {

@@ -77,7 +77,7 @@ export class Frame {
     if (hadFocus) this.picture.focus({ preventScroll: true });
   }
 
-  // `error` says why a view is not live.
+  /** @param {{title: string, facts?: string[], error?: string, isLive?: boolean}} head `error` says why it is not live */
   showHead({ title, facts = [], error = "", isLive = !error }) {
     this.#title.textContent = this.#title.title = title;
     this.#dot.classList.toggle("lkv-live", isLive);

@@ -69,6 +69,17 @@ class Shapes:
             f'aria-label="{escape(label, quote=True)}">'
         )
 
+    def open_choices(self, label: str) -> None:
+        """Open the list of choices, of which a live view selects one; `raw("</g>")` closes it."""
+        self._parts.append(f'<g data-choices="{escape(label)}">')
+
+    def open_choice(self, key: str, title: str) -> None:
+        """Open a choice; `raw("</g>")` closes it. Its first shape is outlined when it is selected.
+
+        `title` is its tooltip and its accessible name.
+        """
+        self._parts.append(f'<g data-choice="{escape(key)}"><title>{escape(title)}</title>')
+
     def rect(
         self,
         x: float,

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import traitlets
 
-from labkit.views.common.base import LiveView, view_module
+from labkit.views.common.drawing import DrawingView
 from labkit.views.compose.details import details
 from labkit.views.compose.picture import NARROW, describe, draw, rate_key, size_text
 from labkit.views.compose.sources import ApplicationSource
@@ -15,6 +15,9 @@ from labkit.views.compose.state import Link, compose_state, links_of
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
+
+
+_NARROW_PANE_PX = 640
 
 
 class TrafficMeter:
@@ -59,10 +62,8 @@ class LastCompleteState:
         return state, ""
 
 
-class ComposeView(LiveView):
+class ComposeView(DrawingView):
     """The view of a Compose project's services, dependencies and networks."""
-
-    _esm = view_module("drawing.js")
 
     live = traitlets.Dict().tag(sync=True)
     """The traffic rates, as text for each active endpoint in the drawing."""
@@ -86,7 +87,7 @@ class ComposeView(LiveView):
             self._displayed_state = state
             return {
                 "svg": draw(state, totals=False),
-                "narrow": draw(state, NARROW, totals=False),
+                "narrower": [[_NARROW_PANE_PX, draw(state, NARROW, totals=False)]],
                 "text": describe(state),
                 "details": details(state),
                 "name": "Compose",

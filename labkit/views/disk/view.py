@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Any
 
-from labkit.views.common.base import LiveView, view_module
+from labkit.views.common.drawing import DrawingView
 from labkit.views.disk.picture import picture
 
 if TYPE_CHECKING:
@@ -16,10 +16,8 @@ _PAUSE_S = 5.0
 """The refresh interval; computing usage visits every file of containers and volumes."""
 
 
-class DiskView(LiveView):
+class DiskView(DrawingView):
     """The view of the disk usage of images, containers, volumes and the build cache."""
-
-    _esm = view_module("drawing.js")
 
     def __init__(self, client: LabClient, **kwargs: Any) -> None:
         cached: dict[str, Any] = {}
@@ -34,10 +32,6 @@ class DiskView(LiveView):
             return cached
 
         super().__init__(fetch, **kwargs)
-
-    def static(self) -> tuple[str, str]:
-        """Return the SVG and text of the current state."""
-        return str(self.state["svg"]), str(self.state["text"])
 
 
 def make(client: LabClient, _: list[str]) -> DiskView:

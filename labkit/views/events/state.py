@@ -123,6 +123,5 @@ def events_state(rows: Iterable[Mapping[str, Any]], until: float) -> dict[str, A
         key=lambda lane: next(r["at"] for r in event_rows if r["lane"] == lane["key"]),
     )
     since = min((row["at"] for row in event_rows if row["lane"] in lanes), default=until - 60)
-    legend = [{"name": name, "colour": colour} for name, (colour, _) in _GROUPS.items()]
-    legend.append({"name": _OTHER[0], "colour": _OTHER[1]})
+    legend = {name: colour for name, (colour, _) in _GROUPS.items()} | dict([_OTHER])
     return {"rows": event_rows, "lanes": ordered, "since": since, "until": until, "legend": legend}

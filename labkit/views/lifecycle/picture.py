@@ -1,4 +1,4 @@
-"""The lifecycle view as data, as text, and as a static drawing.
+"""The lifecycle view as data, as text, and as a drawing.
 
 States and arrows come from the engine's own transition table; only their positions are defined
 here. A state the table may gain later is put into a row of its own.
@@ -6,13 +6,17 @@ here. A state the table may gain later is put into a row of its own.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Collection, Mapping
 from datetime import datetime
+from html import escape
+from itertools import pairwise, starmap
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.quantities import format_duration
+from labkit.views.common.diagram import CONTROL, Point, arrowhead
 from labkit.views.common.style import OKABE_ITO
-from labkit.views.common.svg import Drawing, fit, fit_name, text_on
+from labkit.views.common.svg import Drawing, Shapes, fit, fit_name, text_on
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -31,6 +35,7 @@ _STATE_POSITIONS: dict[str | None, tuple[float, float]] = {
     "restarting": (508, 276),
     "dead": (842, 276),
 }
+_GREY = "#8a8a8a"
 _COLOURS = {
     "created": OKABE_ITO["sky"],
     "running": OKABE_ITO["green"],
@@ -38,7 +43,7 @@ _COLOURS = {
     "restarting": OKABE_ITO["yellow"],
     "exited": OKABE_ITO["vermillion"],
     "removing": OKABE_ITO["purple"],
-    "dead": "#8a8a8a",
+    "dead": _GREY,
 }
 _MEANINGS = {
     "created": "created, never started",
@@ -90,8 +95,8 @@ def lifecycle_state(data: Mapping[str, Any]) -> dict[str, Any]:
             "y": positions[state][1] - _NODE_H / 2,
             "w": _NODE_W,
             "h": _NODE_H,
-            "colour": _COLOURS.get(state, "#8a8a8a"),
-            "ink": text_on(_COLOURS.get(state, "#8a8a8a")),
+            "colour": _COLOURS.get(state, _GREY),
+            "ink": text_on(_COLOURS.get(state, _GREY)),
             "meaning": _MEANINGS.get(state, ""),
             "containers": [
                 container["name"] for container in containers if container["state"] == state
@@ -100,7 +105,6 @@ def lifecycle_state(data: Mapping[str, Any]) -> dict[str, Any]:
         for state in data["states"]
     ]
     return {
-        "width": WIDTH,
         "height": HEIGHT + (70 if unknown else 0),
         "start": {"x": positions[None][0], "y": positions[None][1]},
         "nodes": nodes,
@@ -204,44 +208,119 @@ def _step_text(step: Mapping[str, Any]) -> str:
     return f"{step['action']} → {step['state']}{stayed}"
 
 
-_MARKER = (
-    '<defs><marker id="lka" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7" markerHeight="7" '
-    'orient="auto-start-reverse"><path d="M0,0.6 L7.4,4 L0,7.4 z" fill="var(--soft)"/>'
-    "</marker></defs>"
-)
-_ROW = 22
+_STILL_ROWS_MAX = 40
+_STEPS_MAX = 8
+_MIN_WIDTH = 600
+"""In a narrower pane the drawing scrolls, because the diagram would be illegible."""
+_PAD, _HEADING_BOTTOM, _LINE = 10, 34, 20
 
 
-def draw(state: Mapping[str, Any]) -> str:
-    """Return the view as an SVG document."""
-    drawing = Drawing(WIDTH, "Lifecycle view", describe(state))
-    drawing.raw(_MARKER + '<g transform="translate(0,20)">')
+def arrow_key(source: str, target: str) -> str:
+    """Return the `data-part` of the arrow between two states. That of a state is its name."""
+    return f"{source}>{target}"
+
+
+def visited_parts(container: Mapping[str, Any]) -> list[str]:
+    """Return the `data-part` of each state and arrow that a container has passed."""
+    states = [step["state"] for step in container["steps"]]
+    return sorted({*states, *starmap(arrow_key, pairwise(["", *states]))})
+
+
+def draw(state: Mapping[str, Any], width: int = WIDTH, taken: Collection[str] = ()) -> str:
+    """Return the view as an SVG document. The arrows with the keys `taken` are highlighted."""
+    width = max(width, _MIN_WIDTH)
+    drawing = Drawing(width, "Life of a container", describe(state))
+    count = sum(len(node["containers"]) for node in state["nodes"])
+    drawing.heading(_PAD, 26, "Life of a container", f"{count} container{'s' * (count != 1)}", 16)
+    scale = width / WIDTH
+    drawing.raw(f'<g transform="translate(0 {_HEADING_BOTTOM}) scale({scale:.4f})">')
     for arrow in state["arrows"]:
-        drawing.raw(
-            f'<path d="{arrow["path"]}" fill="none" stroke="var(--soft)" stroke-width="1.4" '
-            'marker-end="url(#lka)"/>'
-        )
-        drawing.text(
-            arrow["x"], arrow["y"], arrow["label"], size=11, classes="s", anchor=arrow["anchor"]
-        )
+        _arrow(drawing, arrow, taken)
     start = state["start"]
     drawing.raw(f'<circle cx="{start["x"]:g}" cy="{start["y"]:g}" r="6" fill="var(--fg)"/>')
     for node in state["nodes"]:
         _node(drawing, node)
     drawing.raw("</g>")
-    y = state["height"] + 44.0
-    for container in state["containers"][:40]:
-        drawing.text(18, y, fit_name(container["name"], 170), classes="b")
-        drawing.text(200, y, fit(container["status"] or container["state"], 210), classes="s")
-        path = " · ".join(_step_text(step) for step in container["steps"][-4:])
-        drawing.text(420, y, fit(path, 520, 11.5), size=11.5)
-        y += _ROW
-    return drawing.document(y + 4)
+    y = round(_HEADING_BOTTOM + state["height"] * scale)
+    if not state["containers"]:
+        drawing.text(_PAD, y + 16, "No container yet.", size=13, classes="s")
+        return drawing.document(y + 26)
+    drawing.open_choices("Containers")
+    for container in state["containers"]:
+        y += _container_row(drawing, container, y) + 6
+    drawing.raw("</g>")
+    return drawing.document(y)
+
+
+def draw_still(state: Mapping[str, Any]) -> str:
+    """Return the view as an SVG document that does not scroll, and so lists few containers."""
+    return draw({**state, "containers": state["containers"][:_STILL_ROWS_MAX]})
+
+
+def _arrow(drawing: Drawing, arrow: Mapping[str, Any], taken: Collection[str]) -> None:
+    key = arrow_key(arrow["from"], arrow["to"])
+    look = 'color="var(--soft)" stroke-width="1.4"'
+    if key in taken:
+        look = f'class="taken" color="{CONTROL}" stroke-width="4"'
+    drawing.raw(
+        f'<g data-part="{escape(key)}" {look}>'
+        f'<path d="{arrow["path"]}" fill="none" stroke="currentColor"/>'
+        f'<path d="{arrowhead(*_points(arrow["path"])[-2:])}" fill="currentColor"/>'
+    )
+    drawing.text(
+        arrow["x"], arrow["y"], arrow["label"], size=11.5, classes="s", anchor=arrow["anchor"]
+    )
+    drawing.raw("</g>")
+
+
+def _points(path: str) -> list[Point]:
+    """Return the corners and control points of a path with absolute coordinates."""
+    points: list[Point] = []
+    for command, arguments in re.findall(r"([A-Z])([^A-Z]+)", path):
+        numbers = [float(number) for number in arguments.replace(",", " ").split()]
+        if command == "H":
+            points.append((numbers[0], points[-1][1]))
+        elif command == "V":
+            points.append((points[-1][0], numbers[0]))
+        else:
+            points += zip(numbers[::2], numbers[1::2], strict=True)
+    return points
+
+
+def _container_row(drawing: Drawing, container: Mapping[str, Any], top: int) -> int:
+    """Draw a container's name, status and latest states, and return the height of its row."""
+    name, status = container["name"], container["status"] or container["state"]
+    is_wide = drawing.width >= 800
+    name_width = 190 if is_wide else drawing.width / 2
+    left, baseline = (430, top + 19) if is_wide else (_PAD + 4, top + 19 + _LINE)
+    history = Shapes()
+    x = float(left)
+    for step in container["steps"][-_STEPS_MAX:]:
+        duration = step["stayed"] or f"since {step['time']}"
+        width = 14 + 6.7 * len(f"{step['state']} {duration}")
+        if x + width > drawing.width - _PAD:
+            x, baseline = left, baseline + _LINE
+        history.raw(f"<g><title>{escape(step['time'])} {escape(step['action'])}</title>")
+        history.rect(x, baseline - 9, 9, 9, fill=_COLOURS.get(step["state"], _GREY), radius=3)
+        history.text(x + 14, baseline, f"{step['state']} {duration}")
+        history.raw("</g>")
+        x += width + 11
+    height = baseline + 10 - top
+    drawing.open_choice(container["id"], f"{name}: {status}")
+    drawing.rect(
+        4, top, drawing.width - 8, height, fill="var(--panel)", stroke="var(--line)", radius=8
+    )
+    drawing.text(_PAD + 4, top + 19, fit_name(name, name_width, 13), size=13, classes="b")
+    drawing.text(name_width + 20, top + 19, fit(status, 215 if is_wide else 270), classes="s")
+    drawing.raw(history.markup() + "</g>")
+    return height
 
 
 def _node(drawing: Drawing, node: Mapping[str, Any]) -> None:
     names = node["containers"]
     middle = node["x"] + node["w"] / 2
+    title = f"{node['id']}: {node['meaning']}" + (f" — {', '.join(names)}" if names else "")
+    drawing.raw(f'<g data-part="{escape(node["id"])}"><title>{escape(title)}</title>')
     if names:
         drawing.rect(node["x"], node["y"], node["w"], node["h"], fill=node["colour"], radius=10)
         more = f" +{len(names) - 1}" if len(names) > 1 else ""
@@ -257,7 +336,7 @@ def _node(drawing: Drawing, node: Mapping[str, Any]) -> None:
         drawing.text(
             middle,
             node["y"] + 42,
-            fit(names[0], 104 - 8 * len(more), 11.5) + more,
+            fit(names[0], 116 - 7 * len(more), 11.5) + more,
             size=11.5,
             anchor="middle",
             fill=node["ink"],
@@ -274,9 +353,10 @@ def _node(drawing: Drawing, node: Mapping[str, Any]) -> None:
             stroke_width=1.5,
         )
         drawing.text(middle, node["y"] + 33, node["id"], size=14, classes="s", anchor="middle")
+    drawing.raw("</g>")
 
 
-def picture(client: LabClient, _words: list[str]) -> tuple[str, str]:
+def picture(client: LabClient, _: list[str]) -> tuple[str, str]:
     """Return the SVG and text of the current state."""
     state = lifecycle_state(client.json("GET", "/v1/views/lifecycle"))
-    return draw(state), describe(state)
+    return draw_still(state), describe(state)

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from labkit.views.common.base import LiveView, view_module
+from labkit.views.common.drawing import DrawingView
 from labkit.views.mounts.picture import describe, draw, mounts_state
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
 
-class MountsView(LiveView):
+class MountsView(DrawingView):
     """A widget that links volumes, host directories and tmpfs mounts to containers."""
-
-    _esm = view_module("drawing.js")
 
     def __init__(self, client: LabClient, words: list[str], **kwargs: Any) -> None:
         def fetch() -> dict[str, Any]:
@@ -22,10 +20,6 @@ class MountsView(LiveView):
             return {"svg": draw(state), "text": describe(state), "name": "Mounts", "error": ""}
 
         super().__init__(fetch, **kwargs)
-
-    def static(self) -> tuple[str, str]:
-        """Return the SVG and text of the current state."""
-        return str(self.state["svg"]), str(self.state["text"])
 
 
 def make(client: LabClient, words: list[str]) -> MountsView:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import LabkitError
 from labkit.diagnosis.load_results import as_shown
 from labkit.targets.source import PublicApiSource
-from labkit.views.common.base import LiveView, view_module
+from labkit.views.common.drawing import DrawingView
 from labkit.views.rollout.code import ROLLOUT_STEPS, rollout_code
 from labkit.views.rollout.picture import describe, draw, newest
 from labkit.views.source.panel import panel_listings
@@ -16,10 +16,8 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
 
 
-class RolloutView(LiveView):
+class RolloutView(DrawingView):
     """A widget that shows one load run."""
-
-    _esm = view_module("drawing.js")
 
     def __init__(self, client: LabClient, identifier: str, **kwargs: Any) -> None:
         ended: dict[str, Any] = {}
@@ -41,10 +39,6 @@ class RolloutView(LiveView):
 
         steps = _own_steps(client, identifier)
         super().__init__(fetch, listings=panel_listings(steps), **kwargs)
-
-    def static(self) -> tuple[str, str]:
-        """Return the SVG and text of the current state."""
-        return str(self.state["svg"]), str(self.state["text"])
 
 
 def _own_steps(client: LabClient, identifier: str) -> list[str]:

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from labkit.views.events.picture import _spread, describe, draw
 from labkit.views.events.state import LANES_MAX, event_row, events_state
+from labkit.views.events.view import view_state
 
 
 def _event(at: float, action: str, name: str = "web", **attributes: str) -> dict[str, Any]:
@@ -50,6 +51,21 @@ def test_an_empty_timeline_has_a_message() -> None:
     assert "nothing is recorded yet" in draw(state)
 
 
+def test_each_dot_has_a_sentence_and_they_are_in_order_of_time() -> None:
+    events = [_event(1, "start"), _event(2, "start", "db"), _event(3, "die", exitCode="3")]
+    state = view_state(events_state(map(event_row, events), 4), 400)
+    dots = ElementTree.fromstring(state["svg"]).findall(".//*[@data-choice]")
+    sentences = [state["choices"][dot.get("data-choice")]["say"] for dot in dots]
+    assert [sentence.split("  ")[1] for sentence in sentences] == [
+        "container web: start (alpine)",
+        "container db: start (alpine)",
+        "container web: die (exit code 3, alpine)",
+    ]
+    assert state["say"] == sentences[-1]
+    assert state["table"]["rows"][0][1:] == ["container", "web", "die", "exit code 3, alpine"]
+    assert all(float(dot.find("{*}circle").get("cx")) < 400 for dot in dots)
+
+
 @given(
     st.lists(
         st.tuples(
@@ -72,7 +88,7 @@ def test_any_events_make_a_drawing_and_a_text_that_names_them(events: list[Any])
 
 @given(st.lists(st.floats(190, 930), min_size=1, max_size=200))
 def test_marks_stand_apart_and_inside_their_lane(positions: list[float]) -> None:
-    moved = _spread(sorted(positions), 15, 930)
+    moved = _spread(sorted(positions), 15, 190, 930)
     assert moved[0] >= 190 - 1e-6
     assert moved[-1] <= 930 + 1e-6
     if len(positions) <= 50:

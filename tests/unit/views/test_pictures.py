@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import errno
 import xml.etree.ElementTree as ElementTree
 from typing import Any
 
@@ -14,6 +15,8 @@ from labkit.notebook.magics.explain import RecordedRequests, timeline_state
 from labkit.views.common.svg import Drawing, fit, text_on
 from labkit.views.lifecycle import picture
 from labkit.views.lifecycle.picture import lifecycle_state
+from labkit.views.lifecycle.view import RecentTransitions
+from labkit.views.timeline.view import TimelineView
 from labkit.views.namespaces import picture as namespaces_picture
 from labkit.views.namespaces.state import namespaces_state
 from tests.unit.views.view_examples import (
@@ -161,11 +164,49 @@ def test_history_says_how_long_each_state_lasted() -> None:
     assert "stop/exit → exited, stayed 7.6s" in picture.describe(state)
 
 
+def test_a_container_lights_the_states_and_arrows_that_it_has_passed() -> None:
+    state = lifecycle_state(LIFECYCLE)
+    parts = picture.visited_parts(state["containers"][0])
+    assert parts == [">created", "created", "created>running", "running"]
+    drawn = ElementTree.fromstring(picture.draw(state)).findall(".//*[@data-part]")
+    assert set(parts) < {part.get("data-part") for part in drawn}
+
+
+def test_a_transition_is_announced_and_its_arrow_is_highlighted_for_a_moment() -> None:
+    transitions, web = RecentTransitions(), {"id": "1", "name": "web", "state": "running"}
+    assert transitions.follow([web], 0) == set()
+    later = [{**web, "state": "exited"}, {"id": "2", "name": "db", "state": "created"}]
+    taken = transitions.follow(later, 10)
+    assert taken == {"running>exited", ">created"}
+    assert transitions.follow(later, 11) == taken
+    assert transitions.follow(later, 13) == set()
+    assert transitions.sentence == "web has gone from running to exited."
+    svg = ElementTree.fromstring(picture.draw(lifecycle_state(LIFECYCLE), taken=taken))
+    assert {arrow.get("data-part") for arrow in svg.findall(".//*[@class='taken']")} == taken
+
+
+def test_every_drawing_of_the_timeline_has_each_step_as_a_choice() -> None:
+    steps = timeline_steps()
+    steps[-1]["error"] = errno.ENOENT
+    recorded = RecordedRequests(timeline={"steps": steps}, problem="the shim has ended")
+    view = TimelineView(timeline_state("docker run x", recorded))
+    choices = view.state["choices"]
+    assert len(choices) == len(steps)
+    assert choices[str(len(steps) - 1)]["say"].endswith("failed: No such file or directory")
+    for variant in view.state["variants"]:
+        for svg in (variant["svg"], *(svg for _, svg in variant["narrower"])):
+            rows = ElementTree.fromstring(svg).findall(".//*[@data-choice]")
+            assert [row.get("data-choice") for row in rows] == list(choices)
+            assert f"✕ {steps[-1]['name']}" in "".join(rows[-1].itertext())
+            assert "The kernel’s steps are not known here" in svg
+    view.close()
+
+
 def test_the_timeline_drawing_and_text_hold_every_step() -> None:
     from labkit.views.timeline import picture as timeline
 
     recorded = RecordedRequests(timeline={"steps": timeline_steps()})
-    state = timeline.prepare(timeline_state("docker run x", recorded))
+    state = timeline_state("docker run x", recorded)
     drawn = text_of(timeline.draw(state))
     description = timeline.describe(state)
     for step in timeline_steps():
