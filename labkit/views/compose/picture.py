@@ -17,6 +17,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
 from labkit.views.common import diagram
+from labkit.views.common.sizes import size_text
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Drawing, fit, fit_name
 from labkit.views.compose.layout import Layout, lay_out
@@ -44,15 +45,6 @@ _MARKS = {
     "dead": OKABE_ITO["vermillion"],
 }
 _MARKS_MAX = 4
-_UNITS = (("GB", 10**9), ("MB", 10**6), ("kB", 10**3))
-
-
-def size_text(count: float) -> str:
-    """Format a byte count with a decimal unit."""
-    for unit, size in _UNITS:
-        if count >= size:
-            return f"{count / size:.3g} {unit}"
-    return f"{count:.0f} B"
 
 
 def rate_key(project: str, service: str, network: str) -> str:

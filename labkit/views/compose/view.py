@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Any
 import traitlets
 
 from labkit.views.common.drawing import DrawingView
+from labkit.views.common.sizes import size_text
 from labkit.views.compose.details import details
-from labkit.views.compose.picture import NARROW, describe, draw, rate_key, size_text
+from labkit.views.compose.picture import NARROW, describe, draw, rate_key
 from labkit.views.compose.sources import ApplicationSource
 from labkit.views.compose.state import Link, compose_state, links_of
 

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from html import escape
 from typing import TYPE_CHECKING, Any
 
+from labkit.views.common.sizes import size_text
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Drawing, fit, fit_name
 
@@ -24,7 +25,6 @@ _COLOURS = {
     "tmpfs": OKABE_ITO["purple"],
 }
 _KIND_LABELS = {"volume": "volume", "bind": "bind mount", "image": "image", "tmpfs": "memory"}
-_UNITS = (("GB", 10**9), ("MB", 10**6), ("kB", 10**3))
 _BARE_MAX = 3  # containers without a mount that are drawn one by one
 _WIDTH, _PAD, _LEFT, _RIGHT, _PLACE_H, _ROW = 920, 18, 330, 400, 46, 22
 
@@ -79,14 +79,7 @@ def _place_key(container: Mapping[str, Any], mount: Mapping[str, Any]) -> str:
 def _volume_detail(volume: Mapping[str, Any]) -> str:
     kind = "anonymous volume" if volume["anonymous"] else "volume"
     unused = "" if volume["users"] else ", not in use"
-    return f"{kind}, {_size(int(volume['bytes']))}{unused}"
-
-
-def _size(count: int) -> str:
-    for unit, size in _UNITS:
-        if count >= size:
-            return f"{count / size:.3g} {unit}"
-    return f"{count} B"
+    return f"{kind}, {size_text(int(volume['bytes']))}{unused}"
 
 
 def describe(state: Mapping[str, Any]) -> str:

@@ -9,12 +9,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from labkit.views.common.sizes import size_text
 from labkit.views.common.svg import Drawing
 
 HEIGHT = 134.0
 """Pixels that `draw_confinement` takes."""
-
-_UNITS = (("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10))
 
 
 def confinement_state(
@@ -56,7 +55,7 @@ def _gauges(cgroup: Mapping[str, Any]) -> list[dict[str, Any]]:
                 "memory",
                 int(memory["used_bytes"]),
                 int(memory["limit_bytes"]),
-                _bytes,
+                _binary_size,
                 f"{kills} OOM kill{'' if kills == 1 else 's'}" if kills else "",
             )
         )
@@ -90,11 +89,8 @@ def _gauge(name: str, used: int, limit: int, format_value: Any, note: str) -> di
     }
 
 
-def _bytes(count: int) -> str:
-    for unit, size in _UNITS:
-        if count >= size:
-            return f"{count / size:.3g} {unit}"
-    return f"{count} B"
+def _binary_size(count: int) -> str:
+    return size_text(count, binary=True)
 
 
 def _seccomp(seccomp: Mapping[str, Any]) -> str:

@@ -16,9 +16,9 @@ from labkit.views.common.svg import Drawing, fit, text_on
 from labkit.views.lifecycle import picture
 from labkit.views.lifecycle.picture import lifecycle_state
 from labkit.views.lifecycle.view import RecentTransitions
-from labkit.views.timeline.view import TimelineView
 from labkit.views.namespaces import picture as namespaces_picture
 from labkit.views.namespaces.state import namespaces_state
+from labkit.views.timeline.view import TimelineView
 from tests.unit.views.view_examples import (
     HOST,
     LIFECYCLE,
