@@ -37,17 +37,9 @@ _HEARTBEAT_TIMEOUT_S = 25.0
 _MIN_WIDTH, _MAX_WIDTH, _MAX_HEIGHT = 360, 940, 940
 
 
-def module_file(name: str) -> Path:
-    """Return the path of a view's JavaScript file, which is in that view's package."""
-    return next(Path(__file__).parents[1].glob(f"*/{name}"))
-
-
-def view_module(*names: str) -> str:
-    """Return a view's ES module: the files `names`, linked with all that they import.
-
-    Code that is appended to it can use the exports of these files and of base.js.
-    """
-    return link(module_file(name) for name in ("base.js", *names))
+def view_module(name: str) -> str:
+    """Return a view's ES module: the file `name` of any view, linked with all that it imports."""
+    return link([next(Path(__file__).parents[1].glob(f"*/{name}"))])
 
 
 @dataclass
@@ -327,7 +319,7 @@ class LiveView(View):
                 count = lab.json(
                     "GET", "/v1/views/changes", query=query, timeout_s=_CHANGE_TIMEOUT_S
                 )
-            except (NotFound, Unsupported):  # another engine, or the daemon of an earlier release
+            except Unsupported:  # another engine, which reports no changes
                 return
             except (LabkitError, OSError):
                 self._stopped.wait(_QUIET_POLL_S)

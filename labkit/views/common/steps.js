@@ -112,15 +112,3 @@ export class StepControls {
     this.view.end();
   }
 }
-
-// The released way to get these controls for a view without a frame. `tell` shows a sentence beside them.
-export function stepFrame(view) {
-  const say = view.say ?? h("div", { "aria-live": "polite" });
-  const controls = new StepControls(view);
-  controls.bar.append(say);
-  const tell = (sentence) => {
-    say.textContent = sentence;
-    controls.update();
-  };
-  return Object.assign(controls, { tell });
-}

@@ -62,7 +62,8 @@ class ApplicationSource:
             if self._namespace:
                 _add_namespace(data, facts.cluster, self._namespace)
                 return data
-            with contextlib.suppress(LabkitError):  # the daemon of an earlier release
+            # The containers are drawn even if a node or a manager does not answer.
+            with contextlib.suppress(LabkitError):
                 _add_projects(data, facts.engines, compose_ids)
                 stacks = {service.stack for service in facts.engines.services} - {""}
                 for stack in stacks.intersection(self._names or stacks):

@@ -295,8 +295,8 @@ def draw(state: Mapping[str, Any], wanted: str = "") -> str:
     return drawing.document(y + (len(confined) + 1) // 2 * (HEIGHT + 30) + 4)
 
 
-def picture(client: LabClient, _words: list[str]) -> tuple[str, str]:
-    """Return the SVG and text of everything on the host that `_words` (a released name) selects."""
-    wanted = " ".join(_words)
+def picture(client: LabClient, words: list[str]) -> tuple[str, str]:
+    """Return the SVG and text of everything on the host that `words` selects."""
+    wanted = " ".join(words)
     state = namespaces_state(locate(client, wanted))
     return draw(state, wanted), describe(state, wanted)

@@ -114,6 +114,6 @@ class NamespacesView(LiveView):
         return draw(self.state, self._wanted), describe(self.state, self._wanted)
 
 
-def make(client: LabClient, _words: list[str]) -> NamespacesView:
-    """Return the live widget. `_words`, under its released name, selects what it shows."""
-    return NamespacesView(client, " ".join(_words))
+def make(client: LabClient, words: list[str]) -> NamespacesView:
+    """Return the live widget. `words` selects what it shows."""
+    return NamespacesView(client, " ".join(words))

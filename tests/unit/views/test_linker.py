@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from labkit.views.common.base import view_module
 from labkit.views.common.linker import link
 
 
@@ -44,9 +43,3 @@ def test_an_unsupported_form_is_refused(tmp_path: Path, line: str) -> None:
     (tmp_path / "view.js").write_text(line)
     with pytest.raises(ValueError, match=re.escape(f"view.js: {line}")):
         link([tmp_path / "view.js"])
-
-
-def test_a_released_list_of_files_still_serves_appended_code() -> None:
-    module = view_module("steps.js", "rafttrace.js", "raftdrawing.js", "rafttour.js", "raft.js")
-    assert module.count("export default") == 1
-    assert output_of(module + "console.log(h.name, stepFrame.name);") == "h stepFrame\n"
