@@ -16,9 +16,8 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, NotFound
 from labkit.base.sanitize import for_terminal
-from labkit.views.common.display import has_frontend, show_static
+from labkit.views.common.display import has_frontend, picture_data, show_static
 from labkit.views.common.dock import docked
-from labkit.views.common.still import picture_data
 
 if TYPE_CHECKING:
     from labkit.client import LabClient

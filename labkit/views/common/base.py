@@ -18,9 +18,9 @@ import traitlets
 
 from labkit.base.errors import LabkitError, NotFound, Unsupported
 from labkit.views.common.actions import begin_action, finish_action, terminal_environment
+from labkit.views.common.display import picture_data, picture_metadata
 from labkit.views.common.dock import undock
 from labkit.views.common.linker import link
-from labkit.views.common.still import picture_data, picture_metadata
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from labkit.views.common.still import picture_data, picture_metadata
+import re
+
+from labkit.base.sanitize import for_terminal
 
 
 def has_frontend() -> bool:
@@ -11,6 +13,23 @@ def has_frontend() -> bool:
 
     kernel = getattr(get_ipython(), "kernel", None)
     return bool(getattr(kernel, "_allow_stdin", False))
+
+
+def picture_data(svg: str, text: str) -> dict[str, str]:
+    """Return a drawing's MIME bundle: SVG, text and, if possible, PNG."""
+    from labkit.views.common.raster import png_of
+    from labkit.views.common.svg import without_details
+
+    svg = without_details(svg)
+    data = {"image/svg+xml": svg, "text/plain": for_terminal(text)}
+    png = png_of(svg)
+    return data if png is None else {**data, "image/png": png}
+
+
+def picture_metadata(svg: str) -> dict[str, dict[str, int]]:
+    """Return the metadata that shows the PNG, which has more pixels, at the drawing's size."""
+    box = re.search(r'viewBox="0 0 (\d+)', svg)
+    return {"image/png": {"width": int(box[1])}} if box else {}
 
 
 def show_static(svg: str, text: str, *, name: str | None = None, update: bool = False) -> None:
