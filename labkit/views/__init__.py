@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, NotFound
 from labkit.base.sanitize import for_terminal
-from labkit.views.common.display import has_frontend, picture_data, show_static
+from labkit.views.common.display import has_frontend, show_static
 from labkit.views.common.dock import docked
 
 if TYPE_CHECKING:
@@ -27,7 +27,6 @@ __all__ = [
     "VIEWS",
     "ViewEntry",
     "make_view",
-    "picture_data",
     "render_page",
     "render_static",
     "show_panel",

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from labkit.views import picture_data
+from labkit.views.common.display import picture_data
 from labkit.views.common.raster import _plain, png_of
 from labkit.views.common.svg import Drawing
 
