@@ -18,7 +18,6 @@ from labkit.base.errors import InvalidParameter, NotFound
 from labkit.base.sanitize import for_terminal
 from labkit.views.common.display import has_frontend, show_static
 from labkit.views.common.dock import docked
-from labkit.views.common.still import picture_data
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -28,7 +27,6 @@ __all__ = [
     "VIEWS",
     "ViewEntry",
     "make_view",
-    "picture_data",
     "render_page",
     "render_static",
     "show_panel",
@@ -230,8 +228,7 @@ def show_timeline(state: dict[str, Any]) -> None:
     else:
         from labkit.views.timeline import picture
 
-        prepared = picture.prepare(state)
-        show_static(picture.draw(prepared), picture.describe(prepared))
+        show_static(picture.draw(state), picture.describe(state))
 
 
 def show_panel(job: Job) -> None:
