@@ -1,7 +1,7 @@
 """Entering a lesson: what a kernel does before it runs a cell of a chapter or of an exercise.
 
-The stages of a chapter, an exercise and a new kernel each recognize such cells. All of them
-then call `LessonEntry.enter`.
+The stages of a chapter and of an exercise each recognize such cells, and then call
+`LessonEntry.enter`.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError, SystemFailure
 from labkit.base.sanitize import for_terminal
-from labkit.cells import unattended
+from labkit.cells import unattended, upgrade
 from labkit.cells.lesson_targets import begin_lesson
 from labkit.cells.pipeline import CellRun, Slot, Stage, pipeline_of
 from labkit.client import lesson_labs, ownership
-from labkit.client.ownership import files, record
+from labkit.client.ownership import files
 from labkit.client.trash import notice
 from labkit.lesson_labs.labs import LessonLab, current_lab, is_enabled, lab_of
 
@@ -57,6 +57,8 @@ class LessonEntry:
         """The lesson's own lab, or None while it shares the learner's."""
         self._owner = ""
         """The lesson for which `lab` was chosen."""
+        self.notebook: Path | None = None
+        """An exercise's notebook. Its directory may hold several."""
         self.needs_copy = False
         """Whether to use temporary files and a temporary lab even if a person runs the cells."""
 
@@ -109,7 +111,8 @@ class LessonEntry:
             os.chdir(self._path)
         if owner != self._owner or self.lab is not None:  # the copy may have been renamed
             lab = lab_of(owner, self.notebook_directory())
-            self.lab = None if is_unfinished_in_shared_lab(lab) else lab
+            is_elsewhere = self.notebook and upgrade.is_begun_in_personal_lab(lab, self.notebook)
+            self.lab = None if is_elsewhere else lab
         is_new = owner != self._owner or self.lab != current_lab()
         self._owner = owner
         if is_new:
@@ -126,17 +129,19 @@ class LessonEntry:
         """
         self.enter(owner)
         if self.lab is not None:
-            _report(ownership.remove(owner, only=lambda entry: "://" in entry.place))
+            _remove_from_other_engines(owner)
             lesson_labs.discard(self.lab)
             for directory in files.directories(owner):
                 files.clear_directory(directory, remove=False)
             _use_selected_lab()
+        elif owner == self._owner:  # it was begun in the personal lab
+            _remove_from_other_engines(owner)
+            upgrade.leave_personal_lab(lab_of(owner, self.notebook_directory()))
+            print("What you have built so far stays in your own lab.")
+            self._owner = ""
+            self._select_lab(owner)
         else:
-            _report(ownership.remove(owner, restoring=owner != self._owner))
-            if owner == self._owner:  # it stayed in the shared lab only until now
-                record.forget(owner, record.entries(owner))
-                self._owner = ""
-                self._select_lab(owner)
+            _report(ownership.remove(owner, restoring=True))
         notice.flush()
         self._last, self._is_in_workdir, self._is_past_workdir_call = Path(), False, False
         os.chdir(self.notebook_directory())
@@ -147,7 +152,7 @@ class LessonEntry:
         last = parent / self._last
         is_gone = not last.is_dir() or (self._is_in_workdir and not files.is_in_workdir(last))
         if needs_workdir and (is_gone or self._is_in_workdir or not self._is_past_workdir_call):
-            workdir = files.create_directory(owner, "", parent, files.workdir_name(owner))
+            workdir = files.create_directory(owner, parent, files.workdir_name(owner))
             return last if last.is_relative_to(workdir) and not is_gone else workdir
         return parent if is_gone else last
 
@@ -166,16 +171,6 @@ class LessonEntry:
                 self._last = current.relative_to(self._path)
             if is_past_workdir_call is not None:
                 self._is_past_workdir_call = is_past_workdir_call
-
-
-def is_unfinished_in_shared_lab(lab: LessonLab) -> bool:
-    """Return whether the lesson was begun in the learner's lab, as before an upgrade."""
-    if lab.is_temporary or record.entries(lab.owner, lab.paths):
-        return False
-    if (lab.directory / f"{lab.directory.name}.new.ipynb").exists():
-        return False  # that work belongs to the exercise's earlier edition, which asks for no lab
-    recorded = record.entries(lab.owner, lab.own)
-    return any(not entry.detail.get("is_cache") for entry in recorded)
 
 
 def _use_selected_lab() -> None:
@@ -202,6 +197,10 @@ class _LabHolder(Stage):
 
     def finish_cell(self, cell: CellRun) -> None:
         cell.cleanup.callback(lesson_labs.release)
+
+
+def _remove_from_other_engines(owner: str) -> None:
+    _report(ownership.remove(owner, only=lambda entry: "://" in entry.place))
 
 
 def _report(removal: ownership.Removal) -> None:

@@ -14,7 +14,8 @@ from labkit.base.errors import InvalidParameter
 from labkit.cells.pipeline import request_part
 from labkit.client.lesson_labs import select, temporary_lab
 from labkit.client.ownership.files import is_in_workdir
-from labkit.coursefiles.course_directory import course_files
+from labkit.coursefiles.course_directory import builtin_course, course_files
+from labkit.coursefiles.files import chapter_path
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
@@ -55,7 +56,10 @@ def isolate(owner: str, notebook_directory: Path) -> Path:
     All three last as long as this process. Raises LabkitError and OSError.
     """
     course = course_files()
-    source = course / "notebooks" if owner.startswith("chapter:") else notebook_directory
+    kind, _, number = owner.partition(":")
+    if kind == "chapter" and course == builtin_course():
+        course = chapter_path(number).parents[1]  # LABKIT_COURSE need not have a course.toml
+    source = course / "notebooks" if kind == "chapter" else notebook_directory
     with ExitStack() as stack:
         parent = stack.enter_context(
             TemporaryDirectory("", "labkit-run-", ignore_cleanup_errors=True)

@@ -1,4 +1,4 @@
-"""The line `%lab begin NAME`, by which an exercise's notebook asks for a lab of its own."""
+"""The marks of an exercise's notebook: the line `%lab begin NAME`, and cells with grade IDs."""
 
 from __future__ import annotations
 
@@ -9,6 +9,15 @@ from labkit.base.errors import LabkitError
 from labkit.coursefiles.notebook_file import read_notebook
 
 BEGIN_LINE = re.compile(r"(?m)^%lab begin\b.*\n?")
+
+
+def is_exercise_notebook(notebook: Path) -> bool:
+    """Return whether a saved notebook has either mark, unlike a learner's own beside it."""
+    try:
+        cells = read_notebook(notebook).code
+    except (OSError, LabkitError):
+        return False
+    return any(cell.grade_id or BEGIN_LINE.search(cell.source) for cell in cells)
 
 
 def has_begin_line(notebook: Path) -> bool:

@@ -10,10 +10,7 @@
     - [x] CHOICE                   on a question: the choice that the explanation describes
     #| minutes: 12                 on a part: how long it takes
     #| pulls: busybox redis        on a part: the images to fetch
-    #| lab: own                    on the first part: the chapter runs in a lab of its own
     #| names: containers web db    on the first part: the names that must be free
-
-Earlier releases wrote that metadata by hand, which still works.
 
 Pure: nothing in here touches a kernel or a disk.
 """
@@ -39,7 +36,7 @@ _NO_WORK = re.compile(
 )
 _USAGE = (
     "name: NAME, gap: TEXT, begin gap and end gap, exit STATUS: TEXT, needs: NEED…, ordered, "
-    "action: COMMAND, minutes: NUMBER, pulls: IMAGE…, lab: own, names: KIND NAME…"
+    "action: COMMAND, minutes: NUMBER, pulls: IMAGE…, names: KIND NAME…"
 )
 
 
@@ -107,7 +104,7 @@ def _read_cell(source: str, marks: dict[str, Any]) -> None:
             case ["needs" | "pulls" as name] if words:
                 marks.setdefault(name, []).extend(value.replace(",", " ").split())
             case ["lab"] if words == ["own"]:
-                marks["lab"] = "own"
+                pass  # true of every chapter
             case ["ordered"] if not words:
                 marks["ordered"] = True
             case ["minutes"] if value.strip().isdecimal():

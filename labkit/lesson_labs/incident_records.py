@@ -16,7 +16,7 @@ class VariantRecord:
 
     seed: int
     name: str = ""
-    """The name of its fault, or "" in the work of 0.8.0, which did not record it."""
+    """The name of its fault, or "" if it was not recorded."""
     values_seed: int = 0
     """The seed from which its names, paths and numbers are drawn."""
 

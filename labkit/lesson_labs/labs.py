@@ -138,12 +138,6 @@ def all_labs(paths: LabPaths | None = None) -> list[LessonLab]:
     return [lab for record in records if (lab := lab_at(own.lesson(record.parent.name)))]
 
 
-def last_used() -> LessonLab | None:
-    """Return the lab of the lesson that the learner worked in last."""
-    labs = [lab for lab in all_labs() if lab.used_at() and not lab.is_temporary]
-    return max(labs, key=LessonLab.used_at, default=None)
-
-
 def lab_name(owner: str) -> str:
     """Return the name that an owner's lab gets if it is free."""
     return "".join(c if c.isascii() and c.isalnum() else "-" for c in owner)[:64]

@@ -15,8 +15,7 @@ bottom and can be read anywhere. Marks on its cells say what a learner gets to s
     #| KEY: VALUE                 gaps, expected failures and needs (markup.py)
 
 A step, a question and a part are identified by the ID of their cell, which never changes.
-Requirements, waits and outcomes come from the checks file (chapter_checks.py). Earlier releases
-kept them in metadata and in %%outcome cells, which are still read.
+Requirements, waits and outcomes come from the checks file (chapter_checks.py).
 
 Pure: nothing in here touches a kernel or a disk.
 """
@@ -62,17 +61,12 @@ class Gap:
     """A blank that the learner fills in.
 
     `checks` are what a right answer achieves, and `nudge` is the general hint. `mistakes` maps
-    regular expressions for likely wrong answers to their explanations. `holds`, `undo`, `setup` and
-    `requires` are code in the metadata format of earlier releases.
+    regular expressions for likely wrong answers to their explanations.
     """
 
     text: str
-    holds: str = ""
     nudge: str = ""
-    undo: str = ""
     mistakes: Mapping[str, str] = field(default_factory=dict, hash=False)
-    setup: str = ""
-    requires: Sequence[Mapping[str, Any]] = field(default=(), hash=False)
     checks: tuple[Check, ...] = ()
     undo_actions: tuple[str | Callable[[Any], str | None], ...] = ()
     right: tuple[str, ...] = ()
@@ -81,17 +75,12 @@ class Gap:
     @property
     def takes_time(self) -> bool:
         """Whether a right answer takes effect only after a while, which later cells rely on."""
-        in_metadata = any(entry.get("wait") for entry in self.requires)
-        return in_metadata or any(check.wait_s for check in self.checks)
+        return any(check.wait_s for check in self.checks)
 
     def explain(self, typed: str) -> str:
         """Return the explanation of the wrong answer `typed`, or "" if it is no known mistake."""
         known = (text for pattern, text in self.mistakes.items() if re.search(pattern, typed))
         return next(known, "")
-
-    def feedback(self, typed: str, hint: str = "") -> str:
-        """Return the explanation of the wrong answer `typed`, or else `hint` or the general one."""
-        return self.explain(typed) or hint or self.nudge
 
 
 @dataclass(frozen=True, slots=True)
@@ -294,15 +283,6 @@ class Lesson:
         """Return whether `step` starts in the chapter's work directory."""
         return not step.ends_chapter and self.calls_workdir(step.part, self.steps.index(step))
 
-    def step_like(self, source: str) -> Step | None:
-        """Return the step that has this text, apart from what was typed in its gap."""
-        text = source.strip()
-        for step in self.steps:
-            if step.is_task(text) or text in (step.source.strip(), step.shown.strip()):
-                return step
-        around = (step for step in self.steps if step.is_around(text))
-        return max(around, key=lambda step: len(step.shown), default=None)
-
     def question_key(self, step: Step) -> str:
         """Return the key under which the prediction for `step` is stored."""
         return f"{self.number}/{step.question_id}"
@@ -393,8 +373,7 @@ def read_lesson(number: str, document: Mapping[str, Any]) -> Lesson:
         step = replace(step, needs=needs, expected=step.expected or expected)
         steps.append(replace(step, is_diagnosis=heading.startswith("Diagnose:")))
         question = question_id = question_needs = expected = ""
-    retired = frozenset(_labkit_metadata(document).get("retired", ()))
-    return Lesson(number, title, tuple(parts), tuple(steps), retired)
+    return Lesson(number, title, tuple(parts), tuple(steps))
 
 
 def part_places(cells: Iterable[Mapping[str, Any]]) -> list[str]:
@@ -403,12 +382,10 @@ def part_places(cells: Iterable[Mapping[str, Any]]) -> list[str]:
     return [f"{match[1]}.{match[2]}" for match in matches if match]
 
 
-def own_lab_chapter(document: Mapping[str, Any]) -> str:
-    """Return the number of a chapter, in either edition, that has `#| lab: own`, or else ""."""
-    for cell in read_marks(document)["cells"]:
-        if _labkit_metadata(cell).get("lab") == "own" and (part := _PART.search(source_of(cell))):
-            return part[1]
-    return ""
+def chapter_number(document: Mapping[str, Any]) -> str:
+    """Return the number of the chapter whose parts a notebook starts, or "" for any other."""
+    places = part_places(document["cells"])
+    return places[0].partition(".")[0] if places else ""
 
 
 def _shuffled(question: str, question_id: str) -> str:
@@ -430,22 +407,6 @@ def _why(cell: Mapping[str, Any], part_needs: str) -> Why:
 def _needs(cell: Mapping[str, Any]) -> str:
     needs = _labkit_metadata(cell).get("needs", "")
     return needs if isinstance(needs, str) else " ".join(needs)
-
-
-def _waits(cell: Mapping[str, Any]) -> tuple[Wait, ...]:
-    entries = _labkit_metadata(cell).get("wait", [])
-    return tuple(
-        Wait(
-            entry["for"],
-            entry["command"],
-            entry["until"],
-            entry.get("count"),
-            entry.get("timeout", 60),
-            "line" if "line" in entry else entry.get("when", "before"),
-            entry.get("line", ""),
-        )
-        for entry in (entries if isinstance(entries, list) else [entries])
-    )
 
 
 def _step(
@@ -472,7 +433,7 @@ def _step(
         str(cell.get("id", "")),
         part,
         source_of(cell),
-        Gap(**gap) if isinstance(gap, Mapping) else None,
+        Gap(gap["text"]) if isinstance(gap, Mapping) else None,
         question,
         outcome,
         "\n\n".join(explanation),
@@ -483,7 +444,6 @@ def _step(
         _needs(cell),
         question_id,
         outcome_id,
-        _waits(cell),
         name=_labkit_metadata(cell).get("name", ""),
         resumes="resume" in _tags(cell),
         actions=tuple(_labkit_metadata(cell).get("actions", ())),
@@ -517,7 +477,6 @@ def learners_form(document: Mapping[str, Any]) -> dict[str, Any]:
     uses_seed = any(re.search(r"\bseed\b", step.source) for step in lesson.steps)
     if lesson.parts:
         document = read_marks(document)
-    has_own_lab = bool(lesson.parts and own_lab_chapter(document))
     by_id = {step.id: step for step in lesson.steps}
     questions = {step.question_id: step.question for step in lesson.steps if step.question}
     cells = []
@@ -543,8 +502,6 @@ def learners_form(document: Mapping[str, Any]) -> dict[str, Any]:
             changed["source"] = step.shown if step else source
             if part := _PART.search(source):
                 changed["source"] = f'import labkit; labkit.learn("{part[1]}.{part[2]}")'
-                if has_own_lab:
-                    metadata["labkit"]["lab"] = "own"
             if source.startswith("%%ask"):
                 metadata["jupyter"] = {"source_hidden": True}
                 changed["source"] = questions.get(str(cell.get("id")), source)

@@ -1,7 +1,7 @@
 """`labkit.sample()`: the source of the applications that the lessons work on.
 
 They are part of the package because the grader's sandbox hides the course's own directories.
-Released exercises build them, so their settings and paths must stay compatible.
+Published exercises build them, so their settings and paths must stay compatible.
 """
 
 from __future__ import annotations

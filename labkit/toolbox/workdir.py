@@ -23,7 +23,7 @@ def workdir() -> Path:
         )
     name = files.workdir_name(actor.owner)
     try:
-        path = files.create_directory(*actor, files.outside_work_directories(), name)
+        path = files.create_directory(actor.owner, files.outside_work_directories(), name)
     except LabkitError as error:
         omit_traceback(error)
         raise

@@ -17,6 +17,7 @@ from labkit.judging.checks import Check, CheckOptions, Verdict, check, check_of,
 from labkit.judging.expectations import expect_command, expect_image, expect_running
 from labkit.outline.lesson import Lesson, Premise, Step, Wait, WrongAnswer, read_lesson
 from labkit.tutor.attempt import Attempt
+from labkit.tutor.upgrade import upgrade_lesson
 
 _Requirement = TypeVar("_Requirement", bound=Callable[[Attempt], Any])
 _Outcome = Callable[[Attempt], str | None]
@@ -152,10 +153,14 @@ def load_lesson(number: str, notebook: Path | None = None) -> Lesson:
     Raises InvalidParameter if the file cannot be run, or does not fit the notebook.
     """
     notebook = notebook or chapter_path(number)
-    lesson = read_lesson(number, public_document(read_document(notebook)))
-    path = notebook.with_suffix(".checks.py")
-    if not path.is_file():
-        return lesson
+    document = public_document(read_document(notebook))
+    lesson = read_lesson(number, document)
+    if (path := notebook.with_suffix(".checks.py")).is_file():
+        lesson = _with_checks_file(lesson, path, notebook)
+    return upgrade_lesson(lesson, document)
+
+
+def _with_checks_file(lesson: Lesson, path: Path, notebook: Path) -> Lesson:
     steps = {step.id: step for step in lesson.steps}
     chapter = _run_file(path, path.stat().st_mtime_ns)
     described: set[str] = set()
@@ -174,7 +179,7 @@ def load_lesson(number: str, notebook: Path | None = None) -> Lesson:
                 hint=f"save {notebook.name}, and compare with its `#| name:` and `# Task` lines",
             )
         steps[cell_id] = _with_checks(steps[cell_id], checks)
-    return replace(lesson, steps=tuple(steps.values()), retired=lesson.retired | chapter.retired)
+    return replace(lesson, steps=tuple(steps.values()), retired=frozenset(chapter.retired))
 
 
 @lru_cache

@@ -6,15 +6,23 @@ the learner's own objects are not touched.
 
 A learner may also begin with any part. Its starting state is built by running, out of sight, those
 cells of the earlier parts that have the tag `keep`.
+
+A chapter has a lab to itself, so a learner can stop in the middle of a part and continue the next
+day. The objects are still in the lab. What the old kernel knew is in the `journal`: the steps that
+have run, and the variables with plain values. The rest, such as the definition of a class, is
+restored by running the cells with the tag `resume` again.
 """
 
 from __future__ import annotations
 
-import contextlib
 import os
+import re
 from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, suppress
+from dataclasses import replace
 from html import escape
-from typing import TYPE_CHECKING
+from textwrap import indent
+from typing import TYPE_CHECKING, Any
 
 from labkit.base.cell_phase import phase
 from labkit.base.errors import CommandError, LabkitError
@@ -25,17 +33,21 @@ from labkit.cells.lesson_entry import entry_of
 from labkit.client import is_daemon_running, ownership
 from labkit.client.endpoint import resolve
 from labkit.client.inherited import chosen_environment
+from labkit.client.lesson_variables import record_variables
+from labkit.client.ownership import files, removal
 from labkit.client.ownership.actor import CHAPTER_VARIABLE
-from labkit.client.ownership.removal import describe
+from labkit.lesson_labs.labs import current_lab
 from labkit.outline.lesson import Lesson, Part, Step, without_task_label
+from labkit.progress.store import parts_done, steps_done
 from labkit.targets.selection import selected_engine
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.banner import show as show_note
 from labkit.tutor.cell_effects import without_views
 from labkit.tutor.edited_files import appended_by, remove_appended
 from labkit.tutor.gaps import judge_gap, undo_gap
-from labkit.tutor.journal import ChapterJournal
+from labkit.tutor.journal import ChapterJournal, is_between_parts, journal_path
 from labkit.tutor.needs import missing_need
+from labkit.tutor.shared_ports import lend_ports, return_ports
 from labkit.tutor.waits import WaitTimeoutError, run_waits, with_waits
 from labkit.views.common.jobs import Job
 from labkit.views.common.output import show
@@ -47,6 +59,8 @@ if TYPE_CHECKING:
 
 _CLIENT_PREFIXES = ("DOCKER_", "COMPOSE_", "KUBECONFIG")
 _COMMAND_WIDTH = 60
+_ASSIGNED = re.compile(r"^(\w[\w, ]*?) *=(?!=)", re.MULTILINE)
+_SETS_ENVIRONMENT = re.compile(r"^(?:%env |os\.environ)[^#\n]*", re.MULTILINE)
 
 
 def describe_failure(failure: BaseException | tuple[str, int] | None) -> str:
@@ -68,14 +82,11 @@ def describe_failure(failure: BaseException | tuple[str, int] | None) -> str:
 
 
 class ChapterState:
-    """One kernel's record of the state of a chapter's lab, and the operations that restore it.
+    """The state of a chapter's lab, and the operations that restore it.
 
-    The record ends with the kernel. If any step of a part went wrong, the next part's first cell
-    builds the state anew. That is how chapters without `#| lab: own` work; the others use the
-    subclass `PersistentState`.
+    It outlasts parts and kernels. It is built only on request, or if a part needs what the lab does
+    not have.
     """
-
-    is_persistent = False
 
     def __init__(self, shell: InteractiveShell, lesson: Lesson) -> None:
         self.shell = shell
@@ -88,16 +99,27 @@ class ChapterState:
         self.journal = ChapterJournal()
         self._next: int | None = None
         """The index of the next step, while every step has run once, in order and as intended."""
-        self._fingerprint: str | None = None
         self._jobs: list[Job] = []
         self._seen_jobs = self._all_jobs()
         self._seen_variables = _client_variables()
         self._original_variables: dict[str, str | None] = {}
+        self.reopened = 0
+        """The number of a part whose first cell has just run again, until the next step; else 0."""
+        self._journal_stamp: str | None = None
+        self._daemon_stamp = ""
+        self._in_kernel: set[str] = set()
+        """The steps that this kernel has run since the lab started."""
+        self._inherited = chosen_environment()
 
     @property
     def is_disturbed(self) -> bool:
         """Whether a step of this part has failed, or has been skipped or repeated."""
         return self._next is None
+
+    @property
+    def _is_selected(self) -> bool:
+        """Whether the kernel uses the chapter's lab. A drill selects another."""
+        return current_lab() == self.entry.lab
 
     def mark_disturbed(self) -> None:
         """Note that the lab may differ from what the next step assumes."""
@@ -113,32 +135,26 @@ class ChapterState:
         self.journal.prepared.discard(step.id)
         is_last = all(later.part > step.part for later in steps[index + 1 :])
         if is_last and step.part == self.journal.part:
-            self.note_end_of_part()
+            self._note_end_of_part()
 
-    def note_end_of_part(self) -> None:
-        """Note the state that the next part will start from."""
-        if not self.is_disturbed:
-            self._fingerprint = self._take_fingerprint()
+    def _note_end_of_part(self) -> None:
+        """Note the objects that the next part will need."""
+        keeping = {step.id for step in self.lesson.steps if step.keep}
+        with suppress(LabkitError):
+            existing = removal.existing(self.owner)
+            self.journal.needed = {entry.id for entry in existing if entry.step in keeping}
 
-    def load(self) -> None:
-        """Continue where another kernel has stopped, if the state is stored."""
-
-    def save(self) -> None:
-        """Let another kernel continue from here, if the state is stored."""
-
-    def resume(self, step: Step | None = None) -> None:
-        """Rerun the `resume` cells that a previous kernel ran, to restore their Python state.
-
-        With a `step`, only the cells above it are rerun.
-        """
-
-    def is_begun(self, number: int) -> bool:  # noqa: ARG002
+    def is_begun(self, number: int) -> bool:
         """Return whether part `number` has started, so its first cell need not build it."""
-        return False
+        return number <= self.journal.part
 
-    def is_starting_again(self, step: Step) -> bool:  # noqa: ARG002
+    def is_starting_again(self, step: Step) -> bool:
         """Return whether the learner, with `step`, repeats a part from its first cell."""
-        return False
+        if step.part != self.reopened:
+            return False
+        first, *later = (other.id for other in self.lesson.steps if other.part == step.part)
+        is_from_top = step.id == first and not self.journal.attempted.isdisjoint(later)
+        return is_from_top or step.part < self.journal.part
 
     def fetch_images(self, number: int) -> None:
         """Fetch the images of a part, and those that earlier parts' `keep` cells may need."""
@@ -157,26 +173,19 @@ class ChapterState:
         with self.acting(part.id), hidden(self.shell):
             execute(self.shell, part.preamble, self.shell.user_ns)
 
-    @property
-    def has_started(self) -> bool:
-        """Whether a part was started. `%lab chapter` alone starts none."""
-        return self.journal.part > 0
-
-    def acting(self, step_id: str) -> contextlib.AbstractContextManager[None]:
+    def acting(self, step_id: str) -> AbstractContextManager[None]:
         """Record the objects that the block creates as the chapter's."""
         return ownership.acting_for(self.owner, step_id)
 
     def act_for_learner(self) -> None:
         """Record the objects that are created from now on as the learner's."""
-        if self.has_started:
-            ownership.act_for(None)
+        ownership.act_for(None)
 
     def is_solved_already(self, step: Step) -> bool:
         """Return whether a gap of the current part was solved, in its cell or elsewhere."""
-        is_current = self.is_persistent and step.part == self.journal.part
-        return is_current and self.journal.is_solved(step)
+        return step.part == self.journal.part and self.journal.is_solved(step)
 
-    @contextlib.contextmanager
+    @contextmanager
     def watching_own_cell(self) -> Iterator[None]:
         """Mark the state as disturbed if the block, a learner's own cell, changes it."""
         before = None if self.is_disturbed else self._take_fingerprint()
@@ -233,13 +242,138 @@ class ChapterState:
             self.mark_disturbed()
             self._reset_kernel()
 
+    # -- from one kernel to the next -------------------------------------------------------------
+
+    def load(self) -> None:
+        """Continue where another kernel has stopped."""
+        path = journal_path(self.owner)
+        stamp = files.stamp(str(path))
+        if not self._is_selected or stamp == self._journal_stamp:
+            return
+        self.journal = ChapterJournal.read(path) or self._journal_from_progress()
+        self._in_kernel.clear()  # another kernel may have replaced a box
+        self.mark_disturbed()
+        self._reset_kernel()
+        if self.journal.part:
+            os.environ[CHAPTER_VARIABLE] = self.lesson.number
+            self.entry.enter(self.owner)
+            for part in self.lesson.parts[: self.journal.part]:
+                self.run_preamble(part)
+            self.entry.note_directory()
+            self.shell.user_ns.update(self.journal.variables)
+            for name, text in self.journal.outputs.items():
+                self.shell.user_ns[name] = extension_of(self.shell).output_type(text)
+            os.environ.update(self.journal.environment)
+            self.note_kernel_changes(by_chapter=True)
+        self._journal_stamp = stamp
+
+    def _journal_from_progress(self) -> ChapterJournal:
+        """Return the journal of a lab whose own is missing or damaged."""
+        recorded = [e for e in ownership.entries(self.owner) if not e.detail.get("is_cache")]
+        creating = {entry.step for entry in recorded}
+        if not any(creating):
+            return ChapterJournal()
+        ran = set(steps_done(self.lesson.number))
+        # If the last part is finished, the progress may be that of an earlier visit, and only the
+        # steps whose objects are recorded show how far this one has come.
+        is_finished = self.lesson.parts[-1].id in parts_done(self.lesson.number)
+        reached = creating if is_finished else creating | ran
+        part = max((step.part for step in self.lesson.steps if step.id in reached), default=1)
+        journal = ChapterJournal(part, attempted=creating)
+        for step in self.lesson.steps:
+            if (step.id in ran and step.part <= part) or (step.keep and step.part < part):
+                journal.done.add(step.id)
+                journal.attempted.add(step.id)
+                journal.last_step = step.id
+                journal.environment.update(re.findall(r"(?m)^%env (\w+)=([\w-]+)$", step.source))
+        return journal
+
+    def save(self) -> None:
+        """Let another kernel continue from here."""
+        path = journal_path(self.owner)
+        # If the file has changed, another kernel or a reset has replaced it, and ours is outdated.
+        if self._is_selected and files.stamp(str(path)) == self._journal_stamp:
+            self._note_variables()
+            if self.entry.lab:
+                record_variables(self.entry.lab.paths.home, self._shell_variables())
+            self.journal.can_stop = is_between_parts(self.lesson, self.journal)
+            with suppress(OSError):  # on a full disk, this kernel can still go on
+                self.journal.write(path)
+            self._journal_stamp = files.stamp(str(path))
+
+    def _shell_variables(self) -> dict[str, str]:
+        """Return the chapter's environment, and `$name` for each `{name}` in its commands."""
+        code = "\n".join(step.source for step in self.lesson.steps)
+        values = self.journal.variables | self.journal.outputs
+        used = {name: str(value).strip() for name, value in values.items() if f"{{{name}}}" in code}
+        return used | self.journal.environment
+
+    def _note_variables(self) -> None:
+        """Put the plain values that the chapter's cells have set into the journal."""
+        journal = self.journal
+        sources = [part.preamble for part in self.lesson.parts[: journal.part]]
+        steps = [step for step in self.lesson.steps if step.id in journal.attempted]
+        sources += [step.source for step in steps if not step.resumes and step.source[:2] != "%%"]
+        code = "\n".join(sources)
+        journal.variables, journal.outputs, journal.environment = {}, {}, {}
+        for name in re.findall(r"\w+", " ".join(_ASSIGNED.findall(code))):
+            value: Any = self.shell.user_ns.get(name)
+            if type(value) is extension_of(self.shell).output_type:
+                journal.outputs[name] = value.text
+            elif _is_plain(value):
+                journal.variables[name] = value
+        environment = chosen_environment()
+        for name in re.findall(r"\w+", " ".join(_SETS_ENVIRONMENT.findall(code))):
+            if name in environment and environment[name] != self._inherited.get(name):
+                journal.environment[name] = environment[name]
+
+    def resume(self, step: Step | None = None) -> None:
+        """Rerun the `resume` cells that a previous kernel ran, to restore their Python state.
+
+        With a `step`, only the cells above it are rerun.
+        """
+        if not self._is_selected:
+            return
+        self._note_daemon()
+        steps = self.lesson.steps
+        if step and step.part >= self.journal.part and self.journal.lent_ports:
+            return_ports(Attempt(self.shell), self.journal)
+        part = step.part if step else self.journal.part
+        for earlier in steps[: steps.index(step)] if step else steps:
+            is_needed = earlier.resumes and (earlier.keep or earlier.part == part)
+            if is_needed and earlier.id in self.journal.done - self._in_kernel:
+                self._run_in_this_kernel(earlier)
+
+    def _note_daemon(self) -> None:
+        """Notice a restart of the lab, which ends boxes and controllers."""
+        stamp = files.stamp(str(LabPaths.from_environment().pid_file))
+        if stamp != self._daemon_stamp:
+            self._daemon_stamp = stamp
+            self._in_kernel.clear()
+
+    def _run_in_this_kernel(self, step: Step) -> None:
+        source = without_task_label(self.journal.answers.get(step.id, step.source))
+        # If it fails, so does the cell that needs it, which then says how to start again.
+        with self.acting(step.id), hidden(self.shell), suppress(Exception):
+            if not missing_need(extension_of(self.shell).session, step.needs):
+                execute(self.shell, source, self.shell.user_ns)
+        self._in_kernel.add(step.id)
+
+    # -- from one step to the next -----------------------------------------------------------------
+
     def prepare_step(self, step: Step) -> None:
         """Undo an earlier run of a step, so that it is judged on what it does now."""
+        self.reopened = 0
+        if step.part < self.journal.part and self.entry.lab:
+            lend_ports(Attempt(self.shell), self.lesson, step, self.journal)
+        self.resume(step)
         if step.ends_chapter:
             self._reset_kernel()
         elif step.id in self.journal.attempted:
             self.undo(step)
         self.journal.attempted.add(step.id)
+        self._in_kernel.add(step.id)
+        self.save()  # the kernel may be killed during the step
 
     def note_source(self, step: Step, source: str) -> None:
         """Note what a step is about to append to a file, so that a second run replaces that."""
@@ -261,33 +395,9 @@ class ChapterState:
                     show_note(note)
             if step.gap.undo_actions and (kept or failed):  # the undo may have released them
                 removed += ownership.remove(self.owner, step.id).removed
-        if names := describe(removed):
+        if names := removal.describe(removed):
             text = for_terminal(f"removed what this cell's last run created: {names}")
             show(text, note_html(escape(text)))
-
-    def start_part(self, number: int, *, again: bool = False) -> list[Step]:
-        """Bring the lab to a part's starting state, and return the steps that were rerun for it.
-
-        Raises CommandError if one of them fails.
-        """
-        first = sum(step.part < number for step in self.lesson.steps)
-        self.journal.done -= {step.id for step in self.lesson.steps[first:]}
-        self.journal.last_step = self.journal.last_gap = ""
-        is_ready = not again and (self.journal.part, self._next) == (number - 1, first)
-        is_ready = is_ready and (self._fingerprint or "") == self._take_fingerprint()
-        self.journal.part, self._next = number, None
-        if not is_ready:
-            self.journal.forget_detours()
-            self._reset_kernel()
-        extension_of(self.shell).require_names(self.lesson.number, self.lesson.parts[0].names)
-        if not is_ready:
-            self._remove_objects()
-        self.announce()
-        rerun = [] if is_ready else self._restore(number)
-        # The rest of the part's first cell is the chapter's too.
-        ownership.act_for(self.owner, self.lesson.parts[number - 1].id)
-        self._next = first
-        return rerun
 
     def run_for_learner(self, steps: Sequence[Step], *, solved: set[str]) -> None:
         """Run steps of the current part out of sight. Raises CommandError if one fails.
@@ -312,11 +422,116 @@ class ChapterState:
             self.is_restoring = False
             self.note_kernel_changes(by_chapter=True)
 
-    def _remove_objects(self) -> None:
-        self.journal.attempted.clear()
-        removal = ownership.remove(self.owner, restoring=True)
-        for sentence in (*removal.kept, *removal.failed):
-            print(for_terminal(sentence))
+    # -- from one part to the next -----------------------------------------------------------------
+
+    def start_part(self, number: int, *, again: bool = False) -> list[Step]:
+        """Bring the lab to a part's starting state, and return the steps that were rerun for it.
+
+        Raises CommandError if one of them fails.
+        """
+        rerun: list[Step] = []
+        first = sum(step.part < number for step in self.lesson.steps)
+        if self.is_begun(number) and not again:
+            self.reopened = number
+        elif again or not self._can_go_on(number):
+            rerun = self._build(number)
+            self.reopened, self._next = 0, first
+        else:
+            self._run_closing_cells()
+            for part in self.lesson.parts[self.journal.part : number - 1]:
+                self.run_preamble(part)
+            self.reopened, self.journal.part = 0, number
+            self.journal.last_step = self.journal.last_gap = ""
+            self.journal.needed.clear()
+            self.journal.repeated = ""
+        self.save()
+        ownership.act_for(self.owner, self.lesson.parts[number - 1].id)
+        return rerun
+
+    def _can_go_on(self, number: int) -> bool:
+        """Return whether the lab has what a later part needs. If it does not, say why."""
+        if not self.journal.part:
+            return False
+        required = self.lesson.kept_before(number)
+        if number == self.journal.part + 1:
+            self._catch_up(required)
+        needed = [e for e in ownership.entries(self.owner) if e.id in self.journal.needed]
+        if undone := [step for step in required if step.id not in self.journal.done]:
+            reason = f"the result of {undone[0].title}"
+        elif gone := removal.missing(needed):
+            reason = removal.describe(gone)
+        else:
+            return True
+        print(f"Part {number} needs {reason}, so its starting state is built again.")
+        return False
+
+    def _catch_up(self, required: list[Step]) -> None:
+        """Run the `keep` cells that the learner has skipped, if they have tried the part's task.
+
+        Only the last of the `required` cells can be run in this way: an earlier one could overwrite
+        the result of a later one.
+        """
+        journal = self.journal
+        steps = [step for step in self.lesson.steps if step.part == journal.part]
+        skipped = [step for step in required if step.id not in journal.done]
+        has_tried_task = any(step.task and step.id in journal.attempted for step in steps)
+        if not has_tried_task or skipped != required[-len(skipped) :]:
+            return
+        with suppress(CommandError):  # then the state is built
+            for step in skipped:
+                self.entry.enter(self.owner, needs_workdir=self.lesson.needs_workdir(step))
+                self.prepare_step(step)
+                self._rerun(step, step.source)
+                journal.done.add(step.id)
+                print(f"The next part needs {step.title}, so it was run for you.")
+
+    def _run_closing_cells(self) -> None:
+        """Run the skipped cells at the end of the part that the learner is leaving.
+
+        They remove the part's objects, whose names the next part may use.
+        """
+        journal = self.journal
+        steps = [step for step in self.lesson.steps if step.part == journal.part]
+        tasks = {step.id for step in steps if step.task}
+        if not tasks or journal.attempted.isdisjoint(s.id for s in steps):
+            return
+        last = max(index for index, step in enumerate(steps) if step.gap or step.id in journal.done)
+        for step in steps[last + 1 :]:
+            print(f"Running the end of part {step.part} first:\n{indent(step.source, '  ')}")
+            self.entry.enter(self.owner, needs_workdir=self.lesson.needs_workdir(step))
+            self.resume(step)
+            # After an unsolved task, what the cell awaits or removes may never have existed.
+            with suppress(CommandError):
+                self._rerun(step if tasks <= journal.done else replace(step, waits=()), step.source)
+            journal.attempted.add(step.id)
+            journal.done.add(step.id)
+        self.note_kernel_changes(by_chapter=True)
+
+    def _build(self, number: int) -> list[Step]:
+        extension = extension_of(self.shell)
+        self.mark_disturbed()
+        self._reset_kernel()
+        if self.journal.part or self.journal.is_building:
+            extension.end_activities(f"part {number} was started again")
+            previous = journal_path(self.owner)
+            self.entry.start_again(self.owner)
+            previous.unlink(missing_ok=True)  # a shared lab stays in place
+            self._journal_stamp = files.stamp(str(journal_path(self.owner)))
+            self.fetch_images(number)
+        self.journal = ChapterJournal(
+            is_building=True,
+            answers=self.journal.answers,
+            missing_images=self.journal.missing_images,
+        )
+        self.save()
+        extension.require_names(self.lesson.number, self.lesson.parts[0].names)
+        self.announce()
+        rerun = self._restore(number)
+        self._note_daemon()
+        self._in_kernel = {step.id for step in rerun}
+        self.journal.done = set(self._in_kernel)
+        self.journal.part, self.journal.is_building = number, False
+        return rerun
 
     def _restore(self, number: int) -> list[Step]:
         kept = self.lesson.kept_before(number)
@@ -335,6 +550,19 @@ class ChapterState:
         return kept
 
     def _rerun(self, step: Step, source: str) -> None:
+        """Rerun a step with the learner's answer, or with `source` if that answer fails here."""
+        answer = self.journal.answers.get(step.id, source)
+        if answer != source:
+            try:
+                self._run_hidden(step, answer)
+                return
+            except CommandError:
+                print(f"Your answer to {step.title} did not work here, so the chapter's is used.")
+                with hidden(self.shell):
+                    self.undo(step)
+        self._run_hidden(step, source)
+
+    def _run_hidden(self, step: Step, source: str) -> None:
         if missing_need(extension_of(self.shell).session, step.needs):
             return
         self.note_source(step, source)
@@ -367,6 +595,11 @@ class ChapterState:
                 hint=f"run this cell again, or the cells of part {step.part} to see which fails",
             )
         self.journal.attempted.add(step.id)
+
+
+def _is_plain(value: object) -> bool:
+    items = value if isinstance(value, list) else [value]
+    return all(isinstance(item, str | int | float) for item in items)
 
 
 def _client_variables() -> dict[str, str]:

@@ -65,6 +65,8 @@ class Checker:
 
     def __init__(self, verdicts: Verdicts) -> None:
         self.verdicts = verdicts
+        self.is_spare = False
+        """Whether another kernel runs the chapter, so that this one must not enter the lesson."""
         self.state = verdicts.state
         self.shell = verdicts.shell
         self.lesson = verdicts.lesson
@@ -81,7 +83,7 @@ class Checker:
         step = self._gap_in_sight() or self._journal.current_gap(self.lesson, prefers_task=True)
         if step is None or step.gap is None:
             show(notice(_NO_GAP))
-        elif self.state.has_started and step.part > self._journal.part:
+        elif step.part > self._journal.part:
             first_cell = self.lesson.parts[step.part - 1].id
             link = Remark("Run its first cell.", cell=first_cell)
             headline = f"There is nothing to check yet: part {step.part} has not started."
@@ -95,7 +97,7 @@ class Checker:
 
     def show_hint(self) -> None:
         """Show one more hint for the current gap, and a solution after the last hint."""
-        if self.state.is_persistent and not self._journal.part:
+        if not self._journal.part:
             show(notice("No task needs a hint yet. Run the cells in order with Shift+Enter."))
             return
         step = self._gap_in_sight() or self._journal.current_gap(self.lesson)
@@ -106,7 +108,7 @@ class Checker:
             another = self._open_tasks() or [Remark("For another, select or run its cell first.")]
             show(Card("not checked", f"You solved {step.title}.", remarks=another))
             return
-        if self.state.is_persistent:  # a spare kernel must not enter the lesson
+        if not self.is_spare:
             findings = self._unapplied_files(step)
             if findings:
                 show(unapplied_card(findings))
@@ -123,7 +125,7 @@ class Checker:
     def accept_work_above(self, step: Step) -> None:
         """Judge the open steps that `step` follows: they may have been done outside their cells."""
         index = self.lesson.steps.index(step)
-        if index == 0 or not self.state.is_persistent:
+        if index == 0:
             return
         previous = self.lesson.steps[index - 1]
         if previous.id in self._journal.wrong:

@@ -94,7 +94,7 @@ class Detours:
         If the step has run before, the finished steps below it become outdated.
         """
         journal = self._state.journal
-        if self._is_at_stake(step) or journal.is_inherited:
+        if self._is_at_stake(step):
             journal.passed_over |= {skipped.id for skipped in self.skipped(step)}
             journal.outdated -= {outdated.id for outdated in self._outdated_for(step)}
         if step.id in journal.attempted and not only_looks(step):
@@ -113,7 +113,7 @@ class Detours:
 
     def skipped(self, step: Step) -> list[Step]:
         """Return the cells above a step that it may need, and that have not run."""
-        if not self._state.has_started or step.part != self._state.journal.part:
+        if step.part != self._state.journal.part:
             return []
         skipped = self._state.journal.skipped_before(self._state.lesson, step)
         return [other for other in skipped if not only_looks(other)]
@@ -188,7 +188,7 @@ class Detours:
         """Return a sentence on what a step may lack because of the cells' order, or ""."""
         journal = self._state.journal
         skipped = {other.id for other in self.skipped(step)} - journal.passed_over
-        if skipped and not journal.is_inherited:  # an earlier release had other cells
+        if skipped:
             return "This step may depend on that."
         if self._outdated_for(step):
             return "This step may depend on what the lab had before."

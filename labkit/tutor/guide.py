@@ -15,7 +15,7 @@ import time
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from labkit.base.errors import CommandError, LabkitError
+from labkit.base.errors import LabkitError
 from labkit.cells.execution import Recording, extension_of, record
 from labkit.cells.pipeline import CellRun, Slot, Stage, pipeline_of, request_part
 from labkit.cells.rejection import CellRejectedError, NotRunError
@@ -34,7 +34,6 @@ from labkit.tutor.gaps import judge_gap
 from labkit.tutor.journal import ChapterJournal, journal_path
 from labkit.tutor.needs import missing_need
 from labkit.tutor.part_change import enter_part, prepare_part
-from labkit.tutor.persistent_state import PersistentState
 from labkit.tutor.questions import question_of
 from labkit.tutor.verdicts import StepRun, Verdicts
 from labkit.tutor.view_steps import ViewSteps
@@ -84,14 +83,12 @@ class Guide(Stage):
 
     slot = Slot.CHAPTER
 
-    def __init__(
-        self, shell: InteractiveShell, lesson: Lesson, *, tells: bool, is_persistent: bool = False
-    ) -> None:
+    def __init__(self, shell: InteractiveShell, lesson: Lesson, *, tells: bool) -> None:
         self.shell = shell
         self.lesson = lesson
         self.tells = tells
         self.cells = CellMatcher(lesson)
-        self.state = (PersistentState if is_persistent else ChapterState)(shell, lesson)
+        self.state = ChapterState(shell, lesson)
         self.entry = self.state.entry
         self.verdicts = Verdicts(self.state, tells=tells)
         self.checker = Checker(self.verdicts)
@@ -194,8 +191,6 @@ class Guide(Stage):
                 self._prepare(run, cell)
             elif self._repeats_outcome(cell_run.source):
                 run.instead = lambda: None
-            elif not self.state.has_started:
-                return  # after `%lab chapter` alone, every cell is the chapter's
             elif cell_id or has_frontend():
                 self._prepare_added_cell(run, cell_id)
             else:
@@ -218,31 +213,29 @@ class Guide(Stage):
             self.state.resume()
         run.exit_stack.enter_context(self.state.watching_own_cell())
         may_be_answer = cell_id != PANEL_CELL and run.source.strip() not in ("%check", "%hint")
-        if self.state.is_persistent and may_be_answer:
+        if may_be_answer:
             self.verdicts.added_cells.append(
                 (run.source, run.exit_stack.enter_context(record(self.shell)))
             )
 
     def _repeats_outcome(self, source: str) -> bool:
-        """Return whether this is an earlier release's cell for the outcome that was just shown."""
+        """Return whether a `%%outcome` cell would repeat the outcome that its step has shown."""
         if self.tells or self.cells.position < 0 or not source.startswith("%%outcome"):
             return False
         return self.lesson.steps[self.cells.position].read_outcome is not None
 
     def _prepare(self, run: StepRun, cell: ChapterCell) -> None:
         step = cell.step
-        if self.state.is_persistent:
-            self.entry.enter(self.state.owner)
-            self.state.load()
-            again = self.state.is_starting_again(step)
-            if cell.role == "step" and (again or not self.state.is_begun(step.part)):
-                enter_part(self.checker, step.part, again=again)
+        self.entry.enter(self.state.owner)
+        self.state.load()
         if cell.role == "step":
+            again = self.state.is_starting_again(step)
+            if again or not self.state.is_begun(step.part):
+                enter_part(self.checker, step.part, again=again)
             self.state.current_part, self.state.journal.last_step = step.part, step.id
             if step.gap is not None:
                 self.state.journal.last_gap = step.id
-        if self.state.has_started:
-            self.entry.enter(self.state.owner, needs_workdir=self.lesson.needs_workdir(step))
+        self.entry.enter(self.state.owner, needs_workdir=self.lesson.needs_workdir(step))
         why = step.why if cell.role == "why" else None
         if need := missing_need(extension_of(self.shell).session, (why or step).needs):
             run.instead = lambda: self._skip(cell, need)
@@ -284,7 +277,7 @@ class Guide(Stage):
         If the learner runs the cell again and would get the same card, the cell runs.
         """
         held, self._held = self._held, None
-        is_guided = self.tells and self.state.is_persistent and has_frontend()
+        is_guided = self.tells and has_frontend()
         is_learners_own = step.gap is None and step.is_changed(without_marks(run.source))
         if self.view_steps.has_taken(step) or is_learners_own or not is_guided:
             return None
@@ -430,13 +423,18 @@ class Guide(Stage):
             self.verdicts.show_outcome(step, "")
 
 
-def load_guide(
-    shell: InteractiveShell, lesson: Lesson, *, tells: bool, is_persistent: bool
-) -> Guide:
+def load_guide(shell: InteractiveShell, lesson: Lesson, *, tells: bool) -> Guide:
     """Load the magics without their greeting, and return the chapter's guide."""
     with contextlib.redirect_stdout(io.StringIO()):
         shell.extension_manager.load_extension("labkit")  # type: ignore[union-attr]
-    return _ensure_guide(shell, lesson, tells=tells, is_persistent=is_persistent)
+    guide = guide_of(shell)
+    if guide is None or guide.checker.is_spare or (guide.lesson, guide.tells) != (lesson, tells):
+        if guide is not None:
+            guide.uninstall()
+        guide = Guide(shell, lesson, tells=tells)
+        guide.install()
+        setattr(shell, _ATTRIBUTE, guide)
+    return guide
 
 
 def guide_of(shell: InteractiveShell) -> Guide | None:
@@ -447,30 +445,9 @@ def guide_of(shell: InteractiveShell) -> Guide | None:
 
 def read_along(shell: InteractiveShell, number: str) -> None:
     """Let `%hint` work in a spare kernel, from the journal of the kernel that runs the chapter."""
-    guide = guide_of(shell) or Guide(shell, load_lesson(number), tells=True)
+    guide = guide_of(shell)
+    if guide is None:
+        guide = Guide(shell, load_lesson(number), tells=True)
+        guide.checker.is_spare = True
     guide.state.journal = ChapterJournal.read(journal_path(guide.state.owner)) or ChapterJournal()
     setattr(shell, _ATTRIBUTE, guide)
-
-
-def track_progress(shell: InteractiveShell, number: str) -> None:
-    """Record the learner's progress through a chapter that already includes its answers."""
-    guide = guide_of(shell)
-    if shell is not None and (guide is None or guide.lesson.number != number):
-        with contextlib.suppress(CommandError):
-            _ensure_guide(shell, load_lesson(number), tells=False)
-
-
-def _ensure_guide(
-    shell: InteractiveShell, lesson: Lesson, *, tells: bool, is_persistent: bool = False
-) -> Guide:
-    guide = guide_of(shell)
-    if guide is not None and guide.lesson.number == lesson.number:
-        is_persistent |= guide.state.is_persistent  # only the first part's cell has the mark
-    wanted = (lesson, tells, is_persistent)
-    if guide is None or (guide.lesson, guide.tells, guide.state.is_persistent) != wanted:
-        if guide is not None:
-            guide.uninstall()
-        guide = Guide(shell, lesson, tells=tells, is_persistent=is_persistent)
-        guide.install()
-        setattr(shell, _ATTRIBUTE, guide)
-    return guide

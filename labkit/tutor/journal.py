@@ -29,8 +29,6 @@ class ChapterJournal:
     part: int = 0
     is_building: bool = False
     """Whether the building of a part's starting state has begun and not ended."""
-    is_inherited: bool = False
-    """Whether an earlier release began the chapter, and no step has run since the upgrade."""
     attempted: set[str] = field(default_factory=set)
     """The steps that have run, successfully or not."""
     done: set[str] = field(default_factory=set)
@@ -81,11 +79,6 @@ class ChapterJournal:
         """Store the journal. Raises OSError."""
         path.parent.mkdir(parents=True, exist_ok=True)
         replace_file(path, json.dumps(vars(self), default=sorted))
-
-    def forget_detours(self) -> None:
-        """Forget what was skipped, repeated or tried, because the part's state is built again."""
-        self.experiments, self.repeated = [], ""
-        self.passed_over, self.outdated, self.prepared = set(), set(), set()
 
     def is_solved(self, step: Step) -> bool:
         """Return whether the learner, and not labkit, has done a step."""

@@ -39,27 +39,22 @@ _INFO_FIELDS = {
 _PROGRAM = "program:"
 
 
-def _current_name(need: str) -> str:
-    """Translate a field of `docker info`, by which earlier releases named a need."""
-    return next((name for name, field in _INFO_FIELDS.items() if field == need), need)
-
-
 def describe_need(need: str) -> str:
     """Return the words that follow "needs". Raises InvalidParameter for an unknown need."""
     if need.startswith(_PROGRAM):
         return f"the program `{need.removeprefix(_PROGRAM)}`, which is not on PATH"
-    if _current_name(need) not in _NEEDS:
+    if need not in _NEEDS:
         raise InvalidParameter(
             f"unknown need {need!r}", hint=f"one of: {', '.join(_NEEDS)}, {_PROGRAM}NAME"
         )
-    return _NEEDS[_current_name(need)]
+    return _NEEDS[need]
 
 
 def missing_need(session: LabConnections, needs: str) -> str:
     """Describe the first of the space-separated `needs` that this machine lacks, or return ""."""
     for need in needs.split():
         description = describe_need(need)
-        if not _is_available(session, _current_name(need)):
+        if not _is_available(session, need):
             return description
     return ""
 

@@ -21,7 +21,7 @@ def prepare_part(checker: Checker, part: int, *, again: bool) -> list[Step]:
     state.current_part = part
     state.leave_missing_context()
     state.fetch_images(part)
-    if state.is_persistent and not again:
+    if not again:
         if state.is_begun(part):
             return state.start_part(part)
         checker.accept_work_done_elsewhere()

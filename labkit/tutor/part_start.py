@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
-import os
-
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.cells.execution import execute, extension_of, omit_traceback
 from labkit.cells.lesson_entry import entry_of
 from labkit.cells.rejection import NotRunError
-from labkit.coursefiles.files import chapter_document
-from labkit.outline.lesson import Lesson, own_lab_chapter
 from labkit.progress.store import steps_done
 from labkit.tutor.banner import notice, part_banner, show
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.guide import Guide, guide_of, load_guide
 from labkit.tutor.needs import missing_need, single_id_warning
 from labkit.tutor.next_images import prepare_next_images
-from labkit.tutor.own_lab_mark import has_own_lab
 
 
 def enter_chapter(place: str, *, earlier: bool = False) -> None:
@@ -28,17 +23,11 @@ def enter_chapter(place: str, *, earlier: bool = False) -> None:
     number, guide = place.partition(".")[0], guide_of(shell)
     entry = guide.entry if guide and guide.lesson.number == number else entry_of(shell)
     try:
-        entry.enter(f"chapter:{number}", own_lab=not earlier and has_own_lab(shell, number))
+        # A notebook that an update kept would spoil the lab of the chapter that replaced it.
+        entry.enter(f"chapter:{number}", own_lab=not earlier)
     except LabkitError as error:
         omit_traceback(error)
         raise
-
-
-def _clear_kubeconfig(lesson: Lesson) -> None:
-    """Unset KUBECONFIG for a Kubernetes chapter, as notebooks of earlier releases expect."""
-    uses_cluster = any("%kubectl" in step.source for step in lesson.steps)
-    if uses_cluster and own_lab_chapter(chapter_document(lesson.number)):
-        os.environ.pop("KUBECONFIG", None)
 
 
 def start_part(place: str, *, tells: bool) -> None:
@@ -57,9 +46,7 @@ def start_part(place: str, *, tells: bool) -> None:
     if shell is None:
         raise InvalidParameter("a part begins in a notebook", hint="labkit lab opens the course")
     try:
-        guide = load_guide(shell, lesson, tells=tells, is_persistent=has_own_lab(shell, number))
-        if not guide.state.is_persistent:
-            _clear_kubeconfig(lesson)
+        guide = load_guide(shell, lesson, tells=tells)
         guide.state.load()
         is_begun = guide.state.is_begun(part.number)
         restored = guide.restore(part.number)

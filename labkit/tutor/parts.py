@@ -30,7 +30,7 @@ def learn(place: str, *, earlier: bool = False) -> None:
 
 
 def resume(shell: InteractiveShell, number: str) -> None:
-    """Prepare a new kernel for any cell of a chapter that has its own lab. Raises LabkitError."""
+    """Prepare a new kernel for any cell of a chapter. Raises LabkitError."""
     from labkit.cells.lesson_entry import entry_of
     from labkit.coursefiles.course_directory import is_course
     from labkit.tutor.chapter_checks import load_lesson
@@ -41,4 +41,4 @@ def resume(shell: InteractiveShell, number: str) -> None:
     entry.enter(f"chapter:{number}", own_lab=True)
     if not start_if_earlier(number, is_kept=False):
         is_original = is_course(entry.notebook_directory().parent)
-        load_guide(shell, load_lesson(number), tells=not is_original, is_persistent=True)
+        load_guide(shell, load_lesson(number), tells=not is_original)

@@ -259,8 +259,8 @@ class Verdicts:
         self.state.journal.wrong.discard(step.id)
         self.state.journal.done.discard(step.id)
         report = None if failure else judge_gap(gap, world)
-        is_taken = self.state.is_persistent and bool(failure and _CONFLICT.search(world.output))
-        if is_taken or (self.state.is_persistent and failure and step.task):
+        is_taken = bool(failure and _CONFLICT.search(world.output))
+        if is_taken or (failure and step.task):
             # A right command fails if its work is already done. A typo is not worth a wait.
             by_state = judge_gap(gap, world, wait=is_taken)
             report = by_state if by_state.outcome == "met" else None

@@ -20,7 +20,7 @@ from labkit.base.paths import LabPaths
 from labkit.client import LabClient
 from tests.browser.conftest import Page, running_browser, running_lab
 
-CHAPTER = '#| lab: own\nimport labkit; labkit.learn("12.1")'
+CHAPTER = 'import labkit; labkit.learn("12.1")'
 SETUP = """%swarm up --managers 1 --workers 1
 %docker --context manager-1 service create -q -d --name web --replicas 0 busybox sleep 1d
 %lab kube start

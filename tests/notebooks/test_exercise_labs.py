@@ -156,20 +156,53 @@ def test_a_solution_keeps_its_points_across_a_stop(name, course, own_lab):
             assert score(kernel.run("%check", "added").outputs) < score(before.outputs)
 
 
-def test_an_earlier_edition_keeps_the_learners_lab(course):
+def without_begin(path):
+    return path.read_text().replace("%lab begin 07-volumes", "")
+
+
+def test_an_exercise_without_the_begin_line_has_its_own_lab(course, own_lab, tmp_path):
+    path = course / EXERCISE / "07-volumes.ipynb"
+    path.write_text(without_begin(path))
+    with closing(open_notebook(path)) as kernel:
+        kernel.run("%docker volume create mine", "added")
+        assert [lab.name for lab in all_labs()] == ["exercise-07"]
+        assert lesson_workloads(course, path)["name"] == "exercise-07"
+        assert "lab is empty" in kernel.run("%lab again", "added").text
+        assert not kernel.run("%docker volume ls -q", "added").text.strip()
+    solution = tmp_path / "solution.ipynb"
+    solution.write_text(without_begin(ROOT / EXERCISE / solution.name))
+    assert score(run_unattended(solution, path.parent)) == 10
+    assert not shell("labkit docker --context default volume ls -q", course)
+
+
+def test_a_learners_notebook_beside_an_exercise_uses_the_personal_lab(course, own_lab):
+    path = course / EXERCISE / "notes.ipynb"
+    nbformat.write(nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell("1")]), path)
+    with closing(open_notebook(path)) as kernel:
+        kernel.run("%load_ext labkit\n%docker create --name mine busybox", "added")
+    assert (objects(own_lab), all_labs()) == ({"/mine"}, [])
+
+
+def test_an_exercise_that_was_begun_in_the_personal_lab_goes_on_there(course, own_lab, monkeypatch):
     path = course / EXERCISE / "07-volumes.ipynb"
     new = path.rename(path.with_suffix(".new.ipynb"))
-    path.write_text(new.read_text().replace("%lab begin 07-volumes", ""))
-    with closing(Kernel(path.parent)) as kernel:
-        kernel.run("%load_ext labkit", "added")
-        cells = {cell.metadata.nbgrader.grade_id: cell for cell in nbformat.read(path, 4).cells}
-        kernel.run("%docker volume create earlier", cells["accident"].id)
-    assert "earlier" in shell("labkit docker --context default volume ls", course)
-    assert all_labs() == []
+    path.write_text(without_begin(new))
+    with monkeypatch.context() as patch:
+        patch.setenv("LABKIT_LESSON_LABS", "off")
+        with closing(open_notebook(path)) as kernel:
+            cells = {cell.metadata.nbgrader.grade_id: cell for cell in nbformat.read(path, 4).cells}
+            kernel.run("%docker create --name given busybox", cells["accident"].id)
+            kernel.run("%docker create --name answer busybox", "added")
     with closing(open_notebook(new)) as kernel:
-        assert kernel.run("%docker volume inspect earlier", "added").text.count("no such volume")
+        assert "given" not in kernel.run("%docker ps -a", "added").text
     assert lesson_workloads(course, new)["name"] == "exercise-07"
     assert lesson_workloads(course, path)["name"] == "own"
+    with closing(open_notebook(path)) as kernel:
+        assert "answer" in kernel.run("%docker ps -a", "added").text
+        assert "stays in your own lab" in kernel.run("%lab again", "added").text
+        assert "answer" not in kernel.run("%docker ps -a", "added").text
+    assert lesson_workloads(course, path)["name"] == "exercise-07"
+    assert objects(own_lab) == {"/given", "/answer"}
 
 
 def test_nbclient_starts_empty_and_leaves_the_learners_work_alone(course, own_lab):

@@ -14,7 +14,7 @@ from .test_own_lab import Tab
 pytestmark = [pytest.mark.namespaces, pytest.mark.slow]
 
 CELLS = {
-    "p1": '#| lab: own\nimport labkit; labkit.part("99.1")',
+    "p1": 'import labkit; labkit.part("99.1")',
     "cluster": "%lab kube start",
     "off": "%lab control off",
     "p2": 'import labkit; labkit.part("99.2")',

@@ -1,4 +1,7 @@
-"""A chapter in its own lab: coming back, going on, starting again, and upgrading."""
+"""An instructor's chapter, with no mark for it, in its own lab.
+
+Coming back, going on, detours, starting again, and upgrading.
+"""
 
 import json
 import subprocess
@@ -13,6 +16,7 @@ from labkit.lesson_labs.labs import all_labs
 from labkit.notebook.jupyter.workloads import lesson_workloads
 from labkit.outline.lesson import BLANK
 from labkit.tutor.chapter_checks import load_lesson
+from labkit.tutor.journal import journal_path
 from tests.support.releases import RELEASES
 
 from .conftest import objects, remove_everything, temporary_lab
@@ -22,7 +26,7 @@ from .test_updated_copies import run_release
 pytestmark = pytest.mark.namespaces
 
 CELLS = {
-    "p1": '#| lab: own\nimport labkit; labkit.part("99.1")\nlabkit.workdir()',
+    "p1": 'import labkit; labkit.part("99.1")\nlabkit.workdir()',
     "page": "#| gap: Hello\n%%writefile page.txt\nHello",
     "volume": "volume = %docker volume create data\n%env SHOP=bakery",
     "function": "def shout(text):\n    return text.upper()",
@@ -56,21 +60,6 @@ with contextlib.redirect_stdout(sys.stderr):
     shell.run_cell('import labkit; labkit.learn("02.1")', cell_id=lesson.parts[0].id).raise_error()
     shell.run_cell(task.source.replace("--name", "--label mine --name"), cell_id=task.id)
 print(json.dumps(lesson.steps[-1].source))
-"""
-PART_2_OF_CHAPTER_07 = """
-import contextlib, os, pathlib, sys
-sys.path[0] = os.getcwd()
-from IPython import InteractiveShell
-from labkit.notebook.course.learner_copy import copy_course
-from labkit.notebook.course.progress import record_step
-
-os.chdir(copy_course(pathlib.Path(sys.argv[1])).folder / "notebooks")
-with contextlib.redirect_stdout(sys.stderr):
-    shell = InteractiveShell.instance()
-    shell.run_cell('import labkit; labkit.learn("07.2")', cell_id="e72cbe6f").raise_error()
-record_step("07", "614ad606")  # retired since
-record_step("07", "1732eb93")  # in part 2, and creates nothing
-print("null")
 """
 
 
@@ -225,37 +214,41 @@ def unused_lab():
 
 
 @pytest.mark.clean_home
-def test_an_upgrade_in_mid_chapter_loses_nothing(unused_lab, tmp_path):
+def test_an_upgrade_in_mid_chapter_leaves_the_personal_lab_as_it_is(unused_lab, tmp_path):
     last_cell = run_release(RELEASES["0.4.0"], HALF_OF_CHAPTER_02, tmp_path, unused_lab.home)
     assert last_cell == "%lab leave 02"
     [old] = tmp_path.glob("course/notebooks/08-*.ipynb")
     with closing(Tab(old)) as tab:  # the copy has not been updated yet
-        tab.run(load_lesson("08").parts[0].id)
-        assert "prepared" in tab.add("%docker ps -a")
+        assert "earlier version" in tab.run(load_lesson("08").parts[0].id)
+        assert "/lessons/chapter-08" in tab.add("%env LABKIT_HOME")
     [path] = copy_course(tmp_path / "course").folder.glob("notebooks/02-*.ipynb")
     with closing(Tab(path)) as tab:
-        assert "Part 2 of" in tab.run(load_lesson("02").parts[1].id)
-        assert "prepared" in tab.add("%docker ps -a --filter label=mine")
-        tab.add("%lab again")
-        assert "/lessons/chapter-02" in tab.add("%env LABKIT_HOME")
-    assert objects(unused_lab) == set()
+        output = tab.run(load_lesson("02").parts[1].id)
+        assert "Part 2 of" in output
+        assert "created in your own lab stays there" in output
+        assert lesson_workloads(tmp_path / "course", path)["name"] == "chapter-02"
+        tab.add(f"%lab again\n{last_cell}")
+        assert objects(unused_lab) == {"/prepared"}
+        assert "removed container prepared" in tab.add(f"%lab env own\n{last_cell}")
 
 
-@pytest.mark.slow
-@pytest.mark.clean_home
-def test_a_chapter_that_gained_a_sample_goes_on_after_an_upgrade(unused_lab, tmp_path):
-    run_release(RELEASES["0.4.0"], PART_2_OF_CHAPTER_07, tmp_path, unused_lab.home)
-    [path] = copy_course(tmp_path / "course").folder.glob("notebooks/07-*.ipynb")
-    steps = {step.name: step.id for step in load_lesson("07").steps}
-    with closing(Tab(path)) as tab:
-        output = tab.run(steps["bind mount"], steps["edit on host"])
-        assert "did not go as planned" not in output
-        assert "version 2" in output
-        assert output.count("in an earlier version") == 1
-        assert "order 1: bread" in tab.add("%docker exec shop cat /data/orders")
-        assert lesson_workloads(tmp_path / "course", path)["name"] == "own"
-        tab.add("%lab again")
-        assert "Your own lab has trashed volumes" in tab.add("%lab trash")
+def test_a_chapter_that_ends_by_leaving_can_be_taken_again(request, monkeypatch):
+    monkeypatch.setitem(CELLS, "leave", "%lab leave 99")
+    tab = request.getfixturevalue("tab")
+    tab.run("p2", "look", "last", "act")
+    assert "removed" in tab.run("leave")
+    assert not tab.add("%docker volume ls -q").split()
+    assert {"data", "last"}.intersection(tab.run("p2", "look").split()) == {"data"}
+
+
+def test_a_damaged_journal_is_recovered_from_the_progress(tab):
+    tab.run("p1", "page", "volume", "function", typed="Howdy")
+    [lab] = all_labs()
+    journal_path(lab.owner, lab.paths).write_text("{")
+    tab.restart()
+    assert "as you left it in part 1" in tab.run("p1")
+    assert "Correct." in tab.jump_to("task", typed="%docker network create front")
+    assert "data" in tab.add("%docker volume ls -q")
 
 
 def test_an_imperfect_learner_is_never_refused(lab, tmp_path):

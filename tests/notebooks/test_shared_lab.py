@@ -1,4 +1,4 @@
-"""A chapter without `#| lab: own`, as in earlier releases, changes nothing of the learner's."""
+"""A chapter that the learner sends to their own lab changes nothing of the learner's."""
 
 from __future__ import annotations
 
@@ -30,6 +30,7 @@ PART = re.compile(r"labkit\.part\(")
 @pytest.fixture
 def decoys(private_lab: LabPaths, monkeypatch: pytest.MonkeyPatch) -> Iterator[Decoys]:
     monkeypatch.delenv("KUBECONFIG", raising=False)
+    monkeypatch.setenv("LABKIT_LESSON_LABS", "off")
     decoys = Decoys()
     yield decoys
     decoys.remove()

@@ -92,14 +92,20 @@ LEARNERS = {cell["id"]: source_of(cell) for cell in learners_form(CHAPTER)["cell
 
 class Notebook(Kernel):
     def cell(self, cell_id, answer=BLANK):
-        return self.run(LEARNERS[cell_id].replace(BLANK, answer), cell_id)
+        return self.insist(LEARNERS[cell_id].replace(BLANK, answer), cell_id)
+
+    def insist(self, source, cell_id, **options):
+        """Run a cell, and run it again if it is held back because cells above were skipped."""
+        shown = self.run(source, cell_id, **options)
+        return self.run(source, cell_id, **options) if "as it is, run" in shown.text else shown
 
     def cells(self, *cell_ids):
         return [self.cell(cell_id) for cell_id in cell_ids][-1]
 
 
 @pytest.fixture
-def notebook(lab, tmp_path):
+def notebook(lab, tmp_path, monkeypatch):
+    monkeypatch.setenv("LABKIT_LESSON_LABS", "off")  # one lab for all tests
     notebook = Notebook(tmp_path)
     notebook.run("from labkit.tutor import chapter_checks, verdicts")
     (tmp_path / "notebooks").mkdir()
@@ -210,7 +216,7 @@ def test_a_task_without_d_is_explained_and_can_be_corrected(notebook):
     notebook.cells("p1", "data")
     notebook.run("%docker pull -q busybox", "own")
     line = "%docker run --name held busybox sleep 1d"
-    shown = notebook.run(LEARNERS["task"].replace(BLANK, line), "task", interrupt_after_s=8)
+    shown = notebook.insist(LEARNERS["task"].replace(BLANK, line), "task", interrupt_after_s=8)
     assert "holds the cell until it exits: add `-d`" in shown.text
     assert "Run it again" not in shown.text
     answer = line.replace("run", "run -d") + "\n%docker volume create notes"
@@ -268,7 +274,7 @@ def test_a_cell_that_the_learner_added_gets_no_verdict(notebook, lab):
     shown = notebook.run("print('<data>\\ndone')", "list")
     assert "differs from the chapter's" in shown.text
     assert "Result" not in shown.text
-    notebook.cell("p1")
+    notebook.run("%lab again", "own")
     assert volumes(lab) == {"mine"}
     notebook.run("%docker volume rm mine", "own")
 
@@ -290,7 +296,7 @@ def test_in_vs_code_a_cell_is_recognized_by_its_metadata(notebook):
 
     def run(source, number, cell_id=None):
         uri = f"vscode-notebook-cell:/99.ipynb#W{number}sZmlsZQ%3D%3D"
-        return notebook.run(source, uri, metadata=metadata.get(cell_id)).text
+        return notebook.insist(source, uri, metadata=metadata.get(cell_id)).text
 
     run(LEARNERS["p1"], 0, "p1")
     assert run("total = 4", 20) == ""  # the learner's own cell
@@ -320,9 +326,10 @@ def test_a_part_is_restored_only_if_the_lab_has_changed(notebook, lab, accident)
     notebook.run(accident, "own")
     assert ("was restored" in notebook.cell("p2").text) == bool(accident)
     assert "data" in volumes(lab)
-    assert "was restored" in notebook.cell("p2").text
+    assert "was restored" in notebook.run("%lab again", "own").text
     assert volumes(lab) == {"data"}
     notebook.cell("p1")
+    notebook.run("%lab again", "own")
     assert notebook.run("import os; print('DOCKER_CONFIG' in os.environ)", "own").text == "False\n"
 
 
@@ -356,13 +363,16 @@ def test_unmet_needs_timeouts_and_unexpected_results_are_reported(notebook, tmp_
     assert "was not judged" in notebook.cell("colour").text
 
     (tmp_path / "flag").write_text("x\n")
-    assert notebook.cells("p2", "needy", "late").text == "waited\n"
+    notebook.run("%lab again", "own")
+    assert notebook.cells("needy", "late").text == "waited\n"
     shown = notebook.cells("early", "colour")
     assert "Result: blue" in shown.text
     assert "It is red." not in shown.text
 
 
-def test_the_complete_chapter_runs_without_a_front_end(notebook):
+@pytest.mark.parametrize("setting", ["on", "off"])
+def test_the_complete_chapter_runs_without_a_front_end(notebook, setting):
+    notebook.run(f"%env LABKIT_LESSON_LABS={setting}")
     shown = {
         cell["id"]: notebook.run(cell["source"], frontend=False)
         for cell in CHAPTER["cells"][:13]

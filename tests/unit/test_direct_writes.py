@@ -63,7 +63,7 @@ ALLOWED = {
     "it opens its own standard output": "driver.main worker.__init__",
     "the file is one of labkit's records": """
         supervised.start copy_seed.ensure_seed
-        chapter.leave journal.write open_notebook.keep_deleted persistent_state._build
+        chapter.leave journal.write open_notebook.keep_deleted chapter_state._build
         answers._write answers_directory._migrate grade_directory.save_policy
         grade_directory.save_progress grade_directory.save_roster grade_directory.save_settings
         grade_directory.save_statuses learner_copy.set_machine_notice origin.take_course

@@ -15,6 +15,7 @@ from typing import Any
 from labkit.authoring.course.images import undeclared_images
 from labkit.authoring.course.publish import locked_images
 from labkit.authoring.course.released_ids import lost_ids
+from labkit.authoring.course.upgrade import added_prerequisites
 from labkit.authoring.exercise.incident_mistakes import incident_mistakes
 from labkit.authoring.exercise.release import release_exercise
 from labkit.authoring.exercise.solution_files import describe_unwatched, solution_leftovers
@@ -38,8 +39,6 @@ from labkit.tutor.questions import read_question
 _WARNING = "warning: "
 _TAGS = ("explanation", "keep", "parameters", "raises-exception", "resume", "try-in-lab")
 _GENERATED = ("start.md", "cheat-sheet.md", "playground.ipynb", "tour.ipynb")
-# Courses from 0.5.0 were ordered before labkit added these, and must still be publishable.
-_LATER_PREREQUISITES = {"10-health": {"09"}, "26-shipping": {"19", "21", "23"}}
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +110,7 @@ def _check_prerequisites(course: Course) -> Iterator[CourseProblem]:
             required = course.prerequisites.get(number, [])
             met = [other for other in required if other in order[:position]]
             if missing := ", ".join(other for other in required if other not in met):
-                later = _LATER_PREREQUISITES.get(course.chapters[number].stem, set())
+                later = added_prerequisites(course.chapters[number].stem)
                 yield CourseProblem(
                     f"notebooks/{course.chapters[number].name}",
                     f"chapter {number} requires {missing}, which {subject} does not have before "
@@ -179,7 +178,7 @@ def _check_steps(lesson: Lesson) -> Iterator[str]:
         name, gap = describe_step(step), step.gap
         for need in f"{step.needs} {step.why.needs if step.why else ''}".split():
             describe_need(need)
-        if gap and not (gap.checks or gap.holds or gap.requires):
+        if gap and not gap.checks:
             yield f"{name} has no check: add a @step.check to the checks file"
         if not step.task and step.source.lower().startswith("# task"):
             yield f"{name} shows its answer: begin a task with `# Task {lesson.number}.{step.part}`"

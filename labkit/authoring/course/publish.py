@@ -117,11 +117,6 @@ def release_times(out: Path) -> list[datetime.datetime]:
     return [week.release for week in published if week.release]
 
 
-def last_release(out: Path) -> datetime.date:
-    """Return the date of the latest week that is published in `out`."""
-    return max((time.date() for time in release_times(out)), default=datetime.date.min)
-
-
 def locked_images(course: Course) -> dict[str, LockedImage]:
     """Return the course's lock, completed by labkit's, whose chapters may have gained an image."""
     images = read_lock(builtin_course() / "notebooks" / LOCK_NAME)
@@ -331,7 +326,7 @@ def _course_file(course: Course, files: list[str]) -> str:
         text += f"\n[routes.{json.dumps(name, ensure_ascii=False)}]\n"
         released = route.places(numbers)
         text += toml_lines(title=route.title, about=route.about, chapters=released)
-        if route.is_default:  # earlier releases refuse the key
+        if route.is_default:
             text += toml_lines(default=True)
         if not route.has_exercises:
             text += toml_lines(exercises=False)

@@ -53,7 +53,7 @@ _ABOUT_WEEKS = """
 _EXPLANATION = "A later `-e` replaces an earlier one."
 _CELLS = (
     ("markdown", "# NN · TITLE\n\n*How does a container get its settings?*\n\n## 1. Variables"),
-    ("code", '#| lab: own\n#| minutes: 5\n#| pulls: busybox\nimport labkit; labkit.part("NN.1")'),
+    ("code", '#| minutes: 5\n#| pulls: busybox\nimport labkit; labkit.part("NN.1")'),
     ("code", "%%ask\nWe set `A` twice. Which value wins?\n- the first\n- [x] the last"),
     ("code", "#| name: twice\n%docker run --rm -e A=first -e A=last busybox printenv A"),
     ("markdown", _EXPLANATION),

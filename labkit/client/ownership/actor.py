@@ -73,4 +73,4 @@ def _switch(value: str | None) -> None:
     else:
         os.environ[OWNER_VARIABLE] = value
     if actor := current():
-        files.watch(*actor)
+        files.watch(actor.owner)

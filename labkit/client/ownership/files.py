@@ -75,7 +75,7 @@ def outside_work_directories() -> Path:
     return inside[-1].parent if inside else current
 
 
-def create_directory(owner: str, step: str, parent: Path, name: str) -> Path:  # noqa: ARG001 - released
+def create_directory(owner: str, parent: Path, name: str) -> Path:
     """Return the owner's directory in `parent`, creating it under a free name the first time."""
     for directory in directories(owner):
         if Path(directory.name).parent == parent:
@@ -113,7 +113,7 @@ def _begin(directory: OwnershipEntry) -> None:
         ) from error
 
 
-def watch(owner: str, step: str) -> None:  # noqa: ARG001 - released
+def watch(owner: str) -> None:
     """Back up the owner's work directories, as a step begins. Raises SystemFailure."""
     owned = directories(owner)
     for directory in owned:

@@ -16,7 +16,7 @@ from typing import Any
 
 from labkit.base.errors import SystemFailure
 from labkit.base.paths import LabPaths
-from labkit.lesson_labs.labs import current_lab
+from labkit.client.ownership.upgrade import upgrade_marker
 
 RUN_VARIABLE = "LABKIT_CELL_RUN"
 """`OWNER/RUN` while a cell or a typed command of an exercise runs. Child processes inherit it."""
@@ -55,10 +55,7 @@ def opened_exercise() -> tuple[str, Path]:
     with suppress(OSError):
         if _is_lesson_lab() or time.time() - _marker().stat().st_mtime < _OPEN_S:
             text = os.fsdecode(_marker().read_bytes())
-    owner, _, directory = text.partition("\n")
-    if owner and not directory:  # 0.6.0 wrote only the owner
-        lab = current_lab()
-        return owner, (lab.directory if lab else Path()).resolve()
+    owner, _, directory = upgrade_marker(text).partition("\n")
     return owner, Path(directory)
 
 
@@ -98,13 +95,7 @@ def note_engine_request(
     _note(run, method, path, target, name=str(name), is_interactive=is_typed)
 
 
-def note_kube_request(
-    method: str,
-    path: str,
-    query: Mapping[str, Any] | None,
-    body: Any,
-    content: str = "",  # noqa: ARG001 - released
-) -> None:
+def note_kube_request(method: str, path: str, query: Mapping[str, Any] | None, body: Any) -> None:
     """Record a request that a Kubernetes cluster has accepted."""
     if not (run := current_run()):
         return

@@ -13,7 +13,7 @@ from labkit.coursefiles.course_config import PROJECT, Course, Route, Section, lo
 from labkit.coursefiles.course_copy import STATE
 from labkit.coursefiles.course_directory import COURSE_FILE, builtin_course, course_of, is_course
 from labkit.coursefiles.course_panel import DRILL_NOTEBOOK
-from labkit.coursefiles.exercise_mark import has_begin_line
+from labkit.coursefiles.exercise_mark import is_exercise_notebook
 from labkit.coursefiles.schedule import course_time, week_dates
 from labkit.outline.index import exercise_title, lesson_of
 from labkit.outline.navigation import LAST_PAGE, Navigation
@@ -168,7 +168,7 @@ def _other_notebooks(folder: Path, path: str) -> list[str]:
     """Return an exercise's notebooks under other names: renamed, copied, or a new edition."""
     notebooks = set((folder / path).parent.glob("*.ipynb")) - {folder / path}
     return sorted(
-        other.relative_to(folder).as_posix() for other in filter(has_begin_line, notebooks)
+        other.relative_to(folder).as_posix() for other in filter(is_exercise_notebook, notebooks)
     )
 
 

@@ -15,15 +15,15 @@ from typing import Any
 from labkit.base.errors import LabkitError, Unavailable
 from labkit.base.paths import LabPaths
 from labkit.base.types import JsonDict
-from labkit.cells.lesson_entry import is_unfinished_in_shared_lab
+from labkit.cells.upgrade import is_begun_in_personal_lab
 from labkit.client import ConnectFailed
 from labkit.client.engine_api import EngineApi, LabApi
 from labkit.client.lab_selection import OWN
 from labkit.coursefiles.course_panel import TOUR_LAB
-from labkit.coursefiles.exercise_mark import has_begin_line
+from labkit.coursefiles.exercise_mark import is_exercise_notebook
 from labkit.coursefiles.notebook_file import read_document
 from labkit.lesson_labs.labs import PRACTICE, LessonLab, all_labs, is_enabled
-from labkit.outline.lesson import own_lab_chapter
+from labkit.outline.lesson import chapter_number
 from labkit.practice.drills.current import drill_notebooks
 from labkit.targets.selection import DEFAULT_NODE
 
@@ -95,11 +95,11 @@ def find_lab(folder: Path, notebook: Path) -> tuple[str, LabPaths | None]:
         is_owner = lab.owner == f"chapter:{notebook.name[:2]}" or lab.owner.startswith("exercise:")
         is_lessons = is_owner and lab.directory == notebook.parent and not lab.is_temporary
         if lab.name == PRACTICE if is_drill else is_lessons:
-            is_earlier_edition = lab.owner.startswith("exercise:") and not has_begin_line(notebook)
-            if is_earlier_edition or is_unfinished_in_shared_lab(lab):
+            is_beside = lab.owner.startswith("exercise:") and not is_exercise_notebook(notebook)
+            if is_beside or is_begun_in_personal_lab(lab, notebook):
                 return own
             return lab.name, lab.paths
-    if is_drill or has_begin_line(notebook) or own_lab_chapter(read_document(notebook)):
+    if is_drill or is_exercise_notebook(notebook) or chapter_number(read_document(notebook)):
         return "", None
     return own
 

@@ -135,7 +135,7 @@ def load_ipython_extension(ipython: InteractiveShell) -> None:
     for magic in MAGICS:
         ipython.register_magic_function(_function(magic, loaded.notebook), magic.kind, magic.name)
     if ipython.find_line_magic("helm") is None:
-        # An alias, because earlier copies of the course redefine it with `%alias`.
+        # An alias, because a notebook may redefine it with `%alias`.
         helm = shlex.join([sys.executable, "-m", "labkit.client.ownership.helm"])
         ipython.alias_manager.define_alias("helm", helm.replace("%", "%%"))  # type: ignore[union-attr]
         ipython.find_line_magic("helm").__doc__ = "Helm, on the lab's cluster. See `%helm --help`."

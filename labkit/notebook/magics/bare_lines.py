@@ -61,8 +61,6 @@ class BareLines(Stage):
                 python.append(line)
         return result
 
-    __call__ = transform  # it was released as an input transformer
-
     def _is_for_tutor(self, comments: str) -> bool:
         """Return whether a tutor will read a task's label or a `#|` mark, and then remove it."""
         if not _TUTOR_MARK.search(comments):

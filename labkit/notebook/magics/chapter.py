@@ -74,10 +74,19 @@ def enter(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) 
         details = f"<details><summary>Technical details</summary>{summary}</details>"
     else:
         lines = [f"Chapter {number} runs on {engine.description}. {_other_engines_note(number)}"]
-    if current_lab() is None:
+    if (lab := current_lab()) is None:
         lines += _left_sentences(notebook, number)
+    elif not lab.is_temporary and _has_objects(number, lab.own):
+        lines.append(
+            "What this chapter has created in your own lab stays there. To remove it, run "
+            f"`%lab env own` and `%lab leave {number}` in one cell."
+        )
     show("\n".join(lines), note_html("<br>".join(map(as_code, lines)) + details))
     return 0
+
+
+def _has_objects(number: str, paths: LabPaths) -> bool:
+    return any(not e.detail.get("is_cache") for e in ownership.entries(_owner(number), paths))
 
 
 def _other_engines_note(number: str) -> str:
@@ -169,7 +178,7 @@ def _left_sentences(notebook: NotebookKernel, number: str) -> list[str]:
 
 
 def _unrecorded(notebook: NotebookKernel, number: str, recorded: set[str]) -> list[str]:
-    """Describe what has the chapter's label, by inheritance or from an earlier release."""
+    """Describe what has the chapter's label without being recorded, as by inheritance."""
     from labkit.client.ownership.engine_objects import SERVICE_LABEL, identity, labels_of
 
     phrases = []

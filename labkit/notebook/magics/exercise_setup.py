@@ -1,7 +1,7 @@
 """The stage that runs an exercise's cells in its lab and its directory.
 
-A notebook without `%lab begin` shares the learner's lab. There its setup cells act under the
-ownership rule, and its other given cells run only while the exercise's `names` are its own.
+The learner may send an exercise to an engine that holds their own work. So its setup cells act
+under the ownership rule, and its other given cells run only while its `names` are its own.
 """
 
 from __future__ import annotations
@@ -13,16 +13,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.cells import upgrade
 from labkit.cells.lesson_targets import begin_lesson
 from labkit.cells.pipeline import CellRun, Slot, Stage, pipeline_of
 from labkit.cells.rejection import CellRejectedError
 from labkit.cells.statuses import collect_advice
 from labkit.cells.unattended import is_attended, is_unattended
-from labkit.client import inherited, ownership
+from labkit.client import ownership
 from labkit.client.lesson_labs import select
 from labkit.coursefiles.course_location import exercise_files
 from labkit.coursefiles.editions import HANDOUT
-from labkit.coursefiles.exercise_mark import BEGIN_LINE, has_begin_line
+from labkit.coursefiles.exercise_mark import BEGIN_LINE, has_begin_line, is_exercise_notebook
 from labkit.grader_mode import is_nbgrader_running
 from labkit.lesson_labs.labs import is_enabled
 from labkit.notebook.magics.exercise_names import SavedNames
@@ -34,9 +35,6 @@ if TYPE_CHECKING:
 
 
 _JUDGING = ("%check", "%handin", "%rehearse")
-# Outside its directory, only the first cell tells an exercise of 0.4.0 from a plain notebook.
-_RELEASED_SEED = "# Change this only if your instructor asks you to, and before you start."
-_FIRST_RELEASED_SEED = "# a number for those who grade or test this notebook"
 
 
 def _exercise_here() -> Path | None:
@@ -99,8 +97,7 @@ class ExerciseSetup(Stage):
             grade_id, source = cell.grade_id, cell.source.strip()
             if grade_id and not cell.solution and source not in _JUDGING:
                 self._given_ids |= {cell.id or grade_id: grade_id, source: grade_id}
-                earlier_source = BEGIN_LINE.sub("", source).strip()  # of an earlier edition
-                self._given_ids[earlier_source] = grade_id
+                self._given_ids[BEGIN_LINE.sub("", source).strip()] = grade_id  # it is optional
             elif grade_id:
                 self._answer_ids.add(cell.id or grade_id)
 
@@ -109,10 +106,18 @@ class ExerciseSetup(Stage):
         return self._entry.notebook_directory() if self.history else Path()
 
     def asks_for_lab(self) -> bool:
-        """Return whether the running cell has `%lab begin`, or the notebook that is open."""
-        if BEGIN_LINE.search(CellRun.of(self._shell).source):
+        """Return whether the running cell is in an exercise's notebook, not in one beside it."""
+        cell = CellRun.of(self._shell)
+        if BEGIN_LINE.search(cell.source):
             return True
-        return bool(self.history and is_attended(self._shell) and has_begin_line(self.history.path))
+        if self.history is None:
+            return False
+        if self._settings.get("files_only") or self._pipeline.mode == "exam":
+            # A milestone is checked where the project runs, and an exam's task has its lab.
+            return is_attended(self._shell) and has_begin_line(self.history.path)
+        if is_attended(self._shell):
+            return is_exercise_notebook(self.history.path)
+        return cell.source.strip() in self._given_ids  # papermill does not name its notebook
 
     def begin(self, name: str) -> None:
         """Run `%lab begin`. `name` counts outside an exercise's directory. Raises LabkitError."""
@@ -141,6 +146,7 @@ class ExerciseSetup(Stage):
         folder = history.path.parent
         is_authors = (folder / "checks.py").exists() and not (folder / HANDOUT).exists()
         self._entry.needs_copy = is_authors and history.path.name == "solution.ipynb"
+        self._entry.notebook = history.path
         self._entry.enter(f"exercise:{self._number}", own_lab=True)
         self._has_begun = True
         self._begin_history(history)
@@ -181,11 +187,11 @@ class ExerciseSetup(Stage):
                     self.begin(self.history.exercise)
             self.history.install()
             self._supply_seed(self.history.path)
-        if not self._wants_lab and self._is_exercise_notebook():
+        sources = self._shell.user_ns.get("_ih", ())
+        if not self._wants_lab and (self._is_in_exercise() or upgrade.has_exercise_seed(sources)):
             begin_lesson(self._shell)
-        # Chapters had this comment too, and keep their engine.
-        elif self._has_run(_FIRST_RELEASED_SEED) and (settings := inherited.set_aside_cluster()):
-            print(inherited.notice(settings))
+        else:
+            upgrade.set_aside_cluster(sources)
         cell = CellRun.of(self._shell)
         self.start_cell(cell)
         if cell.rejection:
@@ -201,17 +207,12 @@ class ExerciseSetup(Stage):
         with suppress(OSError, LabkitError):
             self._shell.user_ns["seed"] = notebook_seed(read_notebook(notebook)) or 0
 
-    def _is_exercise_notebook(self) -> bool:
-        """Return whether a notebook without `%lab begin` may be an exercise's earlier edition."""
+    def _is_in_exercise(self) -> bool:
+        """Return whether a kernel that gets no lab of its own here still runs an exercise."""
         if self._pipeline.mode == "grader" or is_nbgrader_running():
             return True
         name = Path(os.environ.get("JPY_SESSION_NAME", "")).name
-        if self.history and (not name or self.history.exercise in name):
-            return True
-        return self._has_run(_RELEASED_SEED)
-
-    def _has_run(self, text: str) -> bool:
-        return any(text in source for source in self._shell.user_ns.get("_ih", ()))
+        return bool(self.history and (not name or self.history.exercise in name))
 
     def uninstall(self) -> None:
         """Remove the stage."""

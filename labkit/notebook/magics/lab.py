@@ -439,11 +439,7 @@ def run_judge(notebook: NotebookKernel, words: list[str], surface: NotebookSurfa
 
 
 def begin_chapter(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
-    from labkit.tutor.guide import track_progress
-
-    code = chapter.enter(notebook, words, surface)
-    track_progress(notebook.shell, words[0].zfill(2))
-    return code
+    return chapter.enter(notebook, words, surface)
 
 
 def explain_until(notebook: NotebookKernel, _words: list[str], surface: NotebookSurface) -> int:

@@ -8,7 +8,7 @@ import pytest
 from labkit.base.paths import LabPaths
 from labkit.commands.lab.reset import reset_labs
 from labkit.coursefiles.course_copy import MARK
-from labkit.lesson_labs.labs import all_labs, lab_of, last_used
+from labkit.lesson_labs.labs import LessonLab, all_labs, lab_of
 
 
 @pytest.fixture
@@ -38,7 +38,7 @@ def test_labs_do_not_nest(copy, monkeypatch):
     assert practice.paths.home == chapter.own.lessons / "practice"
     for lab in (practice, chapter):
         lab.mark_used()
-        assert last_used() == lab
+        assert max(all_labs(), key=LessonLab.used_at) == lab
 
 
 def test_a_lab_that_an_open_notebook_starts_after_a_reset_is_still_the_lessons(copy):

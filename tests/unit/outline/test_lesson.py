@@ -92,14 +92,6 @@ def test_the_learners_copy_has_no_answers_or_tutor_metadata():
     assert 'labkit.learn("99.1")' in source_of(form["cells"][2])
 
 
-def test_a_cell_is_known_by_its_text_with_any_answer_in_its_gap():
-    lesson = read_lesson("99", SMALL)
-    assert lesson.step_like("total = 2 * 2") is lesson.steps[0]
-    assert lesson.step_like("print(total)  ") is lesson.steps[1]
-    assert lesson.step_like("print(total + 1)") is None
-    assert lesson.step_like("import os; os.listdir('/')") is None
-
-
 @pytest.mark.parametrize("path", CHAPTERS, ids=lambda path: path.stem)
 def test_the_parts_gaps_and_questions_of_a_chapter_are_consistent(path: Path):
     document = json.loads(path.read_text(encoding="utf-8"))
@@ -113,20 +105,17 @@ def test_the_parts_gaps_and_questions_of_a_chapter_are_consistent(path: Path):
 
 
 def test_a_task_is_recognised_whatever_the_learner_types():
-    gap = {"holds": "True", "nudge": "See --help.", "mistakes": {"create": "That only creates it."}}
     cell = {
         "cell_type": "code",
         "id": "a",
         "source": "# Task 02.1: start a container\n%docker run -d busybox",
-        "metadata": {"labkit": {"gap": gap}},
+        "metadata": {},
     }
     lesson = read_lesson("02", {"cells": [cell]})
     [step] = lesson.steps
     assert step.shown == "# Task 02.1: start a container\n____"
-    assert lesson.step_like("# Task 02.1\n%docker container create --name x alpine true") is step
-    assert lesson.step_like("# Task 02.12\n%docker ps") is None
-    assert step.gap.feedback("%docker create busybox") == "That only creates it."
-    assert step.gap.feedback("%docker ps") == "See --help."
+    assert step.is_task("# Task 02.1\n%docker container create --name x alpine true")
+    assert not step.is_task("# Task 02.12\n%docker ps")
 
 
 @pytest.mark.parametrize("path", CHAPTERS, ids=lambda path: path.stem)

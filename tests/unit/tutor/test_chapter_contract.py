@@ -17,6 +17,7 @@ from labkit.outline.lesson import Gap, other_engines_note, read_lesson
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.needs import describe_need
+from labkit.tutor.upgrade import upgrade_lesson
 from labkit.tutor.waits import with_waits
 
 NUMBERS = sorted(path.name[:2] for path in (course_files() / "notebooks").glob("*.ipynb"))
@@ -44,7 +45,8 @@ def as_python(code):
 
 @each_chapter
 def test_no_code_that_judges_is_in_the_notebook(number):
-    for step in read_lesson(number, chapter_document(number)).steps:
+    document = chapter_document(number)
+    for step in upgrade_lesson(read_lesson(number, document), document).steps:
         assert (step.outcome, step.waits) == ("", ()), step.id
         assert step.gap is None or step.gap == Gap(step.gap.text), step.id
 

@@ -34,7 +34,7 @@ class Chapter:
         self.journal = ChapterJournal(part=1)
         lesson = Lesson("99", "Test", (Part(1, "Test", 5),), steps)
         shell = SimpleNamespace(user_ns={})
-        state = SimpleNamespace(journal=self.journal, lesson=lesson, shell=shell, has_started=True)
+        state = SimpleNamespace(journal=self.journal, lesson=lesson, shell=shell)
         self.detours = Detours(state, SimpleNamespace(finished=list))
         self.view_steps = ViewSteps(state, self.detours)
 

@@ -1,0 +1,15 @@
+"""The upgrade of `open-exercise`, the file that names the exercise whose history is recorded."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from labkit.lesson_labs.labs import current_lab
+
+
+def upgrade_marker(text: str) -> str:
+    """Return the file's text as `OWNER\\nDIRECTORY`, or "". 0.6.0 wrote only the owner."""
+    if not text or "\n" in text:
+        return text
+    lab = current_lab()
+    return f"{text}\n{(lab.directory if lab else Path()).resolve()}"
