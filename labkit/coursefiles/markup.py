@@ -104,7 +104,7 @@ def _read_cell(source: str, marks: dict[str, Any]) -> None:
             case ["needs" | "pulls" as name] if words:
                 marks.setdefault(name, []).extend(value.replace(",", " ").split())
             case ["lab"] if words == ["own"]:
-                pass  # true of every chapter
+                marks["lab"] = "own"  # it has no effect: every chapter has its own lab
             case ["ordered"] if not words:
                 marks["ordered"] = True
             case ["minutes"] if value.strip().isdecimal():

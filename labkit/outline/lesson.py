@@ -477,6 +477,8 @@ def learners_form(document: Mapping[str, Any]) -> dict[str, Any]:
     uses_seed = any(re.search(r"\bseed\b", step.source) for step in lesson.steps)
     if lesson.parts:
         document = read_marks(document)
+    # Nothing reads this mark, but a copy that lost it would be reported to its learner as updated.
+    has_lab_mark = any("lab" in _labkit_metadata(cell) for cell in document["cells"])
     by_id = {step.id: step for step in lesson.steps}
     questions = {step.question_id: step.question for step in lesson.steps if step.question}
     cells = []
@@ -502,6 +504,8 @@ def learners_form(document: Mapping[str, Any]) -> dict[str, Any]:
             changed["source"] = step.shown if step else source
             if part := _PART.search(source):
                 changed["source"] = f'import labkit; labkit.learn("{part[1]}.{part[2]}")'
+                if has_lab_mark:
+                    metadata["labkit"]["lab"] = "own"
             if source.startswith("%%ask"):
                 metadata["jupyter"] = {"source_hidden": True}
                 changed["source"] = questions.get(str(cell.get("id")), source)

@@ -163,7 +163,6 @@ def write_answered_chapter(user: str) -> None:
     first = next(index for index, text in enumerate(sources) if '("09.2")' in text)
     last = next(i for i in range(first, len(sources)) if "%compose up" in sources[i])
     chapter["cells"] = chapter["cells"][first : last + 1]
-    chapter["cells"][0]["source"] = f"#| lab: own\n{sources[first]}"
     path = Path(pwd.getpwnam(user).pw_dir, CHAPTER)
     path.write_text(json.dumps(chapter))
     shutil.chown(path, user, user)

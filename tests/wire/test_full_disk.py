@@ -109,6 +109,7 @@ def assert_names_the_disk(result):
 
 @pytest.mark.parametrize("first_call", ["part", "learn"])
 def test_a_chapter_reports_a_full_disk(disk, first_call):
+    disk.env["LABKIT_LESSON_LABS"] = "off"  # so that the chapter's lab exists already
     with disk.full():
         result = disk.python("-c", CHAPTER, first_call)
     assert_names_the_disk(result)

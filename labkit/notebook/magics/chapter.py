@@ -104,17 +104,10 @@ def describe(status: Mapping[str, Any]) -> list[str]:
     where = " in a kernel of its own" if status.get("kernel") == "own" else ""
     parts = [f"{status['mode']}{where}"]
     limits = status.get("limits", ())
-    entries = [entry for entry in limits if isinstance(entry, Mapping)]
-    if entries:
-        holding = [str(entry["name"]) for entry in entries if entry.get("holds")]
-        missing = [str(entry["name"]) for entry in entries if not entry.get("holds")]
-        parts.append(f"limits that hold: {', '.join(holding) or 'none'}")
-        if missing:
-            parts.append(f"not enforced here: {', '.join(missing)}")
-    elif limits:
-        parts.append(f"limits that hold: {', '.join(map(str, limits))}")
-    else:
-        parts.append("limits that hold: none")
+    holding = [limit["name"] for limit in limits if limit["holds"]]
+    parts.append(f"limits that hold: {', '.join(holding) or 'none'}")
+    if missing := [limit["name"] for limit in limits if not limit["holds"]]:
+        parts.append(f"not enforced here: {', '.join(missing)}")
     images = status.get("images")
     if isinstance(images, Mapping):
         source = str(images.get("source", ""))

@@ -116,10 +116,9 @@ def test_the_first_cell_reports_an_unreachable_lab(
     os.environ.pop("LABKIT_CHAPTER", None)
 
 
-def test_limits_may_be_given_as_a_list_of_names() -> None:
+def test_the_details_name_the_mode_and_a_kernel_of_its_own() -> None:
     assert chapter.describe({"mode": "hollow"}) == ["hollow", "limits that hold: none"]
     assert chapter.describe({"mode": "rootful", "kernel": "own"})[0].endswith("kernel of its own")
-    assert "limits that hold: memory" in chapter.describe({"mode": "x", "limits": ["memory"]})
 
 
 def test_a_lab_with_an_obstacle_is_not_called_ready(
