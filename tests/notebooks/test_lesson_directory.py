@@ -10,6 +10,7 @@ from .kernel import Kernel
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.clean_home]
 
+SHARED = "%env LABKIT_LESSON_LABS=off"
 WRITE = "%%writefile Dockerfile\nFROM busybox"
 CHAPTER = {
     "p1": 'import labkit\nlabkit.part("99.1")\nlabkit.workdir()',
@@ -64,6 +65,7 @@ def test_the_first_cell_of_a_new_kernel(kernel, course):
 
 
 def test_after_cd_leaving_removal_and_a_rename(kernel, course):
+    kernel.run(SHARED, "own")  # outside a course copy, a renamed directory gets another lab
     work = course / "notebooks/work-99"
     for name in ("p1", "write"):
         kernel.run(f"%cd {course.parent}", "own")
@@ -83,12 +85,13 @@ def test_after_cd_leaving_removal_and_a_rename(kernel, course):
 
 
 def test_a_mounted_directory_stays(kernel, course):
+    kernel.run(SHARED, "own")
     work = course / "notebooks/work-99"
     run(kernel, "p1", "write")
     kernel.run("!mkdir db\n%docker create --name mydb -v ./db:/db busybox", "own")
     try:
-        for name in ("p2", "leave"):
-            assert "kept work-99/db: container mydb mounts it" in run(kernel, name)
+        for source, cell_id in (("%lab again", "own"), (CHAPTER["leave"], "leave")):
+            assert "kept work-99/db: container mydb mounts it" in kernel.run(source, cell_id).text
             assert [path.name for path in work.glob("[!.]*")] == ["db"]
     finally:
         kernel.run("%docker rm mydb", "own")

@@ -104,6 +104,13 @@ def test_the_parts_gaps_and_questions_of_a_chapter_are_consistent(path: Path):
         assert not step.question or f"- {step.expected}" in step.question.splitlines()
 
 
+def test_the_mark_for_a_lab_changes_no_lesson_and_stays_in_the_learners_copy():
+    marked = {"cells": [dict(entry) for entry in SMALL["cells"]]}
+    marked["cells"][3]["source"] = f"#| lab: own\n{SMALL['cells'][3]['source']}"
+    assert read_lesson("99", marked) == read_lesson("99", SMALL)
+    assert learners_form(marked)["cells"][2]["metadata"]["labkit"] == {"id": "part", "lab": "own"}
+
+
 def test_a_task_is_recognised_whatever_the_learner_types():
     cell = {
         "cell_type": "code",
