@@ -169,9 +169,11 @@ def test_an_exercise_without_the_begin_line_has_its_own_lab(course, own_lab, tmp
         assert lesson_workloads(course, path)["name"] == "exercise-07"
         assert "lab is empty" in kernel.run("%lab again", "added").text
         assert not kernel.run("%docker volume ls -q", "added").text.strip()
-    solution = tmp_path / "solution.ipynb"
-    solution.write_text(without_begin(ROOT / EXERCISE / solution.name))
-    assert score(run_unattended(solution, path.parent)) == 10
+    instructors = shutil.copytree(ROOT / EXERCISE, tmp_path / EXERCISE)
+    for notebook in instructors.glob("*.ipynb"):
+        notebook.write_text(without_begin(notebook))
+    assert score(run_unattended(instructors / "solution.ipynb", instructors)) == 10
+    assert os.listdir(instructors / "ledger") == ["ledger.sh"]
     assert not shell("labkit docker --context default volume ls -q", course)
 
 
@@ -179,7 +181,9 @@ def test_a_learners_notebook_beside_an_exercise_uses_the_personal_lab(course, ow
     path = course / EXERCISE / "notes.ipynb"
     nbformat.write(nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell("1")]), path)
     with closing(open_notebook(path)) as kernel:
-        kernel.run("%load_ext labkit\n%docker create --name mine busybox", "added")
+        kernel.run(
+            "%load_ext labkit\n%docker --context default create --name mine busybox", "added"
+        )
     assert (objects(own_lab), all_labs()) == ({"/mine"}, [])
 
 
