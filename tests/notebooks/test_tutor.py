@@ -124,11 +124,11 @@ def volumes(lab):
 
 def test_a_task_is_judged_by_status_and_requirements(notebook, lab):
     notebook.cells("p1", "data")
-    shown = notebook.cell("task", "%docker volume create notes\n%docker volumes")
+    shown = notebook.cell("task", "%docker volume create typo\n%docker volumes")
     assert "Not yet: `docker volumes` exited with status" in shown.text
     assert "The command is <code>volume</code>." in shown.html
     assert "try next" not in shown.text
-    assert volumes(lab) == {"data", "notes"}
+    assert volumes(lab) == {"data", "typo"}
 
     shown = notebook.cell("task", "%docker volume create other")
     assert [line.strip() for line in shown.text.partition("Not yet.\n")[2].splitlines()[:8]] == [
@@ -359,6 +359,10 @@ def test_unmet_needs_timeouts_and_unexpected_results_are_reported(notebook, tmp_
         shown = notebook.cell(cell_id)
         assert "did not go as planned: it waited 0.5 s for the file" in shown.text
         assert "waited\n" not in shown.text
+        if cell_id == "late":  # once it has succeeded, the next cell is not held back
+            (tmp_path / "flag").write_text("x\n")
+            notebook.cell("late")
+            (tmp_path / "flag").unlink()
     (tmp_path / "colour").write_text("blue")
     assert "was not judged" in notebook.cell("colour").text
 
