@@ -74,10 +74,19 @@ def enter(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) 
         details = f"<details><summary>Technical details</summary>{summary}</details>"
     else:
         lines = [f"Chapter {number} runs on {engine.description}. {_other_engines_note(number)}"]
-    if current_lab() is None:
+    if (lab := current_lab()) is None:
         lines += _left_sentences(notebook, number)
+    elif not lab.is_temporary and _has_objects(number, lab.own):
+        lines.append(
+            "What this chapter has created in your own lab stays there. To remove it, run "
+            f"`%lab env own` and `%lab leave {number}` in one cell."
+        )
     show("\n".join(lines), note_html("<br>".join(map(as_code, lines)) + details))
     return 0
+
+
+def _has_objects(number: str, paths: LabPaths) -> bool:
+    return any(not e.detail.get("is_cache") for e in ownership.entries(_owner(number), paths))
 
 
 def _other_engines_note(number: str) -> str:
@@ -95,17 +104,10 @@ def describe(status: Mapping[str, Any]) -> list[str]:
     where = " in a kernel of its own" if status.get("kernel") == "own" else ""
     parts = [f"{status['mode']}{where}"]
     limits = status.get("limits", ())
-    entries = [entry for entry in limits if isinstance(entry, Mapping)]
-    if entries:
-        holding = [str(entry["name"]) for entry in entries if entry.get("holds")]
-        missing = [str(entry["name"]) for entry in entries if not entry.get("holds")]
-        parts.append(f"limits that hold: {', '.join(holding) or 'none'}")
-        if missing:
-            parts.append(f"not enforced here: {', '.join(missing)}")
-    elif limits:
-        parts.append(f"limits that hold: {', '.join(map(str, limits))}")
-    else:
-        parts.append("limits that hold: none")
+    holding = [limit["name"] for limit in limits if limit["holds"]]
+    parts.append(f"limits that hold: {', '.join(holding) or 'none'}")
+    if missing := [limit["name"] for limit in limits if not limit["holds"]]:
+        parts.append(f"not enforced here: {', '.join(missing)}")
     images = status.get("images")
     if isinstance(images, Mapping):
         source = str(images.get("source", ""))
@@ -169,7 +171,7 @@ def _left_sentences(notebook: NotebookKernel, number: str) -> list[str]:
 
 
 def _unrecorded(notebook: NotebookKernel, number: str, recorded: set[str]) -> list[str]:
-    """Describe what has the chapter's label, by inheritance or from an earlier release."""
+    """Describe what has the chapter's label without being recorded, as by inheritance."""
     from labkit.client.ownership.engine_objects import SERVICE_LABEL, identity, labels_of
 
     phrases = []
