@@ -1,4 +1,7 @@
-"""The `labkit` command, which runs the subcommands of `commands/subcommands.py`."""
+"""The `labkit` command, which runs the subcommands of `commands/subcommands.py`.
+
+Launcher scripts on a user's PATH call `main`, `run_installed` and `run_machine_tool` by name.
+"""
 
 from __future__ import annotations
 
@@ -74,6 +77,13 @@ def run_installed(program: str, argv: Sequence[str]) -> int:
         return run_recorded(argv, lambda: run_client(program, argv), is_installed=True)
 
     return _reporting_errors(run)
+
+
+def run_machine_tool(program: str, argv: Sequence[str]) -> int:
+    """Run a command of `minikube` or `docker-machine` as the lab's equivalent."""
+    from labkit.commands.lab import machine_tools
+
+    return machine_tools.main(program, argv, main)
 
 
 def _reporting_errors(run: Callable[[], int]) -> int:

@@ -19,7 +19,7 @@ class Obstacle:
 
 
 def read_obstacle(get: Callable[[str], Any]) -> Obstacle | None:
-    """Ask a lab with `get`. Another engine, or an earlier release's daemon, has none."""
+    """Ask a lab with `get`. Another engine has none."""
     try:
         fields = get("/v1/obstacle")
     except LabkitError:

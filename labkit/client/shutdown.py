@@ -19,6 +19,8 @@ from labkit.base.polling import wait_until
 from labkit.base.start_options import START_OPTIONS
 from labkit.client.client import LabClient
 from labkit.client.spawn import daemon_environment, ensure_daemon, is_daemon_running
+from labkit.client.upgrade_scripts import upgrade_scripts
+from labkit.client.version_skew import VersionSkew
 
 # Each container has a grace period (10 s by default) before it is killed; they stop in parallel.
 SHUTDOWN_WAIT_S = 90.0
@@ -30,6 +32,7 @@ def take_down(paths: LabPaths, *, remove_data: bool = False) -> bool:
     A killed daemon may have left containers behind. Only a daemon can stop them cleanly, so one is
     started; if it fails, they are stopped without it. Raises SystemFailure if a process remains.
     """
+    upgrade_scripts(paths)  # this is the first command after an update
     running = is_daemon_running(paths)
     with contextlib.suppress(OSError):
         (paths.run / START_OPTIONS).unlink(missing_ok=True)
@@ -38,7 +41,8 @@ def take_down(paths: LabPaths, *, remove_data: bool = False) -> bool:
         return False
     try:
         if not running:
-            ensure_daemon(paths)
+            with contextlib.suppress(VersionSkew):  # it was only slow to respond
+                ensure_daemon(paths)
         shut_down_daemon(paths, remove_data=remove_data)
     except Unavailable:
         _stop_without_daemon(paths)

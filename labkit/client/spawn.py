@@ -18,7 +18,7 @@ from labkit.base.errors import LabkitError, SystemFailure, Unavailable, Unsuppor
 from labkit.base.lab_state import COPYING, REFUSAL
 from labkit.base.paths import LabPaths
 from labkit.client.engine_api import EngineApi
-from labkit.client.version_skew import warn_of_version_skew
+from labkit.client.version_skew import find_version_skew
 from labkit.grader_mode import is_grading
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ def ensure_daemon(
     Concurrent callers start only one daemon. Raises Unavailable, with the last lines of the
     daemon's log, as soon as it exits during startup or if it has not responded after `wait_s`
     seconds. The default is long because imports are a hundred times slower on an emulated CPU, and
-    a busy host is slow to boot the lab's own kernel.
+    a busy host is slow to boot the lab's own kernel. Raises VersionSkew if it runs other code.
     """
     paths = paths or LabPaths.from_environment()
     if sys.platform != "linux":
@@ -62,16 +62,29 @@ def ensure_daemon(
             hint="here %docker and %compose are clients of Docker Desktop, and so is %kubectl "
             "--context docker-desktop; for the whole lab, run labkit's container image",
         )
-    if is_daemon_running(paths):
-        warn_of_version_skew(paths)
+    was_running = is_daemon_running(paths)
+    if was_running and not find_version_skew(paths):
         return paths
+    # After an update, every first use of a lab passes here.
+    from labkit.client.upgrade_scripts import upgrade_scripts
+
+    upgrade_scripts(paths)
+    if not was_running:
+        _start_daemon(paths, wait_s, options)
+    # Also after a start: the daemon that responds may be one that was too busy for the first ping.
+    if skew := find_version_skew(paths):
+        raise skew
+    return paths
+
+
+def _start_daemon(paths: LabPaths, wait_s: float, options: Sequence[str]) -> None:
     paths.prepare()
     if not is_grading():
         adjust_reserve(paths.own.home)
     deadline = time.monotonic() + wait_s
     with _startup_lock(paths.starting_lock, deadline):
         if is_daemon_running(paths):  # another caller started it while we waited
-            return paths
+            return
         if not _read_copy_notice(paths)[1]:
             (paths.run / COPYING).unlink(missing_ok=True)  # an earlier daemon's
         (paths.run / REFUSAL).unlink(missing_ok=True)
@@ -90,7 +103,7 @@ def ensure_daemon(
                 print(f"labkit: {notice} …", file=sys.stderr, flush=True)
                 notice_printed = True
             if is_up:
-                return paths
+                return
             if exited.is_set():
                 raise _startup_error("the daemon ended while starting", paths)
             if is_copying:

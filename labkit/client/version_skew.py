@@ -1,65 +1,57 @@
-"""Detection of a daemon that runs other code of labkit than this client.
+"""The refusal to use a daemon that runs other code of labkit than this client.
 
-The daemon outlives an upgrade of the package, and keeps running the code that it started with.
+The daemon outlives an update of the package, and keeps running the code that it started with.
+Because `ensure_daemon` refuses it, the rest of the client knows only today's lab API. Stopping a
+lab must work with any daemon, so the pid file, the ping and POST /v1/shutdown never change.
 """
 
 from __future__ import annotations
 
 import json
-import sys
-from functools import cache
-from typing import Any
 
+from labkit.base.errors import Conflict
 from labkit.base.paths import LabPaths
 from labkit.base.source_identity import lab_identity
 from labkit.base.version import __version__
 
-_UNVERSIONED_RELEASE = "0.1.0"  # its pid file has no version
+_STOP = (
+    "run `labkit down` (in a notebook: %lab down), and try again. "
+    "Containers stop; they, images and volumes are kept"
+)
+_accepted: set[str] = set()
+"""The identities that have matched the source. Computing one reads the status of every file."""
 
 
-def _pid_record(paths: LabPaths) -> dict[str, Any] | None:
+class VersionSkew(Conflict):
+    """The running daemon has other code than this client."""
+
+    def __init__(self, reason: str, *, is_newer: bool = False) -> None:
+        update = "restart this notebook's kernel, or upgrade this installation. Otherwise, "
+        super().__init__(
+            f"cannot use the running lab: {reason}", hint=update + _STOP if is_newer else _STOP
+        )
+        self.is_newer = is_newer
+
+
+def find_version_skew(paths: LabPaths) -> VersionSkew | None:
+    """Return the error for a running daemon whose pid file names other code, or None."""
     try:
         record = json.loads(paths.pid_file.read_bytes())
     except (OSError, ValueError):
+        return None  # it is stopping, or this is a sandbox that sees only the sockets
+    if not isinstance(record, dict):
         return None
-    return record if isinstance(record, dict) else None
+    version, source = str(record.get("version", __version__)), str(record.get("source"))
+    if version != __version__:
+        return VersionSkew(
+            f"labkit {version} started it, and this is {__version__}",
+            is_newer=_numbers(version) > _numbers(__version__),
+        )
+    if source not in _accepted and source != lab_identity():
+        return VersionSkew("labkit's code has changed since it started, or another labkit runs it")
+    _accepted.add(source)
+    return None
 
 
-def daemon_version(paths: LabPaths) -> str | None:
-    """Return the release in the daemon's pid file, or None if that cannot be read."""
-    record = _pid_record(paths)
-    return None if record is None else str(record.get("version", _UNVERSIONED_RELEASE))
-
-
-def warn_of_version_skew(paths: LabPaths) -> None:
-    """Print a warning, once per process, if the running daemon is not of the installed source."""
-    if (record := _pid_record(paths)) is None:
-        return
-    version = str(record.get("version", _UNVERSIONED_RELEASE))
-    if version != __version__ or not _is_installed(str(record.get("source"))):
-        _warn_once(version)
-
-
-@cache
-def _is_installed(identity: str) -> bool:
-    return identity == lab_identity()
-
-
-@cache
-def _warn_once(version: str) -> None:
-    restart = (
-        "Restart it with `labkit down && labkit up` (in a notebook: %lab down, %lab up);"
-        " containers stop, images and volumes stay"
-    )
-    skew = f"this is labkit {__version__}, and the running daemon ({version}) is"
-    if version == __version__:
-        text = f"the running daemon was started before an update, or by another labkit. {restart}"
-    elif _release(version) < _release(__version__):
-        text = f"{skew} older. {restart}"
-    else:
-        text = f"{skew} newer. Restart this notebook's kernel, or upgrade this installation"
-    print(f"labkit: {text}.", file=sys.stderr)
-
-
-def _release(version: str) -> list[int]:
+def _numbers(version: str) -> list[int]:
     return [int(number) for number in version.split(".") if number.isdecimal()]

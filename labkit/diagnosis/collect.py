@@ -96,7 +96,7 @@ class Facts:
         return self._engines[node]
 
     def _optional(self, name: str, **query: Any) -> Any:
-        """Return facts that another engine, or the daemon of an earlier release, does not have."""
+        """Return the lab's facts, or none for another engine or a lab that does not respond."""
         with contextlib.suppress(LabkitError):
             return self._from_lab(f"/v1/diagnosis/{name}", **query)
         return {}

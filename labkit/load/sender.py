@@ -227,10 +227,8 @@ async def _main(options: dict[str, Any]) -> None:
         with contextlib.suppress(OSError):  # causes are then judged by timing
             tracker = BackendTracker(target.host, target.port)
             loop.add_reader(tracker.socket, tracker.read_events)
-    if "seconds" in options:  # a daemon of an earlier release closes stdin instead
-        loop.call_later(options["seconds"], ended.set)
-    requested_rate = options.get("requested_rate", options["rate"])
-    generator = _LoadGenerator(target, options["rate"], requested_rate, tracker)
+    loop.call_later(options["seconds"], ended.set)
+    generator = _LoadGenerator(target, options["rate"], options["requested_rate"], tracker)
     orders = asyncio.create_task(_read_orders(generator, ended))
     await generator.run(ended)
     orders.cancel()

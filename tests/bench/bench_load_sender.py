@@ -45,7 +45,7 @@ def measure(tree, port, rate):
     with open("/proc/self/ns/net") as own:
         namespace = own.fileno() if os.geteuid() == 0 else None
         options = {"target": {"host": "127.0.0.1", "port": port}, "namespace": namespace}
-        options |= {"rate": rate, "seconds": SECONDS}
+        options |= {"rate": rate, "requested_rate": rate, "seconds": SECONDS}
         with subprocess.Popen(
             [sys.executable, *flags, "-m", "labkit.load.sender", json.dumps(options)],
             cwd=tree,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 import subprocess
 import sys
@@ -16,7 +15,7 @@ from labkit.base import source_identity
 from labkit.base.errors import Unsupported
 from labkit.base.paths import LabPaths
 from labkit.base.source_identity import lab_identity
-from labkit.client import Client, ensure_daemon, spawn, version_skew
+from labkit.client import Client, ensure_daemon
 
 ROOT = Path(__file__).parents[2]
 
@@ -44,33 +43,6 @@ def test_nothing_advises_installing_labkit_from_pypi() -> None:
     patterns = ("*.md", "docs/*.md", "labkit/**/*.py", "notebooks/*.*", "exercises/*/*.ipynb")
     paths = [path for pattern in patterns for path in ROOT.glob(pattern) if path.is_file()]
     assert [path for path in paths if advice.search(path.read_text(errors="replace"))] == []
-
-
-@pytest.mark.parametrize(
-    ("pid_record", "warning"),
-    [
-        ({"pid": 1}, "(0.1.0) is older. Restart it with `labkit down && labkit up`"),
-        ({"version": "10.0.0"}, "(10.0.0) is newer. Restart this notebook's kernel"),
-        ({"version": __version__, "source": "other"}, "before an update, or by another labkit"),
-        ({"version": __version__, "source": lab_identity()}, ""),
-        ([], ""),
-    ],
-)
-def test_a_daemon_of_another_release_is_reported_once(
-    pid_record: object,
-    warning: str,
-    lab_paths: LabPaths,
-    monkeypatch: pytest.MonkeyPatch,
-    capsys: pytest.CaptureFixture[str],
-) -> None:
-    version_skew._warn_once.cache_clear()
-    monkeypatch.setattr(spawn, "is_daemon_running", lambda paths: True)
-    lab_paths.pid_file.write_text(json.dumps(pid_record))
-    ensure_daemon(lab_paths)
-    ensure_daemon(lab_paths)
-    stderr = capsys.readouterr().err
-    assert warning in stderr
-    assert len(stderr.splitlines()) == bool(warning)
 
 
 def test_on_macos_the_default_engine_is_docker_desktop(

@@ -261,7 +261,7 @@ def confirm(call: Call, question: str, refusal: CommandError) -> bool:
 def status(call: Call) -> int:
     """Run `labkit status`. Return 1 if the lab is not running."""
     from labkit.client import is_daemon_running
-    from labkit.client.version_skew import daemon_version
+    from labkit.client.version_skew import find_version_skew
     from labkit.commands.lab.lab_list import format_disk, format_labs, list_labs
 
     paths = LabPaths.from_environment()
@@ -269,12 +269,19 @@ def status(call: Call) -> int:
     running = is_daemon_running(paths, timeout_s=20)
     lab_status: dict[str, Any] = {"running": running, "home": str(paths.home)}
     lab_status["labs"] = list_labs(paths)
-    if running:
+    skew = find_version_skew(paths) if running else None
+    if skew:
+        lab_status["version_skew"] = skew.message
+    elif running:
         lab_status |= call.client.json("GET", "/v1/status")
     if call.flags["json"]:
         call.surface.out(json.dumps(lab_status, indent=2, sort_keys=True) + "\n")
+    elif skew:
+        call.surface.out(
+            f"labkit is running (home {paths.home}).\n  note: {skew.message}\n  next: {skew.hint}\n"
+        )
     elif running:
-        call.surface.out(_format_status(lab_status, daemon_version(paths)))
+        call.surface.out(_format_status(lab_status))
     elif any(lab["running"] for lab in lab_status["labs"]):
         call.surface.out(
             f"This lab is not running (home {paths.home}). It starts when you use it.\n"
@@ -286,11 +293,11 @@ def status(call: Call) -> int:
     return 0 if running else 1
 
 
-def _format_status(lab_status: dict[str, Any], version: str | None) -> str:
+def _format_status(lab_status: dict[str, Any]) -> str:
     from labkit.base.version import __version__
 
     lines = [
-        f"labkit {version or __version__} is running: {_mode(lab_status)}, pid {lab_status['pid']}",
+        f"labkit {__version__} is running: {_mode(lab_status)}, pid {lab_status['pid']}",
         f"  home           {lab_status['home']}",
     ]
     lines += [

@@ -12,6 +12,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.version import __version__
 from labkit.client import LabClient, ensure_daemon
 from labkit.client.daemon_log import last_error
+from labkit.client.version_skew import VersionSkew
 from labkit.commands.lab.restart import current_findings
 
 
@@ -25,7 +26,7 @@ def diagnose(paths: LabPaths) -> list[dict[str, Any]]:
         ensure_daemon(paths)
         has_started = True
         return [version, *current_findings(lab, paths)]
-    except (Unavailable, SystemFailure) as error:
+    except (Unavailable, SystemFailure, VersionSkew) as error:
         from labkit.host.isolation.doctor import examine
 
         # The daemon answers pings before it has opened the lab, and only its log says what failed.

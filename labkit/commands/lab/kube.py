@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.cell_phase import phase
-from labkit.base.errors import CommandError, NotFound
+from labkit.base.errors import CommandError
 from labkit.commands.browser_links import link_urls
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.flags import Validators
@@ -164,10 +164,7 @@ def ip(call: Call) -> None:
     """Run `kube ip`: print a node's address, and make this machine reach it if possible."""
     node = _node(call)
     call.surface.out(f"{node['address']}\n")
-    try:
-        route = call.client.json("POST", "/v1/kube/route", {"node": node["name"]})
-    except NotFound:  # a daemon of an earlier release
-        route = {}
+    route = call.client.json("POST", "/v1/kube/route", {"node": node["name"]})
     if not route.get("is_routed"):
         # Not a hint, which a script would not see: its requests would go to another host.
         problem = route.get("problem") or "the lab has added no route"
@@ -284,22 +281,17 @@ def service_urls(lab: Client, namespace: str, name: str) -> list[str]:
             hint=f"kubectl -n {namespace} get service {name}: it has to be a NodePort or "
             "LoadBalancer",
         )
-    ports.sort(key=_service_port)  # the numbers of node ports are random
+    ports.sort(key=lambda port: port["service_port"])  # the numbers of node ports are random
     return [
         f"{_scheme(port)}://{port['address']}:{port['local_port']}"
         for port in ([port for port in ports if port["balancer"]] or ports)
     ]
 
 
-def _service_port(entrance: dict[str, Any]) -> int:
-    # A daemon that was started before an upgrade does not report it.
-    return int(entrance.get("service_port", entrance["port"]))
-
-
 def _scheme(entrance: dict[str, Any]) -> str:
     if entrance["protocol"] != "tcp":
         return str(entrance["protocol"])
-    return "https" if _service_port(entrance) == 443 else "http"
+    return "https" if entrance["service_port"] == 443 else "http"
 
 
 def _running(lab: Client) -> dict[str, Any]:

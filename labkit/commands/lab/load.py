@@ -13,9 +13,8 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from labkit.base.errors import CommandError, Conflict, InvalidParameter
+from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.sanitize import for_terminal
-from labkit.base.types import JsonDict
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.load_report import show_causes, show_result
@@ -105,17 +104,10 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "
     running = RunningLoad(lab, load["id"], lambda line: surface.err(f"{for_terminal(line)}\n"))
     code = 0
     try:
-        if disturbances and _is_from_earlier_release(load):
-            raise Conflict("cannot disturb: an earlier release runs this lab", hint="labkit down")
-        if flags["host"] and "host" not in load:
-            raise Conflict(
-                "cannot set --host: an earlier release runs this lab", hint="labkit down"
-            )
         if disturbances:
             disturb(running, disturbances, service, body["namespace"])
         elif command:
-            watched = None if _is_from_earlier_release(load) else running
-            code = _run_command(command, watched, surface, is_quiet=flags["json"])
+            code = _run_command(command, running, surface, is_quiet=flags["json"])
         else:
             while lab.json("GET", running.path)["running"]:
                 time.sleep(_POLL_S)
@@ -131,21 +123,15 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "
     return _EXIT_CODES[load["verdict"]] if disturbances else code
 
 
-def _is_from_earlier_release(load: JsonDict) -> bool:
-    return "causes" not in load
-
-
 def _run_command(
-    command: Sequence[str], load: RunningLoad | None, surface: Surface, *, is_quiet: bool
+    command: Sequence[str], load: RunningLoad, surface: Surface, *, is_quiet: bool
 ) -> int:
     """Run a command once requests are being sent, and wait until the service has settled."""
     from labkit.commands.lab.capture import run_during_capture
 
-    if load:
-        load.wait_for_requests()
+    load.wait_for_requests()
     code = run_during_capture(command, surface, is_quiet=is_quiet)
-    if load:
-        load.settle(_SETTLE_S)
+    load.settle(_SETTLE_S)
     return code
 
 

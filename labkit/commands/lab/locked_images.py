@@ -90,8 +90,7 @@ def _restore(client: Client, name: str, image: LockedImage | None) -> bool:
 
 def _ask_cache(client: Client, operation: str, name: str) -> JsonDict:
     if client.is_local_lab:
-        # A daemon of an earlier release has no cache.
-        with closing(LabClient(timeout_s=None)) as lab, suppress(NotFound):
+        with closing(LabClient(timeout_s=None)) as lab:
             return dict(lab.json("POST", f"/v1/images/cache/{operation}", query={"name": name}))
     return {}
 

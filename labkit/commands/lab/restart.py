@@ -1,4 +1,4 @@
-"""The restart of a lab that started before the machine gained a feature."""
+"""The restart of a lab that started before an update, or before the machine gained a feature."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any
 from labkit.base.paths import LabPaths
 from labkit.client import Client, LabClient, is_daemon_running
 from labkit.client.shutdown import take_down
+from labkit.client.version_skew import find_version_skew
 
 _RESTART = "labkit down && labkit up"
 
@@ -21,10 +22,16 @@ def _gained_features(paths: LabPaths) -> str:
 
 
 def stop_if_outdated(paths: LabPaths) -> str:
-    """Stop the lab if the machine can now do more, and return a sentence that says so, or "".
+    """Stop an idle lab that a restart would improve, and return a sentence that says so, or "".
 
-    A lab with running containers or nodes is left alone, and the sentence asks for a restart.
+    A lab with running containers or nodes is left alone. The sentence then asks for a restart,
+    unless the lab runs other code, which its next use reports.
     """
+    if is_daemon_running(paths) and (skew := find_version_skew(paths)):
+        if skew.is_newer or is_busy(paths):
+            return ""
+        take_down(paths)
+        return "restarting the lab, because labkit has been updated"
     features = _gained_features(paths)
     if not features:
         return ""

@@ -20,21 +20,21 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import IO, Protocol
 
+import labkit
 from labkit.base.paths import LabPaths
 
 _CHUNK = 1 << 16
+_MAIN = "from labkit.cli import main; sys.argv[1:1] = {}; sys.exit(main())"
+# A shell keeps these scripts across an update of labkit, so they may import only `labkit.cli`.
 _PROGRAMS = {
-    "docker": "from labkit.notebook.magics.shim import main; sys.exit(main())",
-    **dict.fromkeys(
-        ("compose", "docker-compose"),  # the former as in `%compose config && compose ps`
-        "from labkit.notebook.magics.shim import main; sys.exit(main(['compose', *sys.argv[1:]]))",
-    ),
+    "docker": _MAIN.format(["docker"]),
+    "compose": _MAIN.format(["docker", "compose"]),  # as in `%compose config && compose ps`
+    "docker-compose": _MAIN.format(["docker", "compose"]),
     **{
-        name: "from labkit import cli; from labkit.commands.lab.machine_tools import main; "
-        f"sys.exit(main({name!r}, sys.argv[1:], cli.main))"
+        name: f"from labkit import cli; sys.exit(cli.run_machine_tool({name!r}, sys.argv[1:]))"
         for name in ("docker-machine", "minikube")
     },
-    "kubectl": "from labkit.cli import main; sys.exit(main(['kubectl', *sys.argv[1:]]))",
+    "kubectl": _MAIN.format(["kubectl"]),
     "labkit": "from labkit.cli import main; sys.exit(main())",
 }
 
@@ -50,10 +50,6 @@ class _Sink(Protocol):
     def err_bytes(self, data: bytes) -> None: ...
 
 
-def _wrapper_dir() -> Path:
-    return wrappers_without(())
-
-
 def exec_line(program: str) -> str:
     """Return the line of a shell script that runs labkit's version of a program."""
     return exec_python(_PROGRAMS[program])
@@ -61,7 +57,7 @@ def exec_line(program: str) -> str:
 
 def exec_python(statements: str) -> str:
     """Return the line of a shell script that runs Python code with the script's arguments."""
-    root = str(Path(__file__).resolve().parents[3])
+    root = str(Path(labkit.__file__).resolve().parents[1])
     code = f"import sys; sys.path.append({root!r}); {_QUIET_INTERRUPT}; {statements}"
     # -P: a docker.py or random.py beside the notebook must not be imported instead.
     return f'exec {shlex.quote(sys.executable)} -P -c {shlex.quote(code)} "$@"\n'
@@ -93,7 +89,7 @@ def wrappers_without(programs: Collection[str]) -> Path:
 def environment() -> dict[str, str]:
     """Return the environment for shell commands, with the wrappers first on PATH."""
     path = os.environ.get("PATH", os.defpath)
-    return {**os.environ, "PATH": f"{_wrapper_dir()}{os.pathsep}{path}"}
+    return {**os.environ, "PATH": f"{wrappers_without(())}{os.pathsep}{path}"}
 
 
 def popen(script: str, *, stdin: int, stderr: int) -> subprocess.Popen[bytes]:

@@ -106,7 +106,8 @@ class ControlProcess:
     async def start(self, warm: PreloadedProcess | None = None) -> None:
         """Adopt the process of an earlier labkitd or start one, and wait until it is ready.
 
-        Raises its startup error.
+        A process that runs other code is replaced, so both ends of the control socket always speak
+        the same protocol. Raises its startup error.
         """
         _require_pidfd()
         await asyncio.to_thread(self.folder.prepare)
@@ -115,7 +116,7 @@ class ControlProcess:
             holder.version != await asyncio.to_thread(lab_identity)
             or not shares_user_namespace(holder.pid)
         ):
-            _LOG.info("%s: process %d is of another lab or release", self.name, holder.pid)
+            _LOG.info("%s: process %d is of another lab, or runs other code", self.name, holder.pid)
             await asyncio.to_thread(end_process, self.folder)
             holder = None
         if warm is not None:

@@ -192,8 +192,7 @@ class Fleet:
         """Return the state that the swarm's leader has for each node, by hostname."""
         swarm = self._any_swarm()
         if isinstance(swarm, NodesSwarm):
-            with contextlib.suppress(NotFound):  # a control process of an earlier release
-                return dict(await self._controls.get(swarm.cluster).ask(CONTROL, "GET", "/nodes"))
+            return dict(await self._controls.get(swarm.cluster).ask(CONTROL, "GET", "/nodes"))
         return {}
 
     def swarm_admin(self) -> MemberAdmin:
@@ -226,18 +225,10 @@ class Fleet:
         """Return the names of the nodes that `swarm up` created."""
         return self._swarm.nodes if self._swarm is not None else []
 
-    async def swarm_up(
-        self,
-        managers: int,
-        workers: int,
-        *,
-        clock: str,
-        hollow: bool,
-        chapter: str = "",  # noqa: ARG002 - released
-    ) -> None:
+    async def swarm_up(self, managers: int, workers: int, *, clock: str, hollow: bool) -> None:
         """Create the nodes manager-N and worker-N and join them into a swarm.
 
-        Raises Conflict if a swarm is up. `chapter` is accepted for earlier callers, and unused.
+        Raises Conflict if a swarm is up.
         """
         async with self._lock:
             if managers < 1 or workers < 0 or managers + workers > _SWARM_NODES_MAX:

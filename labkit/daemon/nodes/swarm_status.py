@@ -8,11 +8,6 @@ from itertools import combinations
 from labkit.base.types import Json, JsonDict
 
 
-def _has_running_manager(node: Json) -> bool:
-    # The control process of an earlier release has no `up`, and calls all those reachable.
-    return bool(node.get("up", node["manager"] in ("Leader", "Reachable")))
-
-
 def _count_tolerated(reach: Mapping[str, set[str]], quorum: int) -> int:
     """Return how many managers may fail, whichever they are, so that one still reaches a quorum."""
     for count in range(1, len(reach) + 1):
@@ -29,7 +24,7 @@ def with_faults(status: Json, links: Iterable[Json], states: Mapping[str, str]) 
     majority. Each node gets its `fault`, and its `state` from the leader's `states`.
     """
     cuts = {(link["from"], link["to"]) for link in links if link["cut"] or link["loss"] == 1}
-    managers = [node["name"] for node in status["nodes"] if _has_running_manager(node)]
+    managers = [node["name"] for node in status["nodes"] if node.get("up")]
 
     def reached_by(name: str) -> list[str]:
         return [manager for manager in managers if (name, manager) not in cuts]

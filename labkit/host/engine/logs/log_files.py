@@ -91,7 +91,7 @@ class LogFiles:
         if lines:
             return lines
         if os.fstat(self._file.fileno()).st_size < self._file.tell():
-            self._file.seek(0)  # truncated, as older versions and `: > FILE` do
+            self._file.seek(0)  # truncated, as `: > FILE` does
             self._partial_line = b""
             return self._read_next()
         if self._was_rotated():

@@ -12,7 +12,7 @@ import pytest
 from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.base.paths import LabPaths
 from labkit.base.version import __version__
-from labkit.client.version_skew import daemon_version
+from labkit.client.version_skew import find_version_skew
 from labkit.daemon.common import daemonize, sockets
 
 
@@ -38,7 +38,8 @@ def test_the_pid_file_records_pid_start_time_and_version(lab_paths: LabPaths) ->
     daemonize.write_pid(lab_paths)
     record = json.loads(lab_paths.pid_file.read_text())
     assert record["pid"] == os.getpid()
-    assert daemon_version(lab_paths) == __version__
+    assert record["version"] == __version__
+    assert find_version_skew(lab_paths) is None
     assert record["start_ticks"] == daemonize.process_start_ticks(os.getpid())
     daemonize.remove_runtime_files(lab_paths)
     assert not lab_paths.pid_file.exists()
