@@ -2,7 +2,9 @@
 
 Containers and databases change the lab's files all the time, so no hash can identify them. A lab
 instead claims a directory before its first start, and records what was there under its names. From
-then on it owns the other paths of its layout. The layouts include those of all earlier releases.
+then on it owns the other paths of its layout.
+
+Never remove a pattern: `labkit reset` also removes a home that no daemon has upgraded.
 """
 
 from __future__ import annotations
@@ -31,7 +33,7 @@ class Layout:
 
     variable: str
     signs: str
-    """What only a lab that has started leaves. Releases up to 0.4.0 wrote no claim."""
+    """What only a lab that has started leaves. It identifies a lab that has no claim."""
     reserved: str
     """What a running lab replaces or deletes as a whole, and therefore cannot share."""
     claimed: str

@@ -23,14 +23,15 @@ class LabTrash(TrashDirectory):
     """The trashed labs of a learner's lessons. An item's data is a whole home."""
 
     def __init__(self, own: LabPaths) -> None:
-        super().__init__(own.lessons / ".trash", remove_tree)
+        super().__init__(own.lessons / ".trash", remove_tree, notice.add_dropped)
         self._own = own
 
     def take(self, lab: LessonLab) -> None:
         """Replace a lab with an empty one. Raises LabkitError."""
         with exclusive(lab):
-            item = self._replace(lab, None)
-            self._close(item)
+            item = self.finish(self._replace(lab, None))
+            if has_state(self.data(item)) or (self.data(item) / DISK).exists():
+                notice.add(item)
 
     def restore(self, item: TrashItem) -> TrashItem:
         """Put a lab back, and return the item that now holds its successor. Raises LabkitError."""
@@ -43,7 +44,7 @@ class LabTrash(TrashDirectory):
         with exclusive(lab):
             successor = self._replace(lab, self.data(item))
             self.delete(item)
-            return self.finish(successor, self._measure(successor))
+            return self.finish(successor)
 
     def _replace(self, lab: LessonLab, replacement: Path | None) -> TrashItem:
         """Stop a lab and move its home into a new item. A kill at any point loses neither home."""
@@ -68,11 +69,6 @@ class LabTrash(TrashDirectory):
         replacement.rename(home)
         return item
 
-    def _close(self, item: TrashItem) -> None:
-        item = self.finish(item, self._measure(item))
-        if has_state(self.data(item)) or (self.data(item) / DISK).exists():
-            notice.add(item)
-
     def _measure(self, item: TrashItem) -> int:
         """Return what deleting a lab would free, with the cache's layers that only it has."""
         home, pulled = self.data(item), pulled_names(self._own.image_cache)
@@ -91,6 +87,3 @@ class LabTrash(TrashDirectory):
             largest = items.pop()
             self.delete(largest)
             self._report_dropped(f"{largest.title} (too large to keep)")
-
-    def _report_dropped(self, description: str) -> None:
-        notice.add_dropped(description)

@@ -14,10 +14,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.source_identity import lab_identity
 from labkit.base.version import __version__
 
-_STOP = (
-    "run `labkit down` (in a notebook: %lab down), and try again. "
-    "Containers stop; they, images and volumes are kept"
-)
+_STOP = "run `labkit down` and try again; it stops your containers, and deletes nothing"
 _accepted: set[str] = set()
 """The identities that have matched the source. Computing one reads the status of every file."""
 

@@ -1,8 +1,7 @@
 """A record format for JSON values that contain raw bytes: a JSON header followed by the bytes.
 
 A 1.5 MB value is neither enlarged by a third, as in base64, nor scanned for quotes. The header has
-`{"": LENGTH}` in place of each byte string. Plain JSON records are accepted too, because older
-releases wrote such journals.
+`{"": LENGTH}` in place of each byte string.
 """
 
 from __future__ import annotations
@@ -33,13 +32,10 @@ def dumps(value: Any) -> bytes:
 
 def loads(record: bytes) -> Any:
     """Decode a record written by `dumps`. Raises InvalidParameter if it is malformed."""
-    start = end = 0
-    if record[:1] not in (b"[", b"{"):
-        start = _LENGTH_BYTES
-        end = start + int.from_bytes(record[:start], "big")
-        if len(record) < end or end == start:
-            raise InvalidParameter(f"cannot read a record: {record[:20]!r} is not the start of one")
-    text = record[start:end] if end else record
+    end = _LENGTH_BYTES + int.from_bytes(record[:_LENGTH_BYTES], "big")
+    if len(record) < end or end == _LENGTH_BYTES:
+        raise InvalidParameter(f"cannot read a record: {record[:20]!r} is not the start of one")
+    text = record[_LENGTH_BYTES:end]
     offset = end
 
     def restore_blob(mapping: dict[str, Any]) -> Any:
@@ -47,7 +43,7 @@ def loads(record: bytes) -> Any:
         size = mapping.get("")
         if size is None or len(mapping) > 1:
             return mapping
-        if type(size) is not int or not end or not 0 <= size <= len(record) - offset:
+        if type(size) is not int or not 0 <= size <= len(record) - offset:
             raise ValueError(f"there are no {size!r:.40} bytes more")
         offset += size
         return record[offset - size : offset]
@@ -58,6 +54,6 @@ def loads(record: bytes) -> Any:
         raise InvalidParameter(
             f"cannot read a record: {text[:60]!r} is not JSON: {error}"
         ) from None
-    if end and offset != len(record):
+    if offset != len(record):
         raise InvalidParameter(f"cannot read a record: {len(record) - offset} bytes too many")
     return value

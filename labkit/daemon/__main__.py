@@ -97,12 +97,14 @@ def _run_daemon(options: Options, paths: LabPaths, report: daemonize.StartupRepo
 
 
 def _check_stored_files(paths: LabPaths, options: Options) -> None:
-    """Repair the lab if asked to, or else refuse a damaged one. Raises SystemFailure."""
+    """Upgrade the home. Repair it if asked to, or else refuse damage. Raises SystemFailure."""
     from labkit.daemon.repair.damage import damage_error, find_damage
+    from labkit.daemon.upgrade import upgrade_home
 
     # In the lab's own kernel, the directories that clients see are mounted below the lab's.
     shared = kernel_selection.MACHINE if kernel_selection.inside() else ""
     try:
+        upgrade_home(paths)
         if options.repair:
             from labkit.daemon.repair.remedies import repair
 

@@ -1,12 +1,16 @@
 """The storage format and the limits of the course's trash.
 
 An item is a directory ID with `item.json` and `data/`. The description is written first, so an item
-that a kill interrupts is still listed. Each trash directory is on the file system of what it takes:
-clients keep files in the course copy, and labkitd keeps volumes in the lab's home.
+that a kill interrupts is still listed. Each kind of trash is on the file system of what it takes:
+
+    FileTrash     client/trash/files.py            files, in the course copy
+    LabTrash      client/lab_trash.py              whole labs, beside the lessons' homes
+    VolumeTrash   daemon/labkitd/volume_trash.py   volumes, claims and nodes' files, in their lab
 """
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 import re
@@ -54,12 +58,30 @@ def files_in(directory: Path) -> dict[str, os.stat_result]:
     return statuses
 
 
+def copy_whole(source: str | Path, target: Path) -> None:
+    """Copy a file or a directory. Raises OSError."""
+    import subprocess  # most commands import this module, and copy nothing
+
+    # Unlike shutil, cp keeps hard links, holes, owners and special files.
+    command = ["cp", "-a", "--", str(source), str(target)]
+    copied = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False)
+    if copied.returncode:
+        raise OSError(errno.EIO, copied.stderr.strip().rpartition(": ")[2])
+
+
 class TrashDirectory:
     """The items in one directory. Methods that write raise OSError."""
 
-    def __init__(self, path: Path, remove_tree: Callable[[Path], None]) -> None:
+    def __init__(
+        self,
+        path: Path,
+        remove_tree: Callable[[Path], None],
+        report_dropped: Callable[[str], None] = lambda _: None,
+    ) -> None:
+        """`report_dropped` receives a description of whatever the limits delete."""
         self.path = path
         self._remove_tree = remove_tree
+        self._report_dropped = report_dropped
 
     def data(self, item: TrashItem) -> Path:
         """Return the directory with an item's files."""
@@ -82,9 +104,9 @@ class TrashDirectory:
             raise
         return item
 
-    def finish(self, item: TrashItem, size: int) -> TrashItem:
-        """Store the size of an item that has been filled, and apply the limits."""
-        item = item._replace(size=size)
+    def finish(self, item: TrashItem, size: int | None = None) -> TrashItem:
+        """Store the size of a filled item, measured unless it is given, and apply the limits."""
+        item = item._replace(size=self._measure(item) if size is None else size)
         with suppress(OSError):  # the files are safe already
             self._describe(item)
             self.expire(time.time())
@@ -151,9 +173,6 @@ class TrashDirectory:
     def _measure(self, item: TrashItem) -> int:
         sizes = {status.st_ino: status.st_size for status in files_in(self.data(item)).values()}
         return sum(sizes.values())
-
-    def _report_dropped(self, description: str) -> None:
-        """Report what the limits have deleted, if this process has a user to read it."""
 
     def _describe(self, item: TrashItem) -> None:
         replace_file(self.path / item.id / "item.json", json.dumps(item._asdict()))

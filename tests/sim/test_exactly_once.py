@@ -2,13 +2,52 @@
 
 from __future__ import annotations
 
+from labkit.base.errors import LabkitError
 from labkit.cluster.raft_simulation.cluster import Settings
 from labkit.cluster.raft_simulation.faults import Faults
-from labkit.cluster.raft_simulation.store import Counters, StoreCluster, StoreServer
+from labkit.cluster.raft_simulation.store import Answer, StoreCluster, StoreServer, put
 from labkit.world.sim.network import Link
 from labkit.world.sim.rng import seeded
 
 MS = 1_000_000
+
+
+class Counters:
+    """Clients that each write their own key repeatedly and retry unanswered requests.
+
+    With sessions, the number of revisions equals the number of responses, apart from writes in
+    flight.
+    """
+
+    def __init__(self, cluster: StoreCluster, count: int = 3, *, sessions: bool = True) -> None:
+        self._cluster = cluster
+        self._sessions = sessions
+        self.answered = dict.fromkeys([f"counter-{number}" for number in range(count)], 0)
+        self.repeats = 0
+        for name in self.answered:
+            self._send(name, 1)
+
+    def _send(self, name: str, number: int) -> None:
+        group = put(name, str(number))
+        if self._sessions:
+            group = group._replace(client=name, number=number)
+        cluster = self._cluster
+        leader = cluster.leader()
+        server_ids = sorted(cluster.servers)
+        server = leader.id if leader is not None else cluster.rng.choice(server_ids)
+
+        def done(answer: Answer) -> None:
+            if self.answered[name] == number - 1 and not isinstance(answer, LabkitError):
+                self.answered[name] = number
+                cluster.loop.after(20 * MS, self._send, name, number + 1)
+
+        cluster.request(server, group, done)
+        cluster.loop.after(150 * MS, self._retry, name, number)
+
+    def _retry(self, name: str, number: int) -> None:
+        if self.answered[name] < number:
+            self.repeats += 1
+            self._send(name, number)
 
 
 def run_seed(seed: int, *, sessions: bool) -> tuple[dict[str, int], int, int]:

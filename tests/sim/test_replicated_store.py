@@ -8,12 +8,19 @@ import pytest
 
 from labkit.cluster.linearizability import check_keys
 from labkit.cluster.raft_simulation.cluster import Settings
-from labkit.cluster.raft_simulation.store import StoreCluster, StoreServer, explore_store, put
+from labkit.cluster.raft_simulation.store import StoreCluster, StoreServer, put, set_up
 from labkit.cluster.store import Batch, Group, Op, Page, Written
 from labkit.world.sim.network import Network
 from labkit.world.sim.rng import seeded
 
 MS = 1_000_000
+
+
+def explore_store(seed: int, seconds: float = 10.0):
+    """Simulate the store for one seed; return the cluster and the client history."""
+    cluster, clients, _ = set_up(seed)
+    cluster.run(int(seconds * 1000 * MS))
+    return cluster, clients.finish()
 
 
 def test_histories_are_linearizable() -> None:

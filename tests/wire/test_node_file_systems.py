@@ -221,7 +221,7 @@ def test_a_node_of_an_earlier_release_still_sees_its_data_on_the_machine(tmp_pat
         stored = {"nodes": [{**record, "state": "running"}]}
         (lab.paths.home / "nodes.json").write_text(json.dumps(stored))
         lab.start()
-        assert "an earlier release created old" in user.run("nodes", "ls").stderr
+        assert "the file system of old is this machine's" in user.run("nodes", "ls").stderr
         result = user.container("old", "cat /data/file", "-v", f"{user.outside}:/data")
         assert result.stdout == "out\n"
         assert "WARNING" not in result.stderr

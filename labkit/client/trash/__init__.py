@@ -1,1 +1,1 @@
-"""The trash, which makes the course's cleanup reversible. See docs/lesson-labs.md."""
+"""The trash of files, and the notice of what went to any trash. See `lesson_labs/trash.py`."""

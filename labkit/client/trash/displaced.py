@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from labkit.base.written_files import WrittenFiles
-from labkit.client.trash.files import FileTrash, move
+from labkit.client.trash.files import FileTrash
 from labkit.lesson_labs.trash import TrashItem
 
 
@@ -16,9 +16,7 @@ def trash_files(
     """Move files of `directory` into one item, and return it unless it is empty. Raises OSError."""
     item = trash.create_for(directory, title, owner)
     for name in names:
-        target = trash.data(item) / name
-        target.parent.mkdir(parents=True, exist_ok=True)
-        move(directory / name, target)
+        trash.put(item, name, directory / name)
     return trash.close(item)
 
 

@@ -14,7 +14,7 @@ from labkit.base.lab_state import AS_OWNER
 from labkit.base.paths import LabPaths
 from labkit.client.trash import notice
 from labkit.coursefiles.course_copy import STATE, copy_around, hide_trash_from_git
-from labkit.lesson_labs.trash import MAX_AGE_DAYS, TrashDirectory, TrashItem
+from labkit.lesson_labs.trash import MAX_AGE_DAYS, TrashDirectory, TrashItem, copy_whole
 
 
 class FileTrash(TrashDirectory):
@@ -22,7 +22,7 @@ class FileTrash(TrashDirectory):
 
     def __init__(self, copy: Path | None) -> None:
         parent = copy / STATE if copy else LabPaths.from_environment().own.home
-        super().__init__(parent / "trash", remove_tree)
+        super().__init__(parent / "trash", remove_tree, notice.add_dropped)
         self._copy = copy
         self.snapshots = self.path / "snapshots"
 
@@ -37,20 +37,23 @@ class FileTrash(TrashDirectory):
         if self._copy:
             hide_trash_from_git(self._copy)
 
-    def _report_dropped(self, description: str) -> None:
-        notice.add_dropped(description)
-
     def create_for(self, directory: Path, title: str, owner: str) -> TrashItem:
         """Add an empty item for files of `directory`. It stays valid if the copy is moved."""
         origin = directory.relative_to(self._copy) if self._copy else directory
         return self.create(title, owner, str(origin))
+
+    def put(self, item: TrashItem, name: str, source: Path) -> None:
+        """Move a file or a directory into an item, under a relative path."""
+        target = self.data(item) / name
+        target.parent.mkdir(parents=True, exist_ok=True)
+        move(source, target)
 
     def close(self, item: TrashItem) -> list[TrashItem]:
         """Finish an item and return it, or drop it if nothing was put into it."""
         if not os.listdir(self.data(item)):
             self.delete(item)
             return []
-        return [self.finish(item, self._measure(item))]
+        return [self.finish(item)]
 
     def expire(self, now: float) -> None:
         """Apply the limits, also to the snapshots of chapters that were never left."""
@@ -86,12 +89,11 @@ def move(source: Path, target: Path) -> None:
         if error.errno != errno.EXDEV:
             raise
     partial = target.with_name(f".moving-{os.urandom(6).hex()}")
-    # Unlike shutil, cp keeps hard links, holes, owners and special files.
-    command = ["cp", "-a", "--", str(source), str(partial)]
-    copied = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False)
-    if copied.returncode:
+    try:
+        copy_whole(source, partial)
+    except OSError:
         remove_tree(partial)
-        raise OSError(errno.EIO, copied.stderr.strip().rpartition(": ")[2])
+        raise
     os.rename(partial, target)
     remove_tree(source)
 

@@ -135,9 +135,7 @@ class Snapshot:
         title = f"your version of {paths}" if edited else f"an earlier version of {paths}"
         item = self._trash.create_for(self._directory, title, self._owner)
         for name in names:
-            target = self._trash.data(item) / name
-            target.parent.mkdir(parents=True, exist_ok=True)
-            self._copy_of(name).rename(target)
+            self._trash.put(item, name, self._copy_of(name))
             del index.copied[name]
         self._trash.close(item)
         if edited:  # chapters rewrite their own files all the time

@@ -6,7 +6,6 @@ message that relies on them leaves; a snapshot replaces what came before it.
 
 from __future__ import annotations
 
-import base64
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
@@ -177,8 +176,6 @@ class CodedDisk:
     def _load_snapshot_data(self, stored: Any) -> SnapshotData:
         if isinstance(stored, bytes):
             return stored
-        if not isinstance(stored, str):
+        if self._aside is None or not isinstance(stored, str):
             raise TypeError("a snapshot has no data")
-        if self._aside is not None and stored.startswith(SNAPSHOT):
-            return self._aside.find(stored)
-        return base64.b64decode(stored)  # as releases wrote it that had no bytes in records
+        return self._aside.find(stored)

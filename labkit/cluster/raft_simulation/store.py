@@ -184,45 +184,8 @@ class StoreClients:
         return [*self.history, *self._open.values()]
 
 
-class Counters:
-    """Clients that each write their own key repeatedly and retry unanswered requests.
-
-    With sessions, the number of revisions equals the number of responses, apart from writes in
-    flight.
-    """
-
-    def __init__(self, cluster: StoreCluster, count: int = 3, *, sessions: bool = True) -> None:
-        self._cluster = cluster
-        self._sessions = sessions
-        self.answered = dict.fromkeys([f"counter-{number}" for number in range(count)], 0)
-        self.repeats = 0
-        for name in self.answered:
-            self._send(name, 1)
-
-    def _send(self, name: str, number: int) -> None:
-        group = put(name, str(number))
-        if self._sessions:
-            group = group._replace(client=name, number=number)
-        cluster = self._cluster
-        leader = cluster.leader()
-        server_ids = sorted(cluster.servers)
-        server = leader.id if leader is not None else cluster.rng.choice(server_ids)
-
-        def done(answer: Answer) -> None:
-            if self.answered[name] == number - 1 and not isinstance(answer, LabkitError):
-                self.answered[name] = number
-                cluster.loop.after(20 * MS, self._send, name, number + 1)
-
-        cluster.request(server, group, done)
-        cluster.loop.after(150 * MS, self._retry, name, number)
-
-    def _retry(self, name: str, number: int) -> None:
-        if self.answered[name] < number:
-            self.repeats += 1
-            self._send(name, number)
-
-
-def _set_up(seed: int) -> tuple[StoreCluster, StoreClients, Faults]:
+def set_up(seed: int) -> tuple[StoreCluster, StoreClients, Faults]:
+    """Return the cluster, the clients and the faults that a seed chooses."""
     rng = seeded(seed)
     settings = random_settings(rng)
     cluster = StoreCluster(rng, replace(settings, servers=rng.choice((3, 5))))
@@ -230,17 +193,10 @@ def _set_up(seed: int) -> tuple[StoreCluster, StoreClients, Faults]:
     return cluster, clients, Faults(cluster, rng.choice((100, 300, 700)) * MS)
 
 
-def explore_store(seed: int, seconds: float = 10.0) -> tuple[StoreCluster, list[Operation]]:
-    """Simulate the store for one seed; return the cluster and the client history."""
-    cluster, clients, _ = _set_up(seed)
-    cluster.run(int(seconds * 1000 * MS))
-    return cluster, clients.finish()
-
-
 def store_outcome(seed: int, seconds: float = 10.0) -> Outcome:
     """Simulate the store for one seed. A failure is returned in the outcome, as by `explore`."""
     failure: str | None = None
-    cluster, clients, faults = _set_up(seed)
+    cluster, clients, faults = set_up(seed)
     history: list[Operation] = []
     try:
         cluster.run(int(seconds * 1000 * MS))

@@ -8,7 +8,6 @@ from typing import Any, NamedTuple
 from labkit.base.errors import LabkitError
 from labkit.cluster.blobs import dumps, loads
 from labkit.cluster.raft.types import SnapshotData
-from labkit.cluster.store import legacy_formats
 from labkit.cluster.store.codec import pack_items, unpack_group, unpack_items
 from labkit.cluster.store.interface import Change, Stored
 from labkit.cluster.store.keyspace import Keyspace
@@ -44,9 +43,7 @@ class Machine:
     def apply(self, data: Any) -> tuple[Answer, list[Change]]:
         """Apply a log entry; return its response and the changes."""
         try:
-            group = (
-                unpack_group(data) if isinstance(data, bytes) else legacy_formats.old_group(data)
-            )
+            group = unpack_group(data)
         except LabkitError as error:
             return error, []  # the same on every member
         if group.client:
@@ -71,11 +68,6 @@ class Machine:
 
     def restore(self, data: SnapshotData) -> None:
         """Replace the state with a serialized capture. Raises InvalidParameter."""
-        if data[:1] == b"{":
-            revision, sessions, items = legacy_formats.old_snapshot(data[:])
-            self.sessions.unpack(sessions)
-            self.keyspace.load(items, revision)
-            return
         records = _records(data)
         revision, sessions = loads(next(records))
         self.sessions.unpack(sessions)

@@ -8,8 +8,8 @@ from labkit.base.types import Json
 from labkit.cluster.swarm.objects import EMPTY
 
 MAX_REPLICAS = 5000
-"""The maximum number of tasks of one service. The orchestrator also applies it to specs of earlier
-releases.
+"""The maximum number of tasks of one service. The orchestrator creates no more, whatever a stored
+spec says.
 """
 
 MODES = {

@@ -72,11 +72,6 @@ def _pod_fault(facts: Facts, pod: Json, typed: str, command: str, output: str) -
     return _first_fault(facts, pod, typed, destinations)
 
 
-def explain_published_port(port: int, engine: EngineEvidence) -> str | None:
-    """Return why nothing answers at this port of localhost, or None."""
-    return explain_from_machine([Destination("localhost", port)], engine)
-
-
 def explain_from_machine(destinations: Sequence[Destination], engine: EngineEvidence) -> str | None:
     """Return why this machine does not reach one of the destinations, or None."""
     with Facts(engine.client) as facts:

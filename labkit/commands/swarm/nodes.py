@@ -187,8 +187,8 @@ def show(call: Call) -> None:
     call.surface.table(Table.aligned(columns, rows, list(listed)))
     if len(nodes) > len(listed):
         call.surface.out(f"… and {len(nodes) - len(listed)} more (nodes ls --all)\n")
-    if old := [node["name"] for node in nodes if node.get("file_system") == "machine"]:
+    if without_own := [node["name"] for node in nodes if node.get("file_system") == "machine"]:
         call.surface.err(
-            f"note: an earlier release created {', '.join(old)}, whose file system is this "
-            "machine's; a node that you create again gets its own\n"
+            f"note: the file system of {', '.join(without_own)} is this machine's; "
+            "a node that you create again gets its own\n"
         )

@@ -12,7 +12,7 @@ from labkit.commands.grammar.dispatch import CommandLineError, parse_command_lin
 from labkit.commands.grammar.tree import Command, Tree
 from labkit.commands.surface import Table
 from labkit.commands.swarm.swarm import describe_clock
-from labkit.coursefiles.published_list import is_published_before
+from labkit.commands.upgrade_tables import raft_columns_for_course
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
 
 
 _COLUMNS = ("NAME", "ROLE", "TERM", "VOTE", "LEADER", "LOG", "COMMIT", "APPLIED", "LAST TERM")
-_COLUMNS_BEFORE_0_8 = (*_COLUMNS[:5], "COMMIT", "APPLIED", "LOG", "LAST TERM")
 _RAFT = Command(
     "",
     "[OPTIONS]",
@@ -50,7 +49,7 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str) -> in
     flags, _ = line
     managers = lab.json("GET", "/v1/raft")
     names = {manager["id"]: manager["name"] for manager in managers}
-    columns: tuple[str, ...] = _COLUMNS_BEFORE_0_8 if is_published_before("0.8") else _COLUMNS
+    columns = raft_columns_for_course(_COLUMNS)
     if flags["short"]:
         columns = columns[: columns.index("TERM") + 1]
     rows = []

@@ -23,6 +23,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.base.source_identity import lab_identity
 from labkit.base.types import JsonDict
+from labkit.daemon.controlplane.upgrade import upgrade_control_record
 
 CONTROL = ".control"
 """The pseudo manager name for the control process's own socket."""
@@ -86,7 +87,8 @@ class ClusterDirectory:
         path = self.home / "control.json"
         try:
             stored = json.loads(path.read_text())
-            return {"serve": str(stored["serve"]), "options": dict(stored["options"])}
+            record = {"serve": str(stored["serve"]), "options": dict(stored["options"])}
+            return upgrade_control_record(record)
         except (OSError, ValueError, KeyError, TypeError) as error:
             raise Conflict(f"cannot read {path}: {error}") from None
 

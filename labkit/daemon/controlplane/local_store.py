@@ -46,21 +46,6 @@ back costs as much as a sync on an SSD. A stall raises the average, so the threa
 _PLAIN, _SEALED = "store.sqlite", "sealed.sqlite"
 
 
-def _encrypt_legacy_log(folder: Path, cipher: Cipher) -> None:
-    """Encrypt an earlier version's plaintext log and remove it. A crash leaves one log intact."""
-    plain, sealed = folder / _PLAIN, folder / _SEALED
-    if plain.exists() and not sealed.exists():
-        fresh = folder / "sealed.new"
-        fresh.unlink(missing_ok=True)
-        source, target = SqliteDisk(plain), SqliteDisk(fresh)
-        target.replace([cipher.seal(record) for record in source.records()])
-        source.close()
-        target.close()
-        fresh.replace(sealed)
-    for name in ("", "-wal", "-shm"):
-        plain.with_name(plain.name + name).unlink(missing_ok=True)
-
-
 class LocalStore:
     """A Store on one disk. Use it as `async with LocalStore(folder) as store:`."""
 
@@ -220,8 +205,6 @@ class LocalStore:
 
     def _load(self) -> None:
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        if self._cipher is not None:
-            _encrypt_legacy_log(self._folder, self._cipher)
         path = self._folder / (_PLAIN if self._cipher is None else _SEALED)
         self._disk = SqliteDisk(path, wal_pages=_WAL_PAGES)
         records = iter(self._disk.records())

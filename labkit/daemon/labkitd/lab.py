@@ -29,7 +29,7 @@ from labkit.daemon.labkitd.boxes import BoxRegistry
 from labkit.daemon.labkitd.hand_made import HandMade
 from labkit.daemon.labkitd.lesson import Lesson, ask_lessons_for_ports
 from labkit.daemon.labkitd.missing_features import MissingFeatures
-from labkit.daemon.labkitd.trash import DataTrash
+from labkit.daemon.labkitd.volume_trash import VolumeTrash
 from labkit.daemon.swarm.agent.membership import Membership
 from labkit.daemon.swarm.agent.shared_state import SharedAgentState
 from labkit.host.isolation.cgroups import CgroupDriver
@@ -46,7 +46,7 @@ if TYPE_CHECKING:
 
 _LOG = logging.getLogger("labkit.daemon")
 
-_FLEET_FILES = ("nodes.json", "managers", "swarm/swarm.json")
+_FLEET_FILES = ("nodes.json", "managers")
 """Files whose presence shows that a previous daemon had nodes besides the default host."""
 
 
@@ -192,7 +192,7 @@ class Lab:
                 _LOG.error("cannot start the Kubernetes cluster of this lab: %s", error)
         lab.controls.settle()
         with suppress(OSError):  # in a kernel of its own, no client can do this
-            await asyncio.to_thread(DataTrash(paths).expire, time.time())
+            await asyncio.to_thread(VolumeTrash(paths).expire, time.time())
         if lab.lesson is not None:
             await lab.lesson.open()
         return lab

@@ -3,8 +3,7 @@
 hosts/NODE/root/         the node's own files
 hosts/NODE/mounts.json   the shared directories
 
-A node of an earlier release has neither. Its data is in the machine's directories, and nothing
-recorded which ones, so it keeps the machine's file system until it is removed.
+A node without `root/` uses the machine's file system; `upgrade.py` says why it cannot be given one.
 """
 
 from __future__ import annotations
@@ -90,7 +89,7 @@ class NodeFileSystem:
 
     @property
     def is_private(self) -> bool:
-        """False for a node of an earlier release, which uses the machine's file system."""
+        """False for a node that uses the machine's file system."""
         return self._root.is_dir()
 
     def create(self) -> None:
@@ -151,8 +150,8 @@ class NodeFileSystem:
         if not self.is_private:
             if any(mount.source != mount.target for mount in mounts):
                 raise Conflict(
-                    f"cannot mount a directory on node {self._name}: an earlier release created "
-                    "it, so it sees every directory of this machine at its own path",
+                    f"cannot mount a directory on node {self._name}: it has no file system of its "
+                    "own, and sees every directory of this machine at its own path",
                     hint="use that path, or create the node again",
                 )
             return

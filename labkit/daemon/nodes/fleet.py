@@ -81,11 +81,7 @@ class Fleet:
     async def open(self, *, resumes: bool = False) -> None:
         """Restore the nodes and swarm of a previous daemon. Failures are logged and displayed."""
         await self.nodes.open(resumes=resumes, dead=self._load_faults())
-        try:
-            hollow = await HollowSwarm.restore(self._paths, self._controls)
-        except LabkitError as error:
-            _LOG.error("cannot start the swarm's managers: %s", error)
-            return
+        hollow = HollowSwarm.restore(self._controls)
         self._swarm = hollow or NodesSwarm.restore(self._paths, self._controls)
         if hollow is not None:
             await self._restore_managers(hollow)

@@ -1,21 +1,14 @@
 """A swarm of hollow nodes, whose managers have only a replicated store.
 
-It has the same interface as NodesSwarm. The first releases created only such swarms and stored them
-in LABKIT_HOME/swarm, which now belongs to the swarm of the Docker API.
+It has the same interface as NodesSwarm.
 """
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Sequence
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.errors import SystemFailure
-from labkit.base.paths import LabPaths
-from labkit.base.types import JsonDict
 from labkit.daemon.controlplane.members.admin import RemoteMemberAdmin
-from labkit.daemon.controlplane.members.group import Members
 from labkit.daemon.controlplane.members.process import SERVE, SOCKET
 
 if TYPE_CHECKING:
@@ -40,15 +33,9 @@ class HollowSwarm:
         return await self._controls.get(_NAME).ask(SOCKET, method, path, body)
 
     @classmethod
-    async def restore(cls, paths: LabPaths, controls: ControlProcesses) -> HollowSwarm | None:
-        """Return the swarm of a previous daemon, if any. Raises if its managers cannot start."""
-        if _NAME not in controls.all:
-            record = await asyncio.to_thread(_migrate_state, paths.home)
-            if record is None:
-                return None
-            names = list(record["managers"].values()), record.get("workers", [])
-            return await cls.create(controls, names, record["clock"])
-        return cls(controls, controls.get(_NAME))
+    def restore(cls, controls: ControlProcesses) -> HollowSwarm | None:
+        """Return the swarm of a previous daemon, if any."""
+        return cls(controls, controls.get(_NAME)) if _NAME in controls.all else None
 
     @classmethod
     async def create(
@@ -62,24 +49,3 @@ class HollowSwarm:
     async def remove(self) -> None:
         """Remove the swarm and its state."""
         await self._controls.remove(_NAME)
-
-
-def _migrate_state(home: Path) -> JsonDict | None:
-    """Move HOME/swarm/{swarm.json,MANAGER} to their new location and return the record, if any.
-
-    The record is moved last, so an interrupted migration is resumed.
-    """
-    old, new = home / "swarm", home / _NAME / "store"
-    record = Members.found_in(old)
-    if record is None:
-        return Members.found_in(new)
-    try:
-        new.mkdir(mode=0o700, parents=True, exist_ok=True)
-        for entry in (*record["managers"].values(), "key", "members.json", "swarm.json"):
-            if (old / entry).exists():
-                (old / entry).rename(new / entry)
-        if not any(old.iterdir()):
-            old.rmdir()
-    except OSError as error:
-        raise SystemFailure(f"cannot move {old} to {new}: {error.strerror}") from error
-    return record

@@ -37,8 +37,8 @@ class NodeRecord:
     hollow: bool
     platform: str
     state: str
-    id: str = ""
-    """Tells a node from a later one of the same name. Nodes of earlier releases have none."""
+    id: str
+    """Tells a node from a later one of the same name."""
     is_stand_in: bool = False
     """Whether the node is hollow only because the lab could not run containers."""
 

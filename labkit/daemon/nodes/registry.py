@@ -19,6 +19,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.daemon.controlplane.json_file import write_json
 from labkit.daemon.nodes.node import Node, NodeRecord
+from labkit.daemon.nodes.upgrade import upgrade_node_record
 
 if TYPE_CHECKING:
     from labkit.daemon.swarm.agent.shared_state import SharedAgentState
@@ -74,7 +75,7 @@ class Nodes:
         """Restore the nodes of a previous daemon, and start those that should be running."""
         try:
             stored = json.loads(await asyncio.to_thread(self._file.read_text))
-            records = [NodeRecord(**record) for record in stored["nodes"]]
+            records = [NodeRecord(**upgrade_node_record(record)) for record in stored["nodes"]]
         except FileNotFoundError:
             return
         except (OSError, ValueError, TypeError, KeyError) as error:

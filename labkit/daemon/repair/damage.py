@@ -148,8 +148,7 @@ def _check_swarm(cluster: Path, hosts: list[Path]) -> Iterator[Damage]:
     control = cluster / "control.json"
     yield _check_json(control, "serve", Remedy.CLUSTER, cluster, required=is_joined)
     yield _check_json(cluster / "steering.json", "wires", Remedy.SET_ASIDE, cluster)
-    # The first releases, whose swarms had only hollow nodes, did not encrypt the store.
-    yield from _check_raft(cluster, cluster / "store", needs_key=is_joined)
+    yield from _check_raft(cluster, cluster / "store")
 
 
 def _check_kubernetes(cluster: Path) -> Iterator[Damage]:
@@ -163,22 +162,19 @@ def _check_kubernetes(cluster: Path) -> Iterator[Damage]:
     yield _check_json(cluster / "control.json", "serve", Remedy.SET_ASIDE, cluster)
     yield _check_json(cluster / "ca.json", "key", Remedy.KUBE_CA, cluster, required=has_served)
     store, key = cluster / "store/sealed.sqlite", cluster / "store.key"
-    is_encrypted = not store.with_name("store.sqlite").exists()  # that of an earlier release
-    if has_served and store.parent.exists() and is_encrypted:
+    if has_served and store.parent.exists():
         yield Damage(store, database_problem(store, required=True), Remedy.CLUSTER, cluster)
         yield Damage(key, key_problem(key), Remedy.CLUSTER, cluster)
-    yield from _check_raft(cluster, cluster / "members", needs_key=True)
+    yield from _check_raft(cluster, cluster / "members")
 
 
-def _check_raft(cluster: Path, store: Path, *, needs_key: bool) -> Iterator[Damage]:
+def _check_raft(cluster: Path, store: Path) -> Iterator[Damage]:
     disks = sorted(store.glob("*/disk.json"))
     if not disks:
         return  # no member has started yet
     record, key = store / "members.json", store / "key"
-    if not (store / "swarm.json").exists():  # the record's name in the first releases
-        yield _check_json(record, "managers", Remedy.CLUSTER, cluster, required=True)
-    if needs_key or key.exists():
-        yield Damage(key, key_problem(key), Remedy.CLUSTER, cluster)
+    yield _check_json(record, "managers", Remedy.CLUSTER, cluster, required=True)
+    yield Damage(key, key_problem(key), Remedy.CLUSTER, cluster)
     members = read_object(record).get("managers", {}).values()
     lost = []
     for disk in disks:

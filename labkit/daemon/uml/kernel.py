@@ -26,8 +26,6 @@ from labkit.base.unpacked_packages import find_system_program
 
 MEMFD = "memfd"
 """The boot parameter that native/kernel/memory.patch adds to the kernel."""
-MODULES = Path("/usr/lib/uml/modules")
-"""The module directory of Debian's UML kernel; labkit's kernel needs no modules."""
 NAME = "kernel"
 """The name of the kernel's subdirectory of the run directory, which holds its console socket."""
 _DISK_BYTES_MAX = 64 << 30

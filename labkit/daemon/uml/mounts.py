@@ -26,6 +26,7 @@ from labkit.base.syscalls import (
 )
 from labkit.base.unpacked_packages import find_system_program
 from labkit.daemon.uml.kernel_selection import MACHINE, OWN_HOME
+from labkit.daemon.uml.upgrade import upgrade_disk
 
 _DISK_OPTIONS = "discard,commit=1,nodelalloc,dioread_lock,noinit_itable,errors=remount-ro"
 """The ext4 mount options. Killing this kernel is like a power failure.
@@ -64,7 +65,7 @@ def mount_lab(home: Path, run: Path) -> Path:
     mount("run", str(run), "tmpfs", MS_NOSUID | MS_NODEV, "mode=700")
     mount("/dev/ubda", str(home), "ext4", 0, _DISK_OPTIONS)
     home.chmod(0o700)
-    _remove_old_reserve(home)
+    upgrade_disk(home)
     for directory in (home, run):
         (directory / MACHINE).mkdir(exist_ok=True)
         # Separate mounts, because / is read-only if root started the lab.
@@ -74,15 +75,6 @@ def mount_lab(home: Path, run: Path) -> Path:
         (home / name).mkdir(exist_ok=True)
         mount(str(home / MACHINE / name), str(home / name), flags=MS_BIND)
     return run / MACHINE
-
-
-def _remove_old_reserve(home: Path) -> None:
-    """Remove the file in which releases up to 0.6 reserved space; discarding it takes minutes."""
-    if (home / "kept-back").exists():
-        mount("", str(home), "", MS_REMOUNT, "nodiscard")
-        (home / "kept-back").unlink()
-        os.sync()
-        mount("", str(home), "", MS_REMOUNT, "discard")
 
 
 def mount_caches(paths: LabPaths) -> None:

@@ -25,8 +25,6 @@ _DEVICE = "vec0"
 _GATEWAY, _RESOLVER, _GUEST = 2, 3, 100
 """The host numbers that slirp4netns uses in its subnet; its name server forwards to the host's."""
 _SUBNET = userspace_subnet()
-RESOLVER = str(_SUBNET[_RESOLVER])
-"""The name server in the default subnet."""
 _READY_S = 60.0
 """Sized for a busy host; a program that cannot start exits at once."""
 
@@ -45,8 +43,8 @@ def is_too_old() -> bool:
     return b"--target-type" not in usage
 
 
-def start(door: Path, subnet: ipaddress.IPv4Network = _SUBNET) -> bool:
-    """Start slirp4netns on the socket `door`; it exits with this process.
+def start(socket_path: Path, subnet: ipaddress.IPv4Network = _SUBNET) -> bool:
+    """Start slirp4netns on the socket `socket_path`; it exits with this process.
 
     Returns False if it is not installed or does not start.
     """
@@ -54,12 +52,12 @@ def start(door: Path, subnet: ipaddress.IPv4Network = _SUBNET) -> bool:
     if program is None:
         return False
     with contextlib.suppress(FileNotFoundError):
-        door.unlink()
+        socket_path.unlink()
     # The write end stays open until this process exits; slirp4netns then exits too.
     exit_fd, _ = os.pipe2(os.O_CLOEXEC)
     flags = ["--target-type=bess", "--disable-host-loopback", f"--exit-fd={exit_fd}"]
     process = subprocess.Popen(
-        [program, *flags, f"--cidr={subnet}", str(door)],
+        [program, *flags, f"--cidr={subnet}", str(socket_path)],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,
@@ -67,8 +65,8 @@ def start(door: Path, subnet: ipaddress.IPv4Network = _SUBNET) -> bool:
         start_new_session=True,
     )
     os.close(exit_fd)
-    wait_until(lambda: door.exists() or process.poll() is not None, _READY_S, every_s=0.002)
-    if not door.exists():
+    wait_until(lambda: socket_path.exists() or process.poll() is not None, _READY_S, every_s=0.002)
+    if not socket_path.exists():
         process.kill()
         process.wait()
         return False
@@ -76,9 +74,9 @@ def start(door: Path, subnet: ipaddress.IPv4Network = _SUBNET) -> bool:
     return True
 
 
-def device(door: Path) -> str:
-    """Return the kernel argument for a network device connected to the socket `door`."""
-    return f"{_DEVICE}:transport=bess,dst={door},depth=128"
+def device(socket_path: Path) -> str:
+    """Return the kernel argument for a network device connected to the socket `socket_path`."""
+    return f"{_DEVICE}:transport=bess,dst={socket_path},depth=128"
 
 
 def resolver_of(subnet: ipaddress.IPv4Network) -> str:

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.host.isolation.cgroups.processes import process_start_time
+from labkit.host.isolation.upgrade import upgrade_process_record
 
 
 def _directory_id(path: Path) -> list[int]:
@@ -26,12 +27,13 @@ def read_process_record(path: Path) -> dict[str, Any] | None:
     """Return the record if its process still runs and belongs to this home.
 
     The start time exposes a reused pid. The directory's inode exposes a copy of a running lab's
-    home, which must neither adopt nor kill the original's processes; older records have none.
+    home, which must neither adopt nor kill the original's processes.
     """
     try:
-        record: dict[str, Any] = json.loads(path.read_text())
+        directory_id = _directory_id(path)
+        record = upgrade_process_record(json.loads(path.read_text()), directory_id)
         is_running = process_start_time(int(record["pid"])) == int(record["start_time"])
-        is_copy = "directory" in record and record["directory"] != _directory_id(path)
+        is_copy = record["directory"] != directory_id
     except (OSError, ValueError, KeyError, TypeError):
         return None
     return record if is_running and not is_copy else None

@@ -54,8 +54,3 @@ class SimDisk:
         del self._records[self._durable + survivors :]
         self._durable = len(self._records)
         return doubtful - survivors
-
-    def wipe(self) -> None:
-        """Erase all records, as if the disk were replaced."""
-        self._records.clear()
-        self._durable = 0

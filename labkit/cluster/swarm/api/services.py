@@ -29,9 +29,10 @@ def create_service(
     service = Service(
         identifier, spec, login=login or EMPTY, iterated_at=now, created_at=now, updated_at=now
     )
-    # Names are DNS names, so case does not count. Earlier releases stored claims as typed.
-    claim = Claim(f"service:{service.name.lower()}", key_of(service))
-    if any(view.get(key) is not None for key in (key_of(claim), f"claims/service:{service.name}")):
+    name = service.name.lower()  # it is a DNS name, so case does not count
+    claim = Claim(f"service:{name}", key_of(service))
+    names = (stored.value.name.lower() for stored in view.every("services"))
+    if view.get(key_of(claim)) is not None or name in names:
         raise exists("service", service.name)
     endpoint, writes = _endpoint(view, service)
     service = replace(service, endpoint=endpoint)

@@ -192,10 +192,9 @@ def build_registry_app(
     *,
     access: Access | None = None,
     can_delete: bool = True,
-    door: Access | None = None,
 ) -> web.Application:
-    """Build the application for one registry directory. `door` is the former name of `access`."""
-    access = access or door or Access(None, all_write=False)
+    """Build the application for one registry directory."""
+    access = access or Access(None, all_write=False)
     registry = Registry(storage, access=access, can_delete=can_delete)
 
     async def sweep(_: web.Application) -> None:

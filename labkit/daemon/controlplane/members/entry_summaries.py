@@ -49,7 +49,7 @@ class EntrySummaries:
         try:
             ops = [op for batch in unpack_group(entry.data).batches for op in batch.wishes]
         except InvalidParameter:
-            return "a write in an earlier release's format"
+            return "a write that cannot be read"
         # A claim only reserves the name, address or port of an object.
         ops = [op for op in ops if not op.key.startswith("swarm/claims/")] or ops
         more = f"; and {len(ops) - _OPS_MAX} more" if len(ops) > _OPS_MAX else ""

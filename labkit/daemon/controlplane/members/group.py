@@ -17,7 +17,6 @@ import shutil
 from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 from typing import Any, Self
 
@@ -27,183 +26,34 @@ from labkit.base.errors import (
     LabkitError,
     NotFound,
     SystemFailure,
-    Unavailable,
 )
 from labkit.base.types import JsonDict
-from labkit.cluster.raft.errors import ChangeInProgress
 from labkit.cluster.raft.node import Node
-from labkit.cluster.raft.quorum import majority
-from labkit.cluster.raft.types import Config, Role
+from labkit.cluster.raft.types import Config
 from labkit.cluster.store.state_machine import Capture
 from labkit.daemon.controlplane.json_file import write_json
-from labkit.daemon.controlplane.members.keys import read_key, write_key
+from labkit.daemon.controlplane.members.keys import read_key, read_or_create_key, write_key
 from labkit.daemon.controlplane.members.link_faults import LinkFaults
 from labkit.daemon.controlplane.members.member import Member
 from labkit.daemon.controlplane.members.settings import (
     MemberEnvironment,
-    MemberSettings,
     settings_for,
 )
+from labkit.daemon.controlplane.members.status import rows_of, status_of
 from labkit.daemon.controlplane.members.storage import seed_storage
-from labkit.daemon.controlplane.members.store import NO_LEADER, MemberStore
+from labkit.daemon.controlplane.members.store import MemberStore
 from labkit.daemon.controlplane.members.trace import Recorder
+from labkit.daemon.controlplane.members.voters import Voters
 from labkit.world.interfaces import Cipher
 from labkit.world.real.addresses import UnixAddress
 from labkit.world.real.cipher import AesGcm
 from labkit.world.real.transport import PeerAddress
 
-
-def status_of(
-    record: JsonDict, settings: MemberSettings, members: Mapping[int, Member], leader: Member | None
-) -> JsonDict:
-    """Return the store's size, clock, quorum, leader and the status of each member."""
-    up = [m for m in members.values() if m.up and not m.paused]
-    needed = majority(len(members))
-    options = settings.options
-    return {
-        "id": record["id"],
-        "clock": record["clock"],
-        "tick_s": settings.tick_s,
-        "election_ticks": options.election_ticks,
-        "heartbeat_ticks": options.heartbeat_ticks,
-        "managers": len(members),
-        "up": len(up),
-        "quorum": needed,
-        "may_fail": len(members) - needed,
-        "leader": leader.name if leader is not None else "",
-        "revision": leader.keyspace.revision if leader is not None else None,
-        "nodes": [_manager(member, leader) for member in members.values()],
-    }
-
-
-def _manager(member: Member, leader: Member | None) -> JsonDict:
-    is_up = member.up and not member.paused
-    reachability = "Reachable" if is_up else "Unreachable"
-    if is_up and leader is not None:
-        reachability = leader.reachability_of(member.number).title()
-    failure = member.failure.message if member.failure is not None else ""
-    return {
-        "name": member.name,
-        "role": "manager",
-        "manager": reachability,
-        "up": is_up,
-        "failure": failure,
-        "refusals": member.gate.refusals[-3:],
-    }
-
-
-def _by_name(member: Member) -> tuple[int, str]:
-    return len(member.name), member.name
-
-
-def rows_of(members: Mapping[int, Member]) -> list[JsonDict]:
-    """Return the rows of `%lab raft`, by name: an ID depends on the order of joining."""
-    rows = []
-    for number, member in sorted(members.items(), key=lambda item: _by_name(item[1])):
-        row: JsonDict = {"id": number, "name": member.name, "up": member.up}
-        if hasattr(member, "node"):
-            node = member.node
-            row |= member.state()
-            row |= {"last": node.log.last_index, "last_term": node.log.last_term}
-            row["bad_messages"] = member.bad_messages
-            row["speed"] = member.speed
-        rows.append(row)
-    return rows
-
-
-_PAUSE_S = 0.02
-_TRANSFER_S = 3.0
-_CHANGE_S = 30.0
-
-
-class Voters:
-    """The voter configuration of `members`, a live mapping. `tick_s` returns the tick length."""
-
-    def __init__(self, members: Mapping[int, Member], tick_s: Callable[[], float]) -> None:
-        self._members = members
-        self._tick_s = tick_s
-
-    def leader(self) -> Member | None:
-        """Return the running leader with the highest term, if any."""
-        # A partitioned leader may not know yet that it was replaced.
-        leading = [
-            m
-            for m in self._members.values()
-            if m.up and not m.paused and m.node.role is Role.LEADER
-        ]
-        return max(leading, key=lambda m: m.node.term) if leading else None
-
-    def need_leader(self) -> Member:
-        """Return the leader. Raises Unavailable if there is none."""
-        leader = self.leader()
-        if leader is None:
-            raise Unavailable(NO_LEADER, hint="%lab raft shows who is up")
-        return leader
-
-    async def transfer_leadership(self, member: Member) -> None:
-        """Transfer leadership away from a member that is leaving.
-
-        With Docker's timings, an election would block writes for ten seconds or more.
-        """
-        if self.leader() is not member:
-            return
-        voters = sorted(member.node.config.voters)
-        candidates = [number for number in voters if member.reachability_of(number) == "reachable"]
-        if not candidates:
-            return
-        successor = max(candidates, key=lambda number: member.node.peers[number].match)
-        with contextlib.suppress(TimeoutError, Unavailable):
-            member.act(partial(Node.transfer, target=successor))
-            async with asyncio.timeout(_TRANSFER_S):
-                while self.leader() is member:  # noqa: ASYNC110
-                    await asyncio.sleep(_PAUSE_S)
-
-    async def change(
-        self,
-        wanted: Callable[[frozenset[int], frozenset[int]], tuple[frozenset[int], frozenset[int]]],
-    ) -> None:
-        """Change the voters and learners, and wait until the change is committed."""
-
-        def try_change() -> bool:
-            leader = self.leader()
-            if leader is None:
-                return False
-            config = leader.node.config
-            voters, learners = wanted(config.voters, config.learners)
-            if not config.is_joint and (voters, learners) == (config.voters, config.learners):
-                # A configuration applies as soon as it is in the log, before it is committed.
-                return leader.node.config_history[-1][0] <= leader.node.commit
-            with contextlib.suppress(ChangeInProgress, Unavailable):
-                leader.act(partial(Node.change_members, voters=voters, learners=learners))
-            return False
-
-        await self._until(try_change, NO_LEADER)
-
-    async def catch_up(self, member: Member) -> None:
-        """Wait until a new member has acknowledged almost all committed entries."""
-
-        def has_caught_up() -> bool:
-            leader = self.leader()
-            if leader is None or member.number not in leader.node.peers:
-                return False
-            return leader.node.peers[member.number].match >= max(1, leader.node.commit - 100)
-
-        await self._until(has_caught_up, f"{member.name} does not catch up")
-
-    async def _until(self, condition: Callable[[], bool], failure: str) -> None:
-        timeout_s = _CHANGE_S + 20 * self._tick_s()
-        try:
-            async with asyncio.timeout(timeout_s):
-                while not condition():  # noqa: ASYNC110
-                    await asyncio.sleep(_PAUSE_S)
-        except TimeoutError:
-            raise Unavailable(failure, hint="%lab raft shows who is up") from None
-
-
 _LOG = logging.getLogger("labkit.store")
 
 MEMBERS_MAX = 9
 _CONNECT_TIMEOUT_S = 3.0
+_PAUSE_S = 0.02
 _ID_DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
 PlaceOf = Callable[[str, str], PeerAddress]
 """A function giving the second member's address as seen from the first (equal: listen address)."""
@@ -287,20 +137,14 @@ class Members:
         """Return the record of the store in a directory, or None. Raises Conflict if it is
         damaged.
         """
-        # The first releases had only swarms and named the file swarm.json.
-        for path in (folder / "members.json", folder / "swarm.json"):
-            try:
-                record: JsonDict = json.loads(path.read_text())
-                return {
-                    **record,
-                    "managers": dict(record["managers"]),
-                    "clock": str(record["clock"]),
-                }
-            except FileNotFoundError:
-                continue
-            except (OSError, ValueError, KeyError, TypeError) as error:
-                raise Conflict(f"cannot read {path}: {error}") from None
-        return None
+        path = folder / "members.json"
+        try:
+            record: JsonDict = json.loads(path.read_text())
+            return {**record, "managers": dict(record["managers"]), "clock": str(record["clock"])}
+        except FileNotFoundError:
+            return None
+        except (OSError, ValueError, KeyError, TypeError) as error:
+            raise Conflict(f"cannot read {path}: {error}") from None
 
     async def __aenter__(self) -> Self:
         await self.open()
@@ -317,16 +161,13 @@ class Members:
         `elect`.
         """
         await asyncio.to_thread(self.folder.mkdir, mode=0o700, parents=True, exist_ok=True)
-        key = await asyncio.to_thread(read_key, self.folder / "key", self._lock)
         if self.is_new:
-            if key is None:
-                key = AesGcm.new_key()
-                await asyncio.to_thread(write_key, self.folder / "key", key, self._lock)
+            await asyncio.to_thread(read_or_create_key, self.folder / "key", self._lock)
+        cipher = self._cipher = AesGcm(await self._read_key())
+        if self.is_new:
             if self._state is not None:  # before the record marks the store as complete
-                await asyncio.to_thread(self._begin_with, self._state, AesGcm(key))
+                await asyncio.to_thread(self._begin_with, self._state, cipher)
             self._save_record()
-        # Stores from the first releases are unencrypted and have no key.
-        self._cipher = AesGcm(key) if key is not None else None
         config = Config(frozenset(self.names))
         for number in self.names:
             self._create_member(number, config)
@@ -338,6 +179,13 @@ class Members:
             await self.close()
             raise failures[0]
         await self.elect()
+
+    async def _read_key(self) -> bytes:
+        path = self.folder / "key"
+        key = await asyncio.to_thread(read_key, path, self._lock)
+        if key is None:
+            raise Conflict(f"cannot open the store: {path} is missing", hint="labkit repair")
+        return key
 
     def _begin_with(self, state: Capture, cipher: Cipher) -> None:
         for name in self.names.values():
@@ -576,16 +424,9 @@ class Members:
             member.act(Node.campaign)
 
     async def set_unlock_key(self, lock: Cipher | None) -> None:
-        """Set the key needed to open the store, or remove it with None.
-
-        Raises Conflict for an unencrypted store from the first releases.
-        """
-        path = self.folder / "key"
+        """Set the key needed to open the store, or remove it with None."""
         async with self._membership_lock:
-            key = await asyncio.to_thread(read_key, path, self._lock)
-            if key is None:
-                raise Conflict("this store is not sealed", hint="begin a new swarm")
-            await asyncio.to_thread(write_key, path, key, lock)
+            await asyncio.to_thread(write_key, self.folder / "key", await self._read_key(), lock)
             self._lock = lock
 
     # -- status --------------------------------------------------

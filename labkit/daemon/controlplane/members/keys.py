@@ -11,7 +11,7 @@ from pathlib import Path
 
 from labkit.base.errors import SystemFailure, Unavailable
 from labkit.world.interfaces import Cipher
-from labkit.world.real.cipher import KEY_BYTES
+from labkit.world.real.cipher import KEY_BYTES, AesGcm
 
 
 class Locked(Unavailable):
@@ -40,6 +40,15 @@ def read_key(path: Path, lock: Cipher | None) -> bytes | None:
     if lock is None:
         raise Locked
     return lock.open(content)
+
+
+def read_or_create_key(path: Path, lock: Cipher | None) -> bytes:
+    """Return the key, after writing a new one if there is no file. Raises as `read_key` does."""
+    key = read_key(path, lock)
+    if key is None:
+        key = AesGcm.new_key()
+        write_key(path, key, lock)
+    return key
 
 
 def write_key(path: Path, key: bytes, lock: Cipher | None) -> None:

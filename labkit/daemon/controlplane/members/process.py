@@ -1,6 +1,6 @@
 """The control process of managers that replicate only their node list.
 
-`labkit swarm up --hollow` creates these; the first releases had no other kind.
+`labkit swarm up --hollow` creates these.
 """
 
 from __future__ import annotations

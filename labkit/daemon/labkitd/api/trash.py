@@ -12,7 +12,7 @@ from labkit.base.errors import InvalidParameter, NotFound, SystemFailure
 from labkit.base.types import JsonDict
 from labkit.daemon.http.call import Call, json_response, run_shielded
 from labkit.daemon.http.routing import Route, delete, get, post
-from labkit.daemon.labkitd.trash import DataTrash, Source
+from labkit.daemon.labkitd.volume_trash import Source, VolumeTrash
 from labkit.daemon.nodes.cluster_identity import cluster_identity
 from labkit.host.engine.storage.volumes import check_volume_name
 from labkit.lesson_labs.trash import TrashItem
@@ -27,7 +27,7 @@ _lock = asyncio.Lock()
 
 async def items(call: Call[Lab]) -> web.Response:
     """GET /v1/trash: list the items."""
-    listed = await asyncio.to_thread(DataTrash(call.state.paths).items)
+    listed = await asyncio.to_thread(VolumeTrash(call.state.paths).items)
     return json_response([item._asdict() for item in listed])
 
 
@@ -37,7 +37,7 @@ async def save(call: Call[Lab]) -> web.Response:
     The body is {"owner": "", "volumes": {NAME: NODE}, "claims": {VOLUME: CLAIM}, "nodes": [],
     "swarm": false, "cluster": false}.
     """
-    body, trash = await call.body(), DataTrash(call.state.paths)
+    body, trash = await call.body(), VolumeTrash(call.state.paths)
     sources = await _sources(call.state, trash, body)
     try:
         saved = await asyncio.to_thread(trash.save, sources, str(body.get("owner", "")))
@@ -46,7 +46,7 @@ async def save(call: Call[Lab]) -> web.Response:
     return json_response([item._asdict() for item in saved], status=201)
 
 
-async def _sources(lab: Lab, trash: DataTrash, body: JsonDict) -> list[Source]:
+async def _sources(lab: Lab, trash: VolumeTrash, body: JsonDict) -> list[Source]:
     volumes, claims, nodes = body.get("volumes", {}), body.get("claims", {}), body.get("nodes", [])
     if not (isinstance(volumes, dict) and isinstance(claims, dict) and isinstance(nodes, list)):
         raise InvalidParameter("volumes and claims must be objects, and nodes a list")
@@ -66,7 +66,7 @@ async def _sources(lab: Lab, trash: DataTrash, body: JsonDict) -> list[Source]:
     return sources
 
 
-def _find(trash: DataTrash, identifier: str) -> TrashItem:
+def _find(trash: VolumeTrash, identifier: str) -> TrashItem:
     for item in trash.items():
         if item.id == identifier:
             return item
@@ -75,7 +75,7 @@ def _find(trash: DataTrash, identifier: str) -> TrashItem:
 
 async def files(call: Call[Lab]) -> web.Response:
     """GET /v1/trash/ID: list the files of an item."""
-    trash = DataTrash(call.state.paths)
+    trash = VolumeTrash(call.state.paths)
     item = await asyncio.to_thread(_find, trash, call.params["id"])
     return json_response({"files": await asyncio.to_thread(trash.files, item)})
 
@@ -86,7 +86,7 @@ async def restore(call: Call[Lab]) -> web.Response:
 
 
 async def _restore(lab: Lab, identifier: str) -> str:
-    trash, volumes = DataTrash(lab.paths), lab.engine.volumes
+    trash, volumes = VolumeTrash(lab.paths), lab.engine.volumes
     async with _lock:
         item = await asyncio.to_thread(_find, trash, identifier)
         # The original name stays free, because the chapter needs it.
@@ -109,7 +109,7 @@ async def _restore(lab: Lab, identifier: str) -> str:
 
 async def remove(call: Call[Lab]) -> web.Response:
     """DELETE /v1/trash/ID: delete an item permanently."""
-    trash = DataTrash(call.state.paths)
+    trash = VolumeTrash(call.state.paths)
     async with _lock:
         item = await asyncio.to_thread(_find, trash, call.params["id"])
         await asyncio.to_thread(trash.delete, item)

@@ -138,10 +138,7 @@ class State:
         return self.status in ("running", "paused")
 
     def to_json(self) -> dict[str, Any]:
-        fields = {name: getattr(self, name) for name in State.__slots__}
-        if not self.resume_as:  # earlier releases reject a field that they do not know
-            del fields["resume_as"]
-        return fields
+        return {name: getattr(self, name) for name in State.__slots__}
 
     def changed(self, **values: Any) -> State:
         """Return a copy with `values` replaced."""

@@ -51,13 +51,6 @@ class TreeArchiver:
         self._writer.add(TarEntry(f"{path}/{OPAQUE_MARK}", mode=0))
 
 
-def write_tree(root_fd: int, writer: TarWriter) -> None:
-    """Write a whole tree (`docker export`), with every name unchanged and no whiteouts."""
-    archiver = TreeArchiver(writer)
-    for path, status, dir_fd, name in walk(root_fd):
-        archiver.add(path, status, dir_fd, name)
-
-
 def write_upper(upper_fd: int, writer: TarWriter) -> None:
     """Write an overlay's upper directory as a layer, converting its markers to OCI whiteouts."""
     archiver = TreeArchiver(writer)

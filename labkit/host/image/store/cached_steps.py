@@ -32,7 +32,7 @@ def _keyword(store: ImageStoreCore, image_id: str) -> str:
 
 
 def adopt(store: ImageStoreCore) -> None:
-    """Mark the steps that an earlier release, or a repair of the index, has listed as images."""
+    """Mark the steps that are listed as images, as they are in an index that a repair rebuilt."""
     steps = set()
     for row in store.index.images():
         is_unnamed = row.origin in ("build", "") and not store.index.tags_of(row.id)

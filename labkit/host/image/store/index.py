@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from labkit.base.errors import SystemFailure
+from labkit.host.image.store.upgrade import upgrade_index
 
 SCHEMA_VERSION = 1
 SCHEMA = """
@@ -82,10 +83,10 @@ CREATE TABLE IF NOT EXISTS loans (
     PRIMARY KEY (diff_id, borrower)
 ) WITHOUT ROWID;
 """
-"""The table of layers that other stores of the lab use in place; added to older indexes too."""
+"""The table of layers that other stores of the lab use in place."""
 
 _UNSYNCED = "CREATE TABLE IF NOT EXISTS unsynced_layers (diff_id TEXT PRIMARY KEY) WITHOUT ROWID;"
-"""The table of layers whose files may be only in the page cache; added to older indexes too."""
+"""The table of layers whose files may be only in the page cache."""
 
 CACHED_STEP = "build-cache"
 """The origin of a row that caches one of BuildKit's steps. It is not listed as an image."""
@@ -174,6 +175,7 @@ class ImageIndex:
                     "with an empty lab",
                 )
             self._db.executescript(_UNSYNCED + LOANS + _STEP_USES + _BUILDS)
+            upgrade_index(self._db, path.parent)
         except sqlite3.DatabaseError as error:
             raise SystemFailure(
                 f"cannot open the image index {path.name}: {error}",

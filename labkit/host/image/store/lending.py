@@ -115,20 +115,18 @@ def _relative_root(store: ImageStoreCore, root: Path) -> str:
 
 
 def _is_from(lender: ImageStoreCore, store: ImageStoreCore, row: LayerRow) -> bool:
-    """Return whether a layer is the lender's. Earlier versions recorded absolute paths."""
-    return row.root in (_relative_root(store, lender.root), str(lender.root))
+    """Return whether a layer is the lender's."""
+    return row.root == _relative_root(store, lender.root)
 
 
 def _lent(lender: ImageStoreCore, root: Path) -> set[str]:
     """Return the diff IDs that the store in `root` has borrowed."""
-    names = (_relative_root(lender, root), str(root))
-    return {diff_id for name in names for diff_id in lender.index.loans_to(name)}
+    return set(lender.index.loans_to(_relative_root(lender, root)))
 
 
 def _end_loans(lender: ImageStoreCore, root: Path, diff_ids: Iterable[str]) -> None:
     for diff_id in diff_ids:
-        for name in (_relative_root(lender, root), str(root)):
-            lender.index.end_loan(diff_id, name)
+        lender.index.end_loan(diff_id, _relative_root(lender, root))
 
 
 def _image(index: ImageIndex, image_id: str) -> tuple[ImageRow, list[tuple[str, str]]]:

@@ -25,6 +25,7 @@ from labkit.base.errors import Conflict, NotFound, SystemFailure
 from labkit.dockerapi.digests import chain_ids
 from labkit.host.image.model import Image
 from labkit.host.image.store.image_store import ImageStore
+from labkit.host.image.store.upgrade import upgrade_snapshot_record
 from labkit.host.isolation.spec import RootSpec
 
 if TYPE_CHECKING:
@@ -56,9 +57,7 @@ class _Snapshot:
     diff_ids: tuple[str, ...]
     overlay: bool
     is_plain: bool
-    """True if the snapshot is always mounted without references to lower files, unlike in early
-    releases.
-    """
+    """True if the snapshot is always mounted without references to lower files."""
 
 
 class Snapshotter:
@@ -235,7 +234,9 @@ class Snapshotter:
     def _read(self, container_id: str) -> _Snapshot:
         snapshot_dir = self._snapshot_dir(container_id)
         try:
-            record = json.loads((snapshot_dir / "snapshot.json").read_text())
+            record = upgrade_snapshot_record(
+                json.loads((snapshot_dir / "snapshot.json").read_text())
+            )
         except (FileNotFoundError, ValueError):
             raise NotFound(f"no writable layer for container {container_id}") from None
         return _Snapshot(
@@ -243,7 +244,7 @@ class Snapshotter:
             record["image"],
             tuple(record["diff_ids"]),
             bool(record["overlay"]),
-            "plain" in record,
+            record["plain"],
         )
 
     def _snapshot_lowers(self, snapshot: _Snapshot) -> list[Path]:

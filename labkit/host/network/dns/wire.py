@@ -257,11 +257,6 @@ def _format_rdata(data: bytes, kind: int, offset: int, size: int) -> str:
     return raw.hex()
 
 
-def reverse_name(address: Address) -> str:
-    """Return the reverse lookup name of an address, such as `2.0.18.172.in-addr.arpa`."""
-    return address.reverse_pointer
-
-
 def reverse_address(name: str) -> Address | None:
     """Return the address in a reverse lookup name, or None for any other name."""
     normalized = name.rstrip(".").lower()

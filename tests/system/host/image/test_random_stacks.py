@@ -12,7 +12,8 @@ from pathlib import Path
 import pytest
 from hypothesis import given
 
-from labkit.host.image.layers.diff import diff_trees, write_tree, write_upper
+from labkit.host.image.layers.diff import diff_trees, write_upper
+from tests.support.tar_trees import write_tree
 from tests.unit.host.image.random_trees import examples, trees
 from tests.unit.host.image.trees import Tree, apply, archive, describe, make, opened
 

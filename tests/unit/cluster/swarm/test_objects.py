@@ -2,8 +2,7 @@
 
 from dataclasses import replace
 
-from labkit.cluster.control.executor import SetVersion
-from labkit.cluster.swarm.executor import HollowTasks, advance
+from labkit.cluster.swarm.executor import advance
 from labkit.cluster.swarm.objects import (
     KINDS,
     Assignment,
@@ -74,15 +73,3 @@ def test_a_hollow_task_waits_at_its_desired_state_and_stops_on_request():
     status, repeated = advance(order(), status, 60.0)
     assert (status.state, status.message) == (TaskState.RUNNING, "started")
     assert advance(order(TaskState.SHUTDOWN), status, 99.0)[0].state == TaskState.SHUTDOWN
-
-
-def test_a_hollow_node_holds_its_latest_assignment():
-    nodes = HollowTasks()
-    nodes.assign("n1", SetVersion("c", 1, 5), {"t1": order(), "t2": order(name="t2")})
-    assert nodes.due(100.0)["n1"].keys() == {"t1", "t2"}
-    assert nodes.due(101.0)["n1"]["t1"].state == TaskState.RUNNING
-    nodes.assign("n1", SetVersion("c", 1, 4), {})  # came late
-    assert nodes.end("n1", "t1", 101.0, exit_code=3).err == "task: non-zero exit (3)"
-    nodes.assign("n1", SetVersion("c", 1, 6), {"t2": order(TaskState.SHUTDOWN, "t2")})
-    assert nodes.due(200.0)["n1"]["t2"].state == TaskState.SHUTDOWN
-    assert nodes.next_at() is None

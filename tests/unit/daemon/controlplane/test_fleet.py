@@ -19,7 +19,6 @@ from labkit.daemon.nodes.fleet import Fleet
 from labkit.daemon.nodes.node import Node
 from labkit.host.isolation.findings import Probe
 from tests.unit.daemon.controlplane.member_group import until
-from tests.unit.daemon.controlplane.test_members import as_the_first_release_left_it
 
 HOLLOW = Probe("hollow", "none", frozenset(), False, False, False, ())
 
@@ -219,20 +218,6 @@ async def test_managers_killed_with_their_process_come_back_as_they_were(
     assert not (await row(fleet, "manager-3"))["up"]
     await fleet.chaos.do("restart", ["manager-3"])
     await write(fleet)
-
-
-async def test_a_fleet_of_the_first_release_is_recovered(
-    lab_paths: LabPaths, controls: ControlProcesses
-) -> None:
-    as_the_first_release_left_it(lab_paths.home / "swarm")
-    fleet = Fleet(lab_paths, Machine("hollow", HOLLOW, None), controls)
-    await fleet.open()
-    try:
-        assert fleet.swarm_nodes()[3:] == ["worker-1"]
-        assert await write(fleet) == 29
-        assert not (lab_paths.home / "swarm").exists()
-    finally:
-        await fleet.close()
 
 
 async def test_writes_continue_while_leaders_are_killed(fleet: Fleet) -> None:

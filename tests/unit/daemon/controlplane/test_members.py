@@ -1,9 +1,6 @@
-"""The members of one store: who belongs to it, keys, restarts, what earlier releases kept."""
+"""The members of one store: who belongs to it, keys, restarts."""
 
 import asyncio
-import json
-import sqlite3
-from pathlib import Path
 
 import pytest
 
@@ -24,43 +21,6 @@ def put(key, value=b"v", based_on=None):
 
 async def values(store, span):
     return {item.key: item.value for item in (await store.read(span)).items}
-
-
-def as_the_first_release_left_it(folder):
-    """A real swarm of three managers: a snapshot at entry 20, nine more entries."""
-    stored = json.loads(Path(__file__).with_name("first_release.json").read_text())
-    for name, content in stored.items():
-        path = folder / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        if path.name != "journal":
-            path.write_text(json.dumps(content))
-            continue
-        database = sqlite3.connect(path.with_name("raft.sqlite"))
-        database.execute("CREATE TABLE journal (seq INTEGER PRIMARY KEY, record BLOB NOT NULL)")
-        records = [(record.encode(),) for record in content]
-        database.executemany("INSERT INTO journal (record) VALUES (?)", records)
-        database.commit()
-        database.close()
-
-
-async def test_a_store_of_the_first_release_opens_whole(short_tmp):
-    as_the_first_release_left_it(short_tmp)
-    expected = {
-        "/nodes/manager-1": b"manager",
-        "/nodes/manager-2": b"manager",
-        "/nodes/manager-3": b"manager",
-        "/nodes/worker-1": b"worker",
-        "/requests": "Milch und Brötchen 22".encode(),
-        "k": b"v",
-    }
-    async with Members(short_tmp) as members:
-        assert members.record["workers"] == ["worker-1"]
-        for name in members.names.values():
-            assert await values(members.store(name), "") == expected
-        (written,) = await members.store().write(put("k", b"w"))
-        assert written.revision == 29, "revisions go on where they were"
-    async with Members(short_tmp) as members:
-        assert await values(members.store("manager-3"), "") == {**expected, "k": b"w"}
 
 
 async def test_members_join_vote_and_leave(short_tmp):

@@ -160,15 +160,6 @@ async def test_an_encrypted_store_reopens_with_its_data_only_with_its_key(tmp_pa
             pass
 
 
-async def test_a_plaintext_store_is_encrypted_when_it_gets_a_key(tmp_path):
-    async with LocalStore(tmp_path) as store:
-        await store.write(put("secrets/a", b"secret"))
-        before = await store.read("")
-    async with LocalStore(tmp_path, cipher=AesGcm(AesGcm.new_key())) as store:
-        assert await store.read("") == before
-        assert b"secret" not in b"".join(path.read_bytes() for path in tmp_path.iterdir())
-
-
 async def test_writes_of_many_clients_share_their_syncs(tmp_path):
     async with LocalStore(tmp_path) as store:
         await asyncio.gather(*(store.write(put(f"k/{n}", b"x" * 2000)) for n in range(500)))

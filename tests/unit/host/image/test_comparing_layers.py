@@ -6,10 +6,11 @@ import pytest
 
 from labkit.host.image.layers import compare as comparison
 from labkit.host.image.layers.changes import overlay_changes, tree_changes
-from labkit.host.image.layers.diff import diff_trees, write_tree, write_upper
+from labkit.host.image.layers.diff import diff_trees, write_upper
 from labkit.host.image.layers.listing import NumberedLayer
 from labkit.host.image.layers.union import UnionView
 from labkit.host.image.tar.entry import TarEntry
+from tests.support.tar_trees import write_tree
 from tests.unit.host.image.listings import unpack
 from tests.unit.host.image.trees import opened, read_members
 

@@ -15,12 +15,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from labkit.base.errors import InvalidParameter
-from labkit.host.image.layers.diff import diff_trees, write_tree, write_upper
+from labkit.host.image.layers.diff import diff_trees, write_upper
 from labkit.host.image.layers.union import UnionView
 from labkit.host.image.layers.walk import read_layer_xattrs
 from labkit.host.image.tar.decompress import decompressor
 from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.reader import TarReader
+from tests.support.tar_trees import write_tree
 from tests.unit.host.image.random_trees import examples, trees
 from tests.unit.host.image.trees import Tree, apply, archive, describe, make, members, opened
 

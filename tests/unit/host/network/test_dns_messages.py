@@ -58,7 +58,7 @@ def test_the_udp_size_comes_from_the_edns_record() -> None:
 @pytest.mark.parametrize("text", ["172.18.0.2", "fd00::2"])
 def test_reverse_names_round_trip_to_addresses(text: str) -> None:
     address = ipaddress.ip_address(text)
-    assert wire.reverse_address(wire.reverse_name(address)) == address
+    assert wire.reverse_address(address.reverse_pointer) == address
 
 
 def test_an_invalid_reverse_name_gives_no_address() -> None:

@@ -11,7 +11,6 @@ import errno
 import os
 import shutil
 import stat
-import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -22,7 +21,7 @@ from labkit.base.paths import LabPaths
 from labkit.host.image.confined_fs import discard_tree
 from labkit.host.image.layers.walk import TreeEntry, walk
 from labkit.host.isolation.node_root import is_initial_file
-from labkit.lesson_labs.trash import TrashDirectory, TrashItem, lab_trash_path
+from labkit.lesson_labs.trash import TrashDirectory, TrashItem, copy_whole, lab_trash_path
 
 _ANONYMOUS_NAME_LENGTH = 64
 
@@ -36,7 +35,7 @@ class Source(NamedTuple):
     is_content: Callable[[TreeEntry], bool] = lambda _: True
 
 
-class DataTrash(TrashDirectory):
+class VolumeTrash(TrashDirectory):
     """The trashed data of one lab."""
 
     def __init__(self, paths: LabPaths) -> None:
@@ -100,10 +99,7 @@ class DataTrash(TrashDirectory):
 
         After an interrupted cleanup the original still exists, and must not share its files.
         """
-        command = ["cp", "-a", "--", f"{self.data(item)}/.", str(directory)]
-        copied = subprocess.run(command, capture_output=True, errors="replace", check=False)
-        if copied.returncode:
-            raise OSError(errno.EIO, copied.stderr.strip().rpartition(": ")[2])
+        copy_whole(f"{self.data(item)}/.", directory)
         self.delete(item)
 
 
