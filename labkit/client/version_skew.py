@@ -8,13 +8,13 @@ lab must work with any daemon, so the pid file, the ping and POST /v1/shutdown n
 from __future__ import annotations
 
 import json
+import sys
 
 from labkit.base.errors import Conflict
 from labkit.base.paths import LabPaths
 from labkit.base.source_identity import lab_identity
 from labkit.base.version import __version__
 
-_STOP = "run `labkit down` and try again; it stops your containers, and deletes nothing"
 _accepted: set[str] = set()
 """The identities that have matched the source. Computing one reads the status of every file."""
 
@@ -23,10 +23,11 @@ class VersionSkew(Conflict):
     """The running daemon has other code than this client."""
 
     def __init__(self, reason: str, *, is_newer: bool = False) -> None:
-        update = "restart this notebook's kernel, or upgrade this installation. Otherwise, "
-        super().__init__(
-            f"cannot use the running lab: {reason}", hint=update + _STOP if is_newer else _STOP
-        )
+        down = "%lab down" if "IPython" in sys.modules else "labkit down"
+        hint = f"run `{down}` and try again; it stops your containers, and deletes nothing"
+        if is_newer:
+            hint = f"restart this notebook's kernel, or upgrade this installation. Or {hint}"
+        super().__init__(f"cannot use the running lab: {reason}", hint=hint)
         self.is_newer = is_newer
 
 

@@ -30,7 +30,7 @@ def test_other_code_is_refused_each_time(running, lab_paths, record, reason, is_
     for _ in range(2):
         with pytest.raises(VersionSkew, match=reason) as refusal:
             ensure_daemon(lab_paths)
-        assert "labkit down" in refusal.value.hint
+        assert " down` and try again" in refusal.value.hint
         assert ("restart this notebook's kernel" in refusal.value.hint) == is_newer
 
 
