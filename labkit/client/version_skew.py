@@ -36,7 +36,7 @@ def find_version_skew(paths: LabPaths) -> VersionSkew | None:
     try:
         record = json.loads(paths.pid_file.read_bytes())
     except (OSError, ValueError):
-        return None  # it is stopping, or this is a sandbox that sees only the sockets
+        return None  # it is stopping
     if not isinstance(record, dict):
         return None
     version, source = str(record.get("version", __version__)), str(record.get("source"))

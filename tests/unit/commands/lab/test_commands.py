@@ -19,7 +19,7 @@ CLUSTER = {
     ],
     "entrances": [
         {"service": "shop/web", "address": "127.0.0.1", "local_port": 30080, "balancer": "",
-         "port": 80, "protocol": "tcp"},
+         "port": 80, "service_port": 80, "protocol": "tcp"},
     ],
 }  # fmt: skip
 
