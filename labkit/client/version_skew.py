@@ -27,7 +27,8 @@ class VersionSkew(Conflict):
         hint = f"run `{down}` and try again; it stops your containers, and deletes nothing"
         if is_newer:
             hint = f"restart this notebook's kernel, or upgrade this installation. Or {hint}"
-        super().__init__(f"cannot use the running lab: {reason}", hint=hint)
+        # The message names the command too, because a script or a pipe is shown no hint.
+        super().__init__(f"cannot use the running lab before `{down}`: {reason}", hint=hint)
         self.is_newer = is_newer
 
 

@@ -42,6 +42,7 @@ def test_an_old_script_becomes_todays(lab_paths, tmp_path, monkeypatch, name, pl
     directory.mkdir(parents=True)
     script, guard = directory / name, "#!/bin/sh\n[ -e '/no/exam' ] && "
     script.write_text(guard + 2 * shell.exec_python(STATEMENTS[name]))
+    script.chmod(0o700)
     for _ in range(2):
         upgrade_scripts(lab_paths)
         assert script.read_text() == guard + 2 * shell.exec_line(name)

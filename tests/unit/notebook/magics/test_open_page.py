@@ -86,7 +86,7 @@ def test_a_missing_alternative_address_is_explained(opened, monkeypatch):
 
 def test_a_service_opens_at_its_node_port_under_a_host_name_of_its_own(monkeypatch):
     entrance = {"service": "default/shop", "protocol": "tcp", "port": 80, "balancer": False}
-    entrance |= {"address": "127.0.0.1", "local_port": 31000}
+    entrance |= {"address": "127.0.0.1", "local_port": 31000, "service_port": 80}
     lab = SimpleNamespace(json=lambda *_: {"state": "running", "entrances": [entrance]})
     notebook = SimpleNamespace(session=SimpleNamespace(lab=lambda: lab))
     shown = []
