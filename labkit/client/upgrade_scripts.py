@@ -13,7 +13,6 @@ import shlex
 from contextlib import suppress
 from pathlib import Path
 
-import labkit
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 from labkit.kubeapi.programs import TERMINAL_SCRIPTS
@@ -50,7 +49,7 @@ def upgrade_scripts(paths: LabPaths) -> None:
 
 def _upgrade_command(match: re.Match[str]) -> str:
     [code] = shlex.split(match[0])
-    if f"({str(Path(labkit.__file__).resolve().parents[1])!r})" not in code:
+    if f"({str(Path(__file__).resolve().parents[2])!r})" not in code:
         return match[0]  # it runs another installation, which may still have those modules
     for old, new in _STATEMENTS.items():
         code = re.sub(old, new, code)

@@ -20,7 +20,6 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import IO, Protocol
 
-import labkit
 from labkit.base.paths import LabPaths
 
 _CHUNK = 1 << 16
@@ -57,7 +56,7 @@ def exec_line(program: str) -> str:
 
 def exec_python(statements: str) -> str:
     """Return the line of a shell script that runs Python code with the script's arguments."""
-    root = str(Path(labkit.__file__).resolve().parents[1])
+    root = str(Path(__file__).resolve().parents[3])
     code = f"import sys; sys.path.append({root!r}); {_QUIET_INTERRUPT}; {statements}"
     # -P: a docker.py or random.py beside the notebook must not be imported instead.
     return f'exec {shlex.quote(sys.executable)} -P -c {shlex.quote(code)} "$@"\n'

@@ -47,7 +47,8 @@ class Lab:
     ],
 )
 def test_load_arguments_become_the_request_body(line, body):
-    lab, surface = Lab(LOAD), BufferSurface()
+    progress = {"sending": True, "unsettled": "", "timeout_s": 0, "unchanged_s": 60}
+    lab, surface = Lab(LOAD | progress), BufferSurface()
     assert load.run(line.split(), lab, surface) == 0
     usual = {"service": "web", "rate": 50, "seconds": 10, "timeout": 3, "port": 0, "path": "/"}
     assert lab.asked[0] == ("POST", "/v1/loads", {**usual, "namespace": "default", **body})

@@ -232,6 +232,8 @@ async def test_a_malformed_frame_is_refused_and_leaves_the_leader_unchanged(
     frame = frame.replace(b",2,", b",%d," % other) if other != 2 else frame
     if b"TimeoutNow" in frame:
         frame = ONE + b'["TimeoutNow",1,%d]' % leader.number
+    if frame[8:].startswith(b"["):  # a record begins with the length of its JSON
+        frame = frame[:8] + len(frame[8:]).to_bytes(4, "big") + frame[8:]
     path = trio.around.places[leader.number].path  # type: ignore[attr-defined]
     introduction = hello(node=other, disk=identity.name, starts=identity.starts)
     answers = await asyncio.to_thread(call, path, introduction, frame)

@@ -231,8 +231,9 @@ def test_a_store_opens_after_a_load_that_was_killed(
     store: ImageStore, busybox: str, tmp_path: Path
 ) -> None:
     killed = (
-        "import os, sys, pathlib; from labkit.host.image import save_load, store;"
-        "lines = save_load.load(store.ImageStore(pathlib.Path(sys.argv[1])), sys.stdin.buffer);"
+        "import os, sys, pathlib; from labkit.host.image import save_load;"
+        "from labkit.host.image.store.image_store import ImageStore;"
+        "lines = save_load.load(ImageStore(pathlib.Path(sys.argv[1])), sys.stdin.buffer);"
         "next(lines); os._exit(0)"
     )
     root, data = tmp_path / "other", saved(store, "busybox")
