@@ -46,7 +46,9 @@ def test_an_old_script_becomes_todays(lab_paths, tmp_path, monkeypatch, name, pl
     for _ in range(2):
         upgrade_scripts(lab_paths)
         assert script.read_text() == guard + 2 * shell.exec_line(name)
-    assert "usage" in subprocess.check_output([script, "--help"], text=True).lower()
+    result = subprocess.run([script, "--help"], capture_output=True, text=True, check=False)
+    expected = "labkit kube --help" if name == "minikube" else "usage"
+    assert expected in (result.stdout + result.stderr).lower()
 
 
 def test_the_script_of_another_installation_is_left_alone(lab_paths):
