@@ -81,11 +81,7 @@ class Fleet:
     async def open(self, *, resumes: bool = False) -> None:
         """Restore the nodes and swarm of a previous daemon. Failures are logged and displayed."""
         await self.nodes.open(resumes=resumes, dead=self._load_faults())
-        try:
-            hollow = await HollowSwarm.restore(self._paths, self._controls)
-        except LabkitError as error:
-            _LOG.error("cannot start the swarm's managers: %s", error)
-            return
+        hollow = HollowSwarm.restore(self._controls)
         self._swarm = hollow or NodesSwarm.restore(self._paths, self._controls)
         if hollow is not None:
             await self._restore_managers(hollow)
@@ -192,8 +188,7 @@ class Fleet:
         """Return the state that the swarm's leader has for each node, by hostname."""
         swarm = self._any_swarm()
         if isinstance(swarm, NodesSwarm):
-            with contextlib.suppress(NotFound):  # a control process of an earlier release
-                return dict(await self._controls.get(swarm.cluster).ask(CONTROL, "GET", "/nodes"))
+            return dict(await self._controls.get(swarm.cluster).ask(CONTROL, "GET", "/nodes"))
         return {}
 
     def swarm_admin(self) -> MemberAdmin:
@@ -226,18 +221,10 @@ class Fleet:
         """Return the names of the nodes that `swarm up` created."""
         return self._swarm.nodes if self._swarm is not None else []
 
-    async def swarm_up(
-        self,
-        managers: int,
-        workers: int,
-        *,
-        clock: str,
-        hollow: bool,
-        chapter: str = "",  # noqa: ARG002 - released
-    ) -> None:
+    async def swarm_up(self, managers: int, workers: int, *, clock: str, hollow: bool) -> None:
         """Create the nodes manager-N and worker-N and join them into a swarm.
 
-        Raises Conflict if a swarm is up. `chapter` is accepted for earlier callers, and unused.
+        Raises Conflict if a swarm is up.
         """
         async with self._lock:
             if managers < 1 or workers < 0 or managers + workers > _SWARM_NODES_MAX:
