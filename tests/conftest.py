@@ -146,7 +146,15 @@ def no_mounted_root() -> str:
     In a chroot, entering a container's mount namespace from outside it (setns(2)) leads to the
     machine's root; a lab's anchor makes its own tree a true root, a bare runtime cannot.
     """
-    question = "import sys; from labkit.base.syscalls import in_chroot; sys.exit(in_chroot())"
+    # Re-entering its own mount namespace resets a process's root (setns(2)).
+    question = """
+import contextlib, os, sys
+from labkit.base.syscalls import CLONE_NEWNS, setns
+root = os.stat("/")
+with contextlib.suppress(OSError):
+    setns(os.open("/proc/self/ns/mnt", os.O_RDONLY), CLONE_NEWNS)
+sys.exit(not os.path.samestat(root, os.stat("/")))
+"""
     result = subprocess.run([sys.executable, "-c", question], capture_output=True, check=False)
     return "needs a root of its own: this is a chroot" if result.returncode else ""
 

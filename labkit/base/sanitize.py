@@ -14,6 +14,13 @@ from typing import Any
 _SURROGATE = "[\ud800-\udfff]"
 # C0, DEL and C1 except tab and newline, and the bidirectional overrides and isolates.
 _CONTROL_CHARS = "[\\x00-\\x08\\x0b-\\x1f\\x7f-\\x9f\u202a-\u202e\u2066-\u2069]"
+# ECMA-48: a control sequence, a string such as a title or a link, or a short escape sequence.
+_ESCAPE_SEQUENCE = r"\x1b(?:\[[0-?]*[ -/]*[@-~]|[\]PX^_][^\x07\x1b\n]*(?:\x07|\x1b\\)|[ -/]*[0-~])"
+
+
+def strip_ansi(text: str) -> str:
+    """Return `text` without its escape sequences: colours, cursor movements, titles and links."""
+    return re.sub(_ESCAPE_SEQUENCE, "", text)
 
 
 def for_terminal(text: str) -> str:

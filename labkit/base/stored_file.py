@@ -1,7 +1,7 @@
-"""Locking and atomic replacement of small files that several processes update.
+"""File locks, and the atomic replacement of files.
 
-Read, change and write such a file inside `locked`, or one of two concurrent updates is lost.
-Readers need no lock, because `replace_file` never exposes a partial file.
+Read, change and write a file that several processes update inside `locked`, or one of two
+concurrent updates is lost. Readers need no lock, because `replacing` never exposes a partial file.
 """
 
 from __future__ import annotations
@@ -11,9 +11,50 @@ import fcntl
 import json
 import os
 import stat
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
+
+_LOCK_POLL_S = 0.01
+
+
+def lock_file(
+    file: int | IO[Any],
+    *,
+    shared: bool = False,
+    timeout_s: float | None = None,
+    on_wait: Callable[[], object] | None = None,
+) -> bool:
+    """Lock an open file until it is closed, and return whether that succeeded. Raises OSError.
+
+    A `timeout_s` of 0 tries once, and None waits for ever. `on_wait` is called once if another
+    holder makes this one wait.
+    """
+    kind = fcntl.LOCK_SH if shared else fcntl.LOCK_EX
+    if _try_lock(file, kind):
+        return True
+    if timeout_s is not None and timeout_s <= 0:
+        return False
+    if on_wait is not None:
+        on_wait()
+    if timeout_s is None:
+        fcntl.flock(file, kind)
+        return True
+    deadline = time.monotonic() + timeout_s
+    while time.monotonic() < deadline:  # flock(2) has no timeout
+        time.sleep(_LOCK_POLL_S)
+        if _try_lock(file, kind):
+            return True
+    return False
+
+
+def _try_lock(file: int | IO[Any], kind: int) -> bool:
+    try:
+        fcntl.flock(file, kind | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
 
 
 @contextlib.contextmanager
@@ -29,7 +70,7 @@ def locked(path: Path) -> Iterator[None]:
     while True:
         descriptor = os.open(lock_path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)
         try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX)
+            lock_file(descriptor)
             if _is_same_file(descriptor, lock_path):  # else the previous holder has removed it
                 try:
                     yield
@@ -47,33 +88,45 @@ def _is_same_file(descriptor: int, path: Path) -> bool:
         return False
 
 
-def replace_file(path: Path, content: str | bytes, *, mode: int = 0o600) -> None:
-    """Write a whole file or nothing. Raises OSError.
+@contextlib.contextmanager
+def replacing(path: Path, *, mode: int = 0o600, durable: bool = True) -> Iterator[IO[bytes]]:
+    """Yield a file that replaces `path` if the block does not raise. Raises OSError.
 
     A symbolic link stays, and its target is replaced. An existing file keeps its permissions, and a
-    new one gets `mode`. A pipe or a device is written to, never replaced.
+    new one gets `mode`. A pipe or a device is written to, never replaced. A file that is not
+    `durable` saves the wait for the disk: it survives a kill, but may be empty after a power cut.
     """
-    data = content.encode(errors="replace") if isinstance(content, str) else content
-    with contextlib.suppress(FileNotFoundError):
+    try:
         existing = path.stat().st_mode
-        if not stat.S_ISREG(existing):
-            path.write_bytes(data)
-            return
-        mode = stat.S_IMODE(existing)
+    except FileNotFoundError:
+        existing = stat.S_IFREG | mode
+    if not stat.S_ISREG(existing):
+        with open(path, "wb") as file:
+            yield file
+        return
     target = Path(os.path.realpath(path))
     temporary = target.with_name(f".writing-{os.urandom(6).hex()}")
     descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     try:
         with open(descriptor, "wb") as file:
-            file.write(data)
+            yield file
             file.flush()
             with contextlib.suppress(PermissionError):  # a shared folder may have no modes
-                os.fchmod(descriptor, mode)
-            os.fsync(descriptor)
+                os.fchmod(descriptor, stat.S_IMODE(existing))
+            if durable:
+                os.fsync(descriptor)
         temporary.replace(target)
     except BaseException:
         temporary.unlink(missing_ok=True)
         raise
+
+
+def replace_file(
+    path: Path, content: str | bytes, *, mode: int = 0o600, durable: bool = True
+) -> None:
+    """Write a whole file or nothing, as `replacing` does. Raises OSError."""
+    with replacing(path, mode=mode, durable=durable) as file:
+        file.write(content.encode(errors="replace") if isinstance(content, str) else content)
 
 
 def append_json_line(path: Path, value: object) -> None:

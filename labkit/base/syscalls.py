@@ -200,29 +200,6 @@ def pivot_root(new_root: str, put_old: str) -> None:
     )
 
 
-def in_chroot() -> bool:
-    """Return whether `/` differs from the root of this mount namespace (chroot(2)).
-
-    A child re-enters its own mount namespace, which resets its root (setns(2)), and compares the
-    two. Returns False if it lacks the permission.
-    """
-    child = os.fork()
-    if child == 0:
-        is_chrooted = False
-        try:
-            current_root = os.stat("/")
-            setns(os.open("/proc/self/ns/mnt", os.O_RDONLY | os.O_CLOEXEC), CLONE_NEWNS)
-            namespace_root = os.stat("/")
-            is_chrooted = (current_root.st_dev, current_root.st_ino) != (
-                namespace_root.st_dev,
-                namespace_root.st_ino,
-            )
-        finally:
-            os._exit(int(is_chrooted))
-    _, status = os.waitpid(child, 0)
-    return os.waitstatus_to_exitcode(status) == 1
-
-
 def _prctl(option: int, argument: int, operation: str) -> None:
     zero = ctypes.c_ulong(0)
     _checked(

@@ -1,13 +1,12 @@
 """Decoding of text files in the encodings that editors use.
 
-Notepad writes a byte-order mark (BOM) before UTF-8, PowerShell's `>` writes UTF-16, and old editors
-write Latin-1. The first two can be detected and are accepted. Latin-1 cannot, and guessing it would
-turn a damaged file into wrong text, so it is rejected with the file name and line.
+Notepad writes a byte-order mark (BOM) before UTF-8, and PowerShell's `>` writes UTF-16. Both are
+read. Latin-1 and Windows-1252 cannot be told from a damaged file, so they are rejected with the
+file's name and the line.
 """
 
 from __future__ import annotations
 
-import codecs
 import json
 import re
 from collections.abc import Iterable
@@ -18,45 +17,39 @@ from labkit.base.errors import InvalidParameter
 
 _UNUSUAL_WHITESPACE = "[\u00a0\u1680\u2000-\u200d\u202f\u205f\u2060\u3000\ufeff]"
 _FENCE = re.compile(r"\s*(```|~~~)")
-# The UTF-32 little-endian BOM begins with the UTF-16 one, so it is tested first.
-_BOMS = (
-    (codecs.BOM_UTF8, "utf-8-sig"),
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
 
 
-def decode(data: bytes, name: str) -> str:
-    """Decode the contents of the file `name`, dropping its byte-order mark.
+def decode_exactly(data: bytes, name: str) -> str:
+    """Decode the contents of the file `name`, dropping only its byte-order mark.
 
-    Line ends that are a lone carriage return (old Macs, some exports) become newlines. Raises
-    InvalidParameter naming the file and the line that cannot be decoded.
+    Raises InvalidParameter naming the file and the line that cannot be decoded.
     """
-    encoding = next((codec for bom, codec in _BOMS if data.startswith(bom)), None)
-    encoding = encoding or _guess_encoding(data)
     try:
-        text = data.decode(encoding)
-        return text if "\n" in text else text.replace("\r", "\n")
+        return data.decode(json.detect_encoding(data))
     except UnicodeDecodeError as error:
-        if encoding not in ("utf-8", "utf-8-sig"):
+        if error.encoding != "utf-8":
             raise InvalidParameter(
-                f"{name} is damaged: it begins as {encoding.upper()}, but the rest is not valid "
-                "in that encoding",
+                f"{name} is damaged, or is not text: it begins as {error.encoding.upper()}, but "
+                "the rest is not valid in that encoding",
                 hint="save it as UTF-8",
             ) from None
-        line = data.count(b"\n", 0, error.start) + 1
+        line = len(error.object[: error.start + 1].splitlines())
         raise InvalidParameter(
-            f"{name}, line {line}: byte 0x{data[error.start]:02x} is not UTF-8 text",
+            f"{name}, line {line}: byte 0x{error.object[error.start]:02x} is not UTF-8 text",
             hint="save the file as UTF-8; it may be stored as Latin-1 or Windows-1252 now",
         ) from None
 
 
+def decode(data: bytes, name: str) -> str:
+    """Like `decode_exactly`, but lone carriage returns (old Macs, some exports) end lines too."""
+    text = decode_exactly(data, name)
+    return text if "\n" in text else text.replace("\r", "\n")
+
+
 def describe_bom(data: bytes) -> str:
     """Return the encoding that a byte-order mark indicates, as editors name it; "" without one."""
-    encoding = next((codec for bom, codec in _BOMS if data.startswith(bom)), "")
-    return "UTF-8 with a byte-order mark" if encoding == "utf-8-sig" else encoding.upper()
+    names = {"utf-8-sig": "UTF-8 with a byte-order mark", "utf-16": "UTF-16", "utf-32": "UTF-32"}
+    return names.get(json.detect_encoding(data), "")
 
 
 def read_text(path: Path, name: str = "") -> str:
@@ -151,16 +144,3 @@ def check_keys(found: Iterable[str], known: Iterable[str], name: str) -> None:
             raise InvalidParameter(
                 f"{name}: unknown key {key!r}", hint=f"did you mean {matches[0]}?"
             )
-
-
-def _guess_encoding(data: bytes) -> str:
-    """Guess the encoding of data without a BOM: in UTF-16, every other byte of ASCII text
-    is zero.
-    """
-    head = data[:4]
-    if len(data) % 2 == 0 and len(head) == 4:
-        if head[1] == head[3] == 0 and head[0] and head[2]:
-            return "utf-16-le"
-        if head[0] == head[2] == 0 and head[1] and head[3]:
-            return "utf-16-be"
-    return "utf-8"

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import base64
+import http.client
 import socket
 from urllib.parse import SplitResult, unquote, urlsplit
 
+from labkit.base.http_tunnel import request_tunnel
 from labkit.base.trust import client_context
 from labkit.client.tls_tunnel import open_tls_tunnel
 
 _DEFAULT_PORTS = {"http": 80, "https": 443, "socks5": 1080}
-_HEAD_MAX = 1 << 14
 _SOCKS, _NO_AUTHENTICATION, _PASSWORD, _CONNECT = 5, 0, 2, 1
 _IPV4, _DOMAIN, _IPV6 = 1, 3, 4
 
@@ -49,19 +50,19 @@ def _credentials(proxy: SplitResult) -> tuple[bytes, bytes]:
 
 def _http_handshake(sock: socket.socket, proxy: SplitResult, host: str, port: int) -> None:
     authority = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-    lines = [f"CONNECT {authority} HTTP/1.1", f"Host: {authority}"]
+    headers = {"Host": authority}
     if proxy.username:
         secret = base64.b64encode(b":".join(_credentials(proxy))).decode()
-        lines.append(f"Proxy-Authorization: Basic {secret}")
-    sock.sendall("\r\n".join([*lines, "", ""]).encode())
-    head = b""
-    while not head.endswith(b"\r\n\r\n"):  # what follows the headers belongs to the server
-        if len(head) > _HEAD_MAX:
-            raise OSError("its response is not HTTP")
-        head += _read(sock, 1)
-    status = head.partition(b"\r\n")[0].decode("ascii", "replace").partition(" ")[2]
-    if not status.startswith("2"):
-        raise OSError(f"it refused the connection: {status[:80]!r}")
+        headers["Proxy-Authorization"] = f"Basic {secret}"
+    try:
+        status, reason = request_tunnel(sock, "CONNECT", authority, headers)
+    except http.client.RemoteDisconnected:
+        raise OSError("it closed the connection") from None
+    except http.client.HTTPException:
+        raise OSError("its response is not HTTP") from None
+    if not 200 <= status < 300:
+        status_line = f"{status} {reason}"
+        raise OSError(f"it refused the connection: {status_line[:80]!r}")
 
 
 def _socks_handshake(sock: socket.socket, proxy: SplitResult, host: str, port: int) -> None:

@@ -7,7 +7,7 @@ and `clusterIP` belong to another cluster's object.
 
 from __future__ import annotations
 
-import codecs
+import json
 import re
 from dataclasses import replace
 
@@ -36,14 +36,16 @@ def portable_text(text: str) -> str:
 
 
 def portable_data(data: bytes) -> bytes:
-    """Apply `portable_text` to the content of a text file."""
-    if data.startswith(codecs.BOM_UTF16_LE):  # as PowerShell's `>` writes it
-        text = data.decode("utf-16-le", errors="replace")
-        portable = portable_text(text)
-        return data if portable == text else portable.encode("utf-16-le")
-    if b"\0" in data:  # an archive or a program, in which no length may change
+    """Apply `portable_text` to the content of a text file. Other files stay as they are."""
+    encoding = json.detect_encoding(data)
+    try:
+        text = data.decode(encoding)
+    except UnicodeDecodeError:
         return data
-    return portable_text(data.decode("latin-1")).encode("latin-1")
+    if "\0" in text:  # an archive or a program, in which no length may change
+        return data
+    portable = portable_text(text)
+    return data if portable == text else portable.encode(encoding)
 
 
 def portable_file(file: Attachment) -> Attachment:

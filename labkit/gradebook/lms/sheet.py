@@ -1,18 +1,18 @@
-"""A CSV file whose cells can be replaced while every other byte stays as it is.
+"""A CSV file whose cells can be replaced while all other text stays as it is.
 
 The csv module cannot do that: it forgets which fields were quoted.
 """
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import decode
+from labkit.base.text_files import decode_exactly
 
-_ENCODINGS = ("utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be")
 _MAX_BYTES = 16 << 20
 
 
@@ -54,20 +54,20 @@ def parse_sheets(data: bytes, name: str) -> Iterator[Sheet]:
         )
     if len(data) > _MAX_BYTES:
         raise InvalidParameter(f"cannot read {name}: it is larger than {_MAX_BYTES >> 20} MiB")
-    expected = decode(data, name).lstrip("\ufeff").replace("\r", "\n")
-    for encoding in _ENCODINGS:
-        text = data.decode(encoding, "replace")
-        if text.lstrip("\ufeff").replace("\r", "\n") == expected:
-            for delimiter in ",;\t|":
-                yield Sheet(text, encoding, delimiter, tuple(_rows(text, delimiter)))
-            return
+    try:
+        text = decode_exactly(data, name)
+    except InvalidParameter as error:
+        hint = "save it as UTF-8; in Excel: File > Save As > CSV UTF-8"
+        raise InvalidParameter(error.message, hint=hint) from None
+    for delimiter in ",;\t|":
+        yield Sheet(text, json.detect_encoding(data), delimiter, tuple(_rows(text, delimiter)))
 
 
 def _rows(text: str, delimiter: str) -> Iterator[tuple[Field, ...]]:
     mark = re.escape(delimiter)
     pattern = re.compile(rf'( *"((?:[^"]++|"")*+)" *|[^{mark}\r\n]*)({mark}|\r\n|\r|\n|\Z)')
     row: list[Field] = []
-    for match in pattern.finditer(text, len(text) - len(text.lstrip("\ufeff"))):
+    for match in pattern.finditer(text):
         value = match[1] if match[2] is None else match[2].replace('""', '"')
         row.append(Field(value.strip(), *match.span(1)))
         if match[3] != delimiter:

@@ -11,10 +11,12 @@ import contextlib
 import ctypes
 import ipaddress
 import os
+import re
 import socket
 from collections.abc import Sequence
 from email.utils import formatdate
 from functools import partial
+from http import HTTPStatus
 
 from labkit.base.address_ranges import SIMULATED_INTERNET
 from labkit.base.package_index import ADDRESS, PUBLIC_SERVERS
@@ -38,6 +40,7 @@ NAMES: dict[str, str] = {
 
 _RESOLVERS = ("8.8.8.8", "8.8.4.4", "1.1.1.1", "1.0.0.1")
 _HOST_ADDRESS, _GATEWAY = f"{SIMULATED_INTERNET[2]}/30", str(SIMULATED_INTERNET[1])
+_READ_BYTES = 1 << 14
 _PAGE = """<!doctype html><title>{name} (simulated)</title>
 <h1>{name}</h1><p>This is not the real {name}: labkit simulates an outside here, because this lab
 has no network (or was started with --offline).</p>
@@ -157,27 +160,39 @@ def _listen() -> socket.socket:
     return handle
 
 
+def _page(host: bytes) -> bytes:
+    name = re.sub(rb"[^\w.:\[\]-]", b"", host[:80]).decode()
+    return _PAGE.format(name=name or "this address").encode()
+
+
 async def _serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     """Serve one HTTP request (RFC 9112) with a page stating that the site is simulated."""
+    import h11  # an idle daemon does without it
+
+    connection = h11.Connection(h11.SERVER)
     try:
-        async with asyncio.timeout(10):
-            head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1")
-        lines = head.split("\r\n")
-        name = "this address"
-        for line in lines[1:]:
-            key, _, value = line.partition(":")
-            if key.strip().lower() == "host":
-                name = value.strip()[:80] or name
-        safe = "".join(letter for letter in name if letter.isalnum() or letter in ".:-[]")
-        body = _PAGE.format(name=safe).encode()
-        text = (
-            "HTTP/1.1 200 OK\r\nServer: labkit simulated outside\r\n"
-            f"Date: {formatdate(usegmt=True)}\r\nContent-Type: text/html\r\n"
-            f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n"
-        )
-        writer.write(text.encode() + (b"" if lines[0].startswith("HEAD ") else body))
+        try:
+            async with asyncio.timeout(10):
+                while (request := connection.next_event()) is h11.NEED_DATA:
+                    connection.receive_data(await reader.read(_READ_BYTES))
+        except h11.RemoteProtocolError as error:
+            status, body, is_head = HTTPStatus.BAD_REQUEST, f"{error}\n".encode(), False
+        else:
+            if not isinstance(request, h11.Request):  # the client has closed the connection
+                return
+            host = dict(request.headers).get(b"host", b"")
+            status, body, is_head = HTTPStatus.OK, _page(host), request.method == b"HEAD"
+        headers = [
+            ("Server", "labkit simulated outside"),
+            ("Date", formatdate(usegmt=True)),
+            ("Content-Type", "text/html" if status is HTTPStatus.OK else "text/plain"),
+            ("Content-Length", str(len(body))),
+            ("Connection", "close"),
+        ]
+        response = h11.Response(status_code=status, reason=status.phrase, headers=headers)
+        writer.write(connection.send(response) + (b"" if is_head else body))
         await writer.drain()
-    except (OSError, TimeoutError, asyncio.IncompleteReadError, asyncio.LimitOverrunError):
+    except OSError:
         pass
     finally:
         writer.close()

@@ -24,9 +24,9 @@ from labkit.base.errors import (
     Unavailable,
     Unsupported,
 )
+from labkit.base.http_tunnel import request_tunnel
 
 _MAX_ANSWER_BYTES = 16 << 20
-_HEAD_BYTES_MAX = 1 << 14
 
 
 def connect_unix(path: str | os.PathLike[str], *, timeout_s: float = 10.0) -> socket.socket:
@@ -101,33 +101,26 @@ class BoundedHttpClient:
 
     def upgrade(self, path: str, body: Mapping[str, Any] | None = None) -> socket.socket:
         """Send a POST request that upgrades its connection, and return that connection."""
-        payload = "" if body is None else json.dumps(body)
-        lines = (
-            f"POST {quote(path)} HTTP/1.1",
-            "Host: labkit",
-            "Content-Type: application/json",
-            f"Content-Length: {len(payload)}",
-            "Connection: Upgrade",
-            "Upgrade: tcp",
-        )
+        payload = b"" if body is None else json.dumps(body).encode()
+        headers = {
+            "Host": "labkit",
+            "Content-Type": "application/json",
+            "Connection": "Upgrade",
+            "Upgrade": "tcp",
+        }
         connection = self._connect()
         connection.settimeout(self._timeout_s)
-        head = b""
         try:
-            connection.sendall("\r\n".join((*lines, "", payload)).encode())
-            # Read byte by byte: what follows the headers belongs to the new protocol.
-            while not head.endswith(b"\r\n\r\n") and len(head) < _HEAD_BYTES_MAX:
-                byte = connection.recv(1)
-                if not byte:
-                    break
-                head += byte
-            if head.startswith(b"HTTP/1.1 101 "):
-                return connection
+            status, _ = request_tunnel(connection, "POST", quote(path), headers, payload)
+        except http.client.HTTPException:
+            status = None
         except OSError as error:
             connection.close()
             raise Unavailable(f"cannot open a connection to {path} in the lab: {error}") from error
+        if status == 101:
+            return connection
         connection.close()
-        if head.startswith(b"HTTP/1.1 501 "):
+        if status == 501:
             raise Unsupported(f"this lab cannot serve {path}", hint="labkit doctor")
         raise NotFound(f"the lab has no API at {path}", hint="%lab nodes")
 

@@ -42,7 +42,7 @@ def test_text_is_read_as_it_was_saved(encoding):
 
 
 def test_short_and_empty_files_decode_unchanged():
-    for data in (b"", b"a", b"ab", b"\0\0\0\0", "é".encode()):
+    for data in (b"", b"a", b"ab", "é".encode()):
         assert decode(data, "x") == data.decode()
 
 
@@ -71,6 +71,18 @@ def test_latin_1_is_refused_with_its_line():
     with pytest.raises(InvalidParameter, match=r"\.env, line 2: byte 0xe1") as caught:
         decode("A=1\nCITY=Málaga".encode("latin-1"), ".env")
     assert "Latin-1" in caught.value.hint
+
+
+@pytest.mark.parametrize("end", [b"\n", b"\r\n", b"\r"])
+@pytest.mark.parametrize("mark", [b"", b"\xef\xbb\xbf"])
+def test_the_refused_byte_and_its_line_are_right_after_a_mark_and_any_line_end(mark, end):
+    with pytest.raises(InvalidParameter, match="line 2: byte 0xe1"):
+        decode(mark + b"A=1" + end + b"\xe1=2", ".env")
+
+
+def test_a_cut_off_utf_16_file_is_called_damaged():
+    with pytest.raises(InvalidParameter, match=r"\.env is damaged.* UTF-16"):
+        decode("A=1".encode("utf-16")[:-1], ".env")
 
 
 @pytest.mark.parametrize("encoding", SAVED)

@@ -47,7 +47,12 @@ def test_go_specific_syntax_is_supported(pattern: str, text: str, expected: bool
 
 
 @pytest.mark.parametrize(
-    "pattern", ["(a", "a)", "[a", "*a", "a**", "a\\", "(?=a)", r"(a)\1", "a{1,1001}", "[b-a]|a"]
+    "pattern",
+    [
+        *("(a", "a)", "[a", "*a", "a**", "a\\", "(?=a)", r"(a)\1", "a{1,1001}", "[b-a]|a"),
+        *("((a{999}){999}){999}", "(" * 500, "\ud800"),
+    ],
+    ids=lambda pattern: ascii(pattern[:20]),
 )
 def test_a_pattern_that_go_rejects_matches_nothing(pattern: str) -> None:
     assert not PatternSet([pattern]).search("aa")
@@ -59,7 +64,7 @@ def test_patterns_that_would_backtrack_forever_finish(pattern: str) -> None:
     assert not PatternSet([pattern]).search("a" * 255)
 
 
-@pytest.mark.parametrize("pattern", ["((a{999}){999}){999}", "(" * 500, "a" * 20_000], ids=len)
+@pytest.mark.parametrize("pattern", ["a{999}" * 1000, r"\pL{999}", "a" * 20_000], ids=len)
 def test_an_oversized_pattern_is_refused(pattern: str) -> None:
     with pytest.raises(InvalidParameter, match="too complex"):
         PatternSet([pattern])

@@ -11,7 +11,7 @@ import pytest
 
 from labkit import cli
 from labkit.base.errors import InvalidParameter, SystemFailure
-from labkit.base.stored_file import replace_file
+from labkit.base.stored_file import lock_file, replace_file, replacing
 from labkit.client.kubeconfig import read_config
 from labkit.commands import kubectl
 from labkit.commands.docker.registry import credentials
@@ -130,3 +130,39 @@ def test_a_replaced_file_keeps_its_permissions(tmp_path):
     path.chmod(0o640)
     replace_file(path, "two")
     assert (path.read_text(), path.stat().st_mode & 0o777) == ("two", 0o640)
+
+
+def test_a_lock_excludes_others_until_its_file_is_closed(tmp_path):
+    with open(tmp_path / "lock", "a") as holder, open(tmp_path / "lock", "a") as other:
+        assert lock_file(holder, on_wait=pytest.fail)
+        assert not lock_file(other, timeout_s=0, on_wait=pytest.fail)
+        assert not lock_file(other.fileno(), shared=True, timeout_s=0.02)
+        assert lock_file(other, on_wait=holder.close)
+
+
+def test_shared_locks_exclude_only_an_exclusive_one(tmp_path):
+    with open(tmp_path / "lock", "a+") as first, open(tmp_path / "lock", "a+") as second:
+        assert lock_file(first, shared=True)
+        assert lock_file(second, shared=True, timeout_s=0)
+        assert not lock_file(second, timeout_s=0)
+        assert lock_file(second, timeout_s=30, on_wait=first.close)
+
+
+@pytest.mark.parametrize("durable", [True, False])
+def test_a_file_is_replaced_only_when_its_block_ends_well(tmp_path, durable):
+    path = tmp_path / "record"
+    replace_file(path, "old", mode=0o640, durable=durable)
+
+    def interrupted():
+        with replacing(path, durable=durable) as file:
+            file.write(b"half")
+            raise KeyboardInterrupt
+
+    with pytest.raises(KeyboardInterrupt):
+        interrupted()
+    with replacing(path, durable=durable) as file:
+        file.write(b"new")
+        file.flush()
+        assert path.read_text() == "old"
+    assert (path.read_text(), path.stat().st_mode & 0o777) == ("new", 0o640)
+    assert os.listdir(tmp_path) == ["record"]

@@ -77,6 +77,12 @@ def test_only_the_grades_of_a_worksheet_change(text, encoding, grades):
     assert fill_sheet(sheet, final).data == text.format(*grades).encode(encoding)
 
 
+def test_a_roster_in_windows_1252_is_refused_with_the_way_to_save_it():
+    with pytest.raises(InvalidParameter, match=r"sheet\.csv, line 2: byte 0xe9") as raised:
+        roster("Name,Email\r\nRené,rene@example.org\r\n", "cp1252")
+    assert "Save As > CSV UTF-8" in raised.value.hint
+
+
 def test_a_sheet_that_a_spreadsheet_program_rearranged_is_still_read():
     moodle = roster("Maximum grade,Grade,Status,Identifier\n4.00,,Sent – 1 day late,Participant 1")
     assert (moodle.people[0].origin.id, moodle.people[0].origin.late) == ("1", "1 day late")

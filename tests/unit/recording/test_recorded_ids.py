@@ -84,7 +84,7 @@ def test_an_exported_manifest_loses_what_the_students_cluster_assigned():
 
 
 @pytest.mark.parametrize("indent", [None, 4])
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be"])
 def test_an_export_in_json_is_portable_too(indent, encoding):
     metadata = {"name": "web", "resourceVersion": "412", "uid": "0a-1b"}
     spec = {"clusterIP": "10.96.0.7", "clusterIPs": ["10.96.0.7"], "type": "ClusterIP"}

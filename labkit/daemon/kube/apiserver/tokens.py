@@ -1,22 +1,19 @@
-"""ServiceAccount tokens: JSON Web Tokens that the cluster signs."""
+"""ServiceAccount tokens: JSON Web Tokens that the cluster signs.
+
+PyJWT is imported with the first token, so that it does not delay the start of a cluster.
+"""
 
 from __future__ import annotations
 
 import base64
-import binascii
 import hashlib
 import uuid
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 import orjson
-from cryptography.exceptions import InvalidSignature
-from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.asymmetric.utils import (
-    decode_dss_signature,
-    encode_dss_signature,
-)
 
 from labkit.cluster.control import View
 from labkit.cluster.kube.apiserver.rbac.users import User, account_user
@@ -25,8 +22,7 @@ AUDIENCE = "https://kubernetes.default.svc.cluster.local"
 _KEY_SET_PATH = "/openid/v1/jwks"
 _LEGACY_ISSUER = "kubernetes/serviceaccount"
 _LEGACY_CLAIM = "kubernetes.io/serviceaccount/"
-# The bytes of a P-256 coordinate, and of each half of a signature.
-_SIZE = 32
+_ALGORITHM = "ES256"
 # The bounds of a TokenRequest's expirationSeconds in kube-apiserver.
 _LIFETIME_MIN_S = 600
 _LIFETIME_MAX_S = 1 << 32
@@ -44,7 +40,9 @@ class Tokens:
         public_key = private_key.public_key().public_bytes(
             serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo
         )
-        self._key_id = _base64url_encode(hashlib.sha256(public_key).digest())
+        self._key_id = (
+            base64.urlsafe_b64encode(hashlib.sha256(public_key).digest()).decode().rstrip("=")
+        )
 
     def issuer_document(self, path: str) -> dict[str, Any] | None:
         """Return the OpenID discovery document or key set at this path, or None.
@@ -57,14 +55,14 @@ class Tokens:
                 "jwks_uri": AUDIENCE + _KEY_SET_PATH,
                 "response_types_supported": ["id_token"],
                 "subject_types_supported": ["public"],
-                "id_token_signing_alg_values_supported": ["ES256"],
+                "id_token_signing_alg_values_supported": [_ALGORITHM],
             }
         if path != _KEY_SET_PATH:
             return None
-        point = self._key.public_key().public_numbers()
-        x, y = (_base64url_encode(number.to_bytes(_SIZE, "big")) for number in (point.x, point.y))
-        key = {"use": "sig", "kty": "EC", "kid": self._key_id, "crv": "P-256", "alg": "ES256"}
-        return {"keys": [{**key, "x": x, "y": y}]}
+        from jwt.algorithms import ECAlgorithm
+
+        key = ECAlgorithm.to_jwk(self._key.public_key(), as_dict=True)
+        return {"keys": [{"use": "sig", "kid": self._key_id, "alg": _ALGORITHM, **key}]}
 
     def issue(
         self,
@@ -112,15 +110,10 @@ class Tokens:
         )
 
     def _sign(self, claims: Mapping[str, Any]) -> str:
-        text = (
-            _base64url_encode(orjson.dumps({"alg": "ES256", "kid": self._key_id, "typ": "JWT"}))
-            + "."
-            + _base64url_encode(orjson.dumps(claims))
-        )
-        # ES256 signatures are r and s at a fixed width, not DER (RFC 7518, 3.4).
-        r, s = decode_dss_signature(self._key.sign(text.encode(), ec.ECDSA(hashes.SHA256())))
-        signature = r.to_bytes(_SIZE, "big") + s.to_bytes(_SIZE, "big")
-        return f"{text}.{_base64url_encode(signature)}"
+        import jwt
+
+        key = jwt.Key.load(self._key, _ALGORITHM)
+        return jwt.encode(dict(claims), key, headers={"kid": self._key_id})
 
     def read(self, token: str) -> User | None:
         """Return the user of a token that is valid for this API server, or None."""
@@ -132,20 +125,18 @@ class Tokens:
         There is no user if the token is not ours, has expired, is for other audiences, or its
         account or pod is gone.
         """
-        text, _, signature = token.rpartition(".")
+        import jwt
+
+        public_key = jwt.Key.load(self._key.public_key(), _ALGORITHM)
         try:
-            raw = _base64url_decode(signature)
-            der_signature = encode_dss_signature(
-                int.from_bytes(raw[:_SIZE], "big"), int.from_bytes(raw[_SIZE:], "big")
-            )
-            self._key.public_key().verify(der_signature, text.encode(), ec.ECDSA(hashes.SHA256()))
-            claims = orjson.loads(_base64url_decode(text.partition(".")[2]))
+            # Only the signature is verified here: PyJWT would compare times with its own clock.
+            claims = orjson.loads(jwt.api_jws.decode(token, public_key))
             if claims["iss"] == _LEGACY_ISSUER:
                 user = self._user_of_secret(token, claims) if AUDIENCE in audiences else None
                 return user, [AUDIENCE] if user else []
             private_claims = claims["kubernetes.io"]
             namespace, account = private_claims["namespace"], private_claims["serviceaccount"]
-        except (InvalidSignature, ValueError, KeyError, TypeError, binascii.Error):
+        except (jwt.PyJWTError, ValueError, KeyError, TypeError):
             return None, []
         matching = [audience for audience in audiences if audience in claims["aud"]]
         # kube-apiserver also allows a minute of clock skew (go-jose's DefaultLeeway).
@@ -179,11 +170,3 @@ class Tokens:
         obj = self._view.value(key)
         # A new object of the same name must not revive the tokens of a deleted one.
         return obj is not None and obj["metadata"]["uid"] == uid
-
-
-def _base64url_encode(data: bytes) -> str:
-    return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
-
-
-def _base64url_decode(text: str) -> bytes:
-    return base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))

@@ -11,9 +11,9 @@ import contextlib
 import json
 import os
 import socket
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
 from labkit.base.errors import LabkitError, NotFound, SystemFailure, Unavailable
@@ -26,6 +26,9 @@ from labkit.daemon.kube.apiserver.streams.connector import PodStream
 from labkit.daemon.kube.kubelet.static_pods import kubelet_uid
 from labkit.daemon.kube.proxy.component_log import ComponentLog, ComponentLogStream
 from labkit.host.network.namespaces import NamespaceWorker, open_namespace
+
+if TYPE_CHECKING:
+    from labkit.base.http_exchange import HttpExchange
 
 _API = "/v1.50"
 _CHUNK_BYTES = 1 << 16
@@ -81,64 +84,44 @@ class _EngineClient:
 
     async def ask(self, method: str, path: str, body: Any = None) -> Any:
         """Send a request and return the decoded response. Raises the engine's error."""
-        reader, writer, headers = await self.begin(method, path, body, close=True)
+        exchange, writer = await self.begin(method, path, body, close=True)
         try:
-            text = await _read_body(reader, headers)
+            text = await exchange.read_body()
+        except (OSError, EOFError, ValueError) as error:
+            raise Unavailable(f"the node does not respond: {error}") from None
         finally:
             writer.close()
         return json.loads(text) if text else None
 
     async def begin(
         self, method: str, path: str, body: Any = None, *, close: bool = False
-    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter, dict[str, str]]:
+    ) -> tuple[HttpExchange, asyncio.StreamWriter]:
         """Send a request and read the response headers; the caller reads the body."""
+        from labkit.base.http_exchange import HttpExchange
+
         try:
             reader, writer = await open_stdio_connection(self._path)
         except OSError as error:
             raise Unavailable(f"the node does not respond: {error.strerror}") from None
+        exchange = HttpExchange(partial(reader.read, _CHUNK_BYTES))
+        headers = {"Host": "node", "Content-Type": "application/json"}
+        headers |= {"Connection": "close"} if close else {"Connection": "Upgrade", "Upgrade": "tcp"}
         try:
             text = b"" if body is None else json.dumps(body).encode()
-            lines = [f"{method} {_API}{path} HTTP/1.1", "Host: node"]
-            lines += ["Connection: close"] if close else ["Connection: Upgrade", "Upgrade: tcp"]
-            lines += ["Content-Type: application/json", f"Content-Length: {len(text)}", "", ""]
-            writer.write("\r\n".join(lines).encode() + text)
+            writer.write(exchange.encode_request(method, _API + path, headers.items(), text))
             await writer.drain()
-            head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1").split("\r\n")
-            headers = {
-                name.strip().lower(): value.strip()
-                for name, _, value in (line.partition(":") for line in head[1:])
-            }
-            status = int(head[0].split()[1])
+            status = (await exchange.read_head()).status
             if status >= 400:
-                error_body = json.loads(await _read_body(reader, headers) or b"{}")
+                error_body = json.loads(await exchange.read_body() or b"{}")
                 error_type = NotFound if status == 404 else SystemFailure
                 raise error_type(str(error_body.get("message", f"status {status}")))
-        except (OSError, asyncio.IncompleteReadError, ValueError) as error:
+        except (OSError, EOFError, ValueError) as error:
             writer.close()
             raise Unavailable(f"the node does not respond: {error}") from None
         except BaseException:
             writer.close()
             raise
-        return reader, writer, headers
-
-
-async def _read_chunk(reader: asyncio.StreamReader) -> bytes:
-    """Read the next chunk of a chunked body, or b"" at its end."""
-    size = int((await reader.readuntil(b"\r\n")).split(b";")[0], 16)
-    # Each chunk is followed by CRLF.
-    data = await reader.readexactly(size + 2)
-    return data[:size]
-
-
-async def _read_body(reader: asyncio.StreamReader, headers: Mapping[str, str]) -> bytes:
-    if headers.get("transfer-encoding") == "chunked":
-        body = b""
-        while chunk := await _read_chunk(reader):
-            body += chunk
-        return body
-    if "content-length" in headers:
-        return await reader.readexactly(int(headers["content-length"]))
-    return await reader.read()
+        return exchange, writer
 
 
 class _EngineStream:
@@ -146,19 +129,17 @@ class _EngineStream:
 
     def __init__(
         self,
-        reader: asyncio.StreamReader,
+        receive: Callable[[], Awaitable[bytes]],
         writer: asyncio.StreamWriter,
         *,
         framed: bool,
-        chunked: bool = False,
         ended: Callable[[], Any] | None = None,
         resized: Callable[[int, int], Any] | None = None,
     ) -> None:
         self.exit_code: int | None = None
-        self._reader = reader
+        self._receive = receive
         self._writer = writer
         self._framed = framed
-        self._chunked = chunked
         self._get_exit_code = ended
         self._resize_terminal = resized
         self._buffer = bytearray()
@@ -168,16 +149,14 @@ class _EngineStream:
         buffer = self._buffer
         try:
             while not self._framed or len(buffer) < _HEADER or len(buffer) < _frame_size(buffer):
-                chunk = await (
-                    _read_chunk(self._reader) if self._chunked else self._reader.read(_CHUNK_BYTES)
-                )
+                chunk = await self._receive()
                 if not chunk:
                     await self._fetch_exit_code()
                     return None
                 if not self._framed:
                     return 1, chunk
                 buffer += chunk
-        except (OSError, asyncio.IncompleteReadError):
+        except (OSError, EOFError, ValueError):
             await self._fetch_exit_code()
             return None
         size = _frame_size(buffer)
@@ -228,9 +207,10 @@ async def _read_logs(engine: _EngineClient, reference: str, request: Logs) -> _E
     if request.until:
         params["until"] = f"{request.until:.9f}"
     path = f"/containers/{reference}/logs?{urlencode(params)}"
-    reader, writer, headers = await engine.begin("GET", path, close=True)
-    chunked = headers.get("transfer-encoding") == "chunked"
-    return _EngineStream(reader, writer, framed=not inspected["Config"]["Tty"], chunked=chunked)
+    exchange, writer = await engine.begin("GET", path, close=True)
+    # A terminal's log has no frames, and each chunk is a line.
+    receive = partial(exchange.read, whole_chunk=True)
+    return _EngineStream(receive, writer, framed=not inspected["Config"]["Tty"])
 
 
 class _AttachOrLogStream:
@@ -275,7 +255,7 @@ class _AttachOrLogStream:
 async def _attach(engine: _EngineClient, reference: str, request: Request) -> PodStream:
     params = {"stream": 1, "stdout": 1, "stderr": 1, "stdin": int(request.stdin)}
     path = f"/containers/{reference}"
-    reader, writer, _ = await engine.begin("POST", f"{path}/attach?{urlencode(params)}")
+    exchange, writer = await engine.begin("POST", f"{path}/attach?{urlencode(params)}")
     try:
         # The engine attaches to an exited container too, and waits for a start that never comes.
         # The pod's status lags, so only a check after attaching rules that out.
@@ -289,7 +269,9 @@ async def _attach(engine: _EngineClient, reference: str, request: Request) -> Po
     async def resized(rows: int, columns: int) -> None:
         await engine.ask("POST", f"{path}/resize?h={rows}&w={columns}")
 
-    session = _EngineStream(reader, writer, framed=not inspected["Config"]["Tty"], resized=resized)
+    session = _EngineStream(
+        exchange.read, writer, framed=not inspected["Config"]["Tty"], resized=resized
+    )
     if not inspected["Config"]["StdinOnce"]:  # which `kubectl run -i` sets
         return session
     return _AttachOrLogStream(
@@ -308,7 +290,7 @@ async def _execute(engine: _EngineClient, reference: str, request: Request) -> _
     created = await engine.ask("POST", f"/containers/{reference}/exec", body)
     path = f"/exec/{created['Id']}"
     start = {"Detach": False, "Tty": request.tty}
-    reader, writer, _ = await engine.begin("POST", f"{path}/start", start)
+    exchange, writer = await engine.begin("POST", f"{path}/start", start)
 
     async def ended() -> int | None:
         # The output can end before the engine has recorded the exit code.
@@ -320,7 +302,9 @@ async def _execute(engine: _EngineClient, reference: str, request: Request) -> _
     async def resized(rows: int, columns: int) -> None:
         await engine.ask("POST", f"{path}/resize?h={rows}&w={columns}")
 
-    return _EngineStream(reader, writer, framed=not request.tty, ended=ended, resized=resized)
+    return _EngineStream(
+        exchange.read, writer, framed=not request.tty, ended=ended, resized=resized
+    )
 
 
 async def _open_port(engine: _EngineClient, pod: Json, port: int) -> _EngineStream:
@@ -351,4 +335,4 @@ async def _open_port(engine: _EngineClient, pod: Json, port: int) -> _EngineStre
         raise Unavailable(
             f"failed to connect to localhost:{port} inside the pod: {reason}"
         ) from None
-    return _EngineStream(reader, writer, framed=False)
+    return _EngineStream(partial(reader.read, _CHUNK_BYTES), writer, framed=False)

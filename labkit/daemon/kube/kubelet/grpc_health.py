@@ -1,7 +1,6 @@
 """A client for grpc.health.v1.Health/Check, for gRPC probes.
 
-One unary call without TLS needs only a few HTTP/2 frames (RFC 9113). The response's headers are not
-decoded: a call that ends without a message has failed.
+One unary call without TLS needs only HTTP/2, and two messages with one field each.
 """
 
 from __future__ import annotations
@@ -9,21 +8,34 @@ from __future__ import annotations
 import asyncio
 import struct
 
+from h2 import events
+from h2.connection import H2Connection
+from h2.exceptions import ProtocolError
+
 from labkit.kubeapi.version import PROBE_USER_AGENT
 
-_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-_DATA, _HEADERS, _RST_STREAM, _SETTINGS, _GOAWAY = 0, 1, 3, 4, 7
-_END_STREAM = _ACK = 1
-_END_HEADERS, _PADDED = 4, 8
-_FRAME_BYTES_MAX = 16384
+_STREAM = 1
+_READ_BYTES = 1 << 14
+_SETTINGS_FRAME = 4
+_ENDS = (events.StreamEnded, events.StreamReset, events.ConnectionTerminated)
 _STATUSES = ("UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN")
 
 
-def _frame(type_: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
-    return len(payload).to_bytes(3, "big") + struct.pack("!BBI", type_, flags, stream) + payload
+def _request_message(service: str) -> bytes:
+    name, size = service.encode(), bytearray()
+    length = len(name)
+    while length > 127:  # a protobuf varint
+        size.append(length & 127 | 128)
+        length >>= 7
+    # The byte 0x0A is the protobuf tag of field 1, `service`.
+    message = b"\n" + size + bytes([length]) + name
+    return struct.pack("!BI", 0, len(message)) + message
 
 
-def _request(authority: str, service: str) -> bytes:
+async def _call(
+    reader: asyncio.StreamReader, writer: asyncio.StreamWriter, authority: str, service: str
+) -> bytes:
+    """Return the body of the response. Raises OSError, IncompleteReadError and ProtocolError."""
     headers = {
         ":method": "POST",
         ":scheme": "http",
@@ -33,24 +45,26 @@ def _request(authority: str, service: str) -> bytes:
         "te": "trailers",
         "user-agent": PROBE_USER_AGENT,
     }
-    # HPACK literals without indexing (RFC 7541, 6.2.2). Every length fits in seven bits.
-    block = b"".join(
-        b"\0%c%s%c%s" % (len(name), name.encode(), len(value), value.encode())
-        for name, value in headers.items()
-    )
-    service_name, size = service.encode(), bytearray()
-    length = len(service_name)
-    while length > 127:  # a protobuf varint
-        size.append(length & 127 | 128)
-        length >>= 7
-    # The byte 0x0A is the protobuf tag of field 1, `service`.
-    message = b"\n" + size + bytes([length]) + service_name
-    return (
-        _PREFACE
-        + _frame(_SETTINGS, 0, 0)
-        + _frame(_HEADERS, _END_HEADERS, 1, block)
-        + _frame(_DATA, _END_STREAM, 1, struct.pack("!BI", 0, len(message)) + message)
-    )
+    connection = H2Connection()
+    connection.initiate_connection()
+    connection.send_headers(_STREAM, list(headers.items()))
+    connection.send_data(_STREAM, _request_message(service), end_stream=True)
+    writer.write(connection.data_to_send())
+    # h2 would take another protocol's first bytes for the length of a frame, and wait for it.
+    data = await reader.readexactly(4)
+    if data[3] != _SETTINGS_FRAME:
+        raise ProtocolError
+    body = b""
+    while data:
+        for event in connection.receive_data(data):
+            if isinstance(event, events.DataReceived):
+                body += event.data
+            elif isinstance(event, _ENDS):
+                return body
+        writer.write(connection.data_to_send())
+        await writer.drain()
+        data = await reader.read(_READ_BYTES)
+    raise ConnectionResetError("the server closed the connection")
 
 
 async def check_health(
@@ -60,30 +74,16 @@ async def check_health(
 
     Raises OSError and IncompleteReadError.
     """
-    writer.write(_request(authority, service))
-    body = b""
-    # A gRPC message has a five-byte prefix that ends with its length. The status is in the next two
-    # bytes: the tag 0x08 and the value.
-    while len(body) < 5 or len(body) < 5 + min(int.from_bytes(body[1:5], "big"), 2):
-        head = await reader.readexactly(9)
-        length, (type_, flags, stream) = (
-            int.from_bytes(head[:3], "big"),
-            struct.unpack("!BBI", head[3:]),
+    try:
+        body = await _call(reader, writer, authority, service)
+    except ProtocolError:
+        return f"error: health rpc probe failed: {authority} does not speak HTTP/2"
+    # A gRPC message has a five-byte prefix. The status follows as the tag 0x08 and the value.
+    if len(body) < 5:
+        return (
+            "error: health rpc probe failed: the server does not implement "
+            f'grpc.health.v1.Health, or does not know the service "{service}"'
         )
-        # An answer in HTTP/1.1 starts with "HTT", which reads as a length of over 4 MB.
-        if length > _FRAME_BYTES_MAX:
-            return f"error: health rpc probe failed: {authority} does not speak HTTP/2"
-        payload = await reader.readexactly(length)
-        if type_ == _SETTINGS and not flags & _ACK:
-            writer.write(_frame(_SETTINGS, _ACK, 0))
-            await writer.drain()
-        elif type_ == _DATA and stream == 1 and payload:
-            body += payload[1 : length - payload[0]] if flags & _PADDED else payload
-        elif type_ in (_RST_STREAM, _GOAWAY) or (stream == 1 and flags & _END_STREAM):
-            return (
-                "error: health rpc probe failed: the server does not implement "
-                f'grpc.health.v1.Health, or does not know the service "{service}"'
-            )
-    code = body[6] if body[5:6] == b"\x08" else 0  # the field is omitted for UNKNOWN
+    code = int.from_bytes(body[6:7]) if body[5:6] == b"\x08" else 0  # omitted for UNKNOWN
     status = _STATUSES[code] if code < len(_STATUSES) else str(code)
     return "" if status == "SERVING" else f'service unhealthy (responded with "{status}")'

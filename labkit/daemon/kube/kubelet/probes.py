@@ -7,15 +7,16 @@ import contextlib
 import os
 import socket
 import ssl
+import string
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
 from typing import Any, NamedTuple, Protocol, TypeAlias
-from urllib.parse import urljoin, urlsplit
+from urllib.parse import quote, urljoin, urlsplit
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.environment import expand
-from labkit.daemon.kube.kubelet.grpc_health import check_health
 from labkit.daemon.kube.kubelet.node_context import NodeContext
 from labkit.kubeapi.version import PROBE_USER_AGENT
 
@@ -25,6 +26,8 @@ Connect: TypeAlias = Callable[[], Awaitable[socket.socket]]
 _BODY_BYTES_MAX = 10 * 1024
 _REDIRECT_STATUSES = (301, 302, 303, 307, 308)
 _REQUESTS_MAX = 10
+_OWN_HEADERS = ("Host", "Content-Length", "Transfer-Encoding")
+"""The headers that the client writes itself, like Go's."""
 
 
 class ProbeResponse(NamedTuple):
@@ -76,6 +79,9 @@ async def probe_tcp(make: Connect, address: str, port: int, limit_s: float) -> s
 
 async def probe_grpc(make: Connect, address: str, port: int, service: str, limit_s: float) -> str:
     """Call the gRPC health service. Return "" if it is serving, or else the error message."""
+    # Few pods have such a probe, and h2 is large.
+    from labkit.daemon.kube.kubelet.grpc_health import check_health
+
     try:
         async with asyncio.timeout(limit_s):
             reader, writer = await asyncio.open_connection(sock=await _dial(make, address, port))
@@ -104,8 +110,8 @@ async def get_http(
     try:
         async with asyncio.timeout(limit_s):
             for _ in range(_REQUESTS_MAX):
-                request = _request(address, port, path, asked)
-                response = await _exchange(make, scheme, address, port, request)
+                headers = _headers(f"{address}:{port}", asked)
+                response = await _exchange(make, scheme, address, port, path, headers)
                 if response.status not in _REDIRECT_STATUSES or not response.location:
                     return response
                 location = response.location
@@ -118,25 +124,30 @@ async def get_http(
             return f'Get "{location}": stopped after {_REQUESTS_MAX} redirects'
     except TimeoutError:
         reason = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
-    except asyncio.IncompleteReadError:
-        reason = "EOF"
     except ssl.SSLError as error:
         is_plain = error.reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")
         reason = "http: server gave HTTP response to HTTPS client" if is_plain else str(error)
-    except (OSError, ValueError, asyncio.LimitOverrunError) as error:
+    except (OSError, ValueError, EOFError) as error:
         reason = str(error)
     return f'Get "{url}": {reason}'
 
 
 async def _exchange(
-    make: Connect, scheme: str, address: str, port: int, request: bytes
+    make: Connect, scheme: str, address: str, port: int, path: str, headers: list[tuple[str, str]]
 ) -> ProbeResponse:
+    from labkit.base.http_exchange import HttpExchange
+
     sock = await _dial(make, address, port)
     reader, writer = await asyncio.open_connection(sock=sock, **_tls(scheme, address))
     try:
-        writer.write(request)
+        exchange = HttpExchange(partial(reader.read, _BODY_BYTES_MAX))
+        writer.write(exchange.encode_request("GET", quote(path, string.punctuation), headers))
         await writer.drain()
-        return await _read_response(reader)
+        head = await exchange.read_head()
+        # Only the first part: a server such as `nc -l` ignores `Connection: close`, so its body
+        # would not end before the timeout.
+        body = await exchange.read()
+        return ProbeResponse(head.status, body.decode(errors="replace"), head.header("location"))
     finally:
         writer.close()
 
@@ -150,35 +161,16 @@ def _tls(scheme: str, address: str) -> dict[str, Any]:
     return {"ssl": context, "server_hostname": address}
 
 
-def _request(address: str, port: int, path: str, http_get: Json) -> bytes:
-    defaults = {"Host": f"{address}:{port}", "User-Agent": PROBE_USER_AGENT, "Accept": "*/*"}
+def _headers(authority: str, http_get: Json) -> list[tuple[str, str]]:
     fields = [(item["name"].title(), item["value"]) for item in http_get.get("httpHeaders") or ()]
-    fields = [*(field for field in defaults.items() if field[0] not in dict(fields)), *fields]
-    # An empty value removes a default header.
-    headers = [f"{name}: {text}" for name, text in fields if text or name not in defaults]
-    lines = [f"GET {path} HTTP/1.1", *headers]
-    return "\r\n".join([*lines, "Connection: close", "", ""]).encode()
-
-
-async def _read_response(reader: asyncio.StreamReader) -> ProbeResponse:
-    status_line = (await reader.readuntil(b"\n")).split()
-    if (
-        len(status_line) < 2
-        or not status_line[0].startswith(b"HTTP/")
-        or not status_line[1].isdigit()
-    ):
-        raise ValueError("malformed HTTP response")
-    status, location = int(status_line[1]), ""
-    has_body = status not in (204, 304)
-    while line := (await reader.readuntil(b"\n")).strip():
-        name, _, value = line.decode("utf-8", "replace").partition(":")
-        if name.lower() == "location":
-            location = value.strip().replace(" ", "%20")
-        elif name.lower() == "content-length" and value.strip() == "0":
-            has_body = False
-    # A server such as `nc -l` ignores `Connection: close`, so a read would wait for the timeout.
-    body = await reader.read(_BODY_BYTES_MAX) if has_body else b""
-    return ProbeResponse(status, body.decode("utf-8", "replace"), location)
+    defaults = {"User-Agent": PROBE_USER_AGENT, "Accept": "*/*"}
+    headers = [("Host", dict(reversed(fields)).get("Host") or authority)]
+    headers += [field for field in defaults.items() if field[0] not in dict(fields)]
+    for name, value in fields:
+        # An empty value removes a default header.
+        if name not in _OWN_HEADERS and (value or name not in defaults):
+            headers.append((name, value))
+    return [*headers, ("Connection", "close")]
 
 
 _OUTPUT_MAX = 10 * 1024

@@ -6,6 +6,8 @@ import socket
 from types import SimpleNamespace
 
 import pytest
+from h2.config import H2Configuration
+from h2.connection import H2Connection
 
 from labkit.daemon.kube.kubelet import probes
 from labkit.daemon.kube.kubelet.probes import (
@@ -33,28 +35,36 @@ async def test_a_refused_probe_has_gos_error_message():
         await asyncio.sleep(0)
 
 
-def grpc_message(message):
-    """Return a server's SETTINGS frame, and a DATA frame with one message."""
-    body = b"\0" + len(message).to_bytes(4, "big") + message
-    return b"\0\0\0\4\0\0\0\0\0" + len(body).to_bytes(3, "big") + b"\0\0\0\0\0\1" + body
+def answer_health(connection, message):
+    """Send a gRPC response with one message, or for None, only the status NOT_FOUND."""
+    headers = [(":status", "200"), ("content-type", "application/grpc")]
+    if message is None:
+        connection.send_headers(1, [*headers, ("grpc-status", "5")], end_stream=True)
+        return
+    connection.send_headers(1, headers)
+    connection.send_data(1, b"\0" + len(message).to_bytes(4, "big") + message, pad_length=3)
+    connection.send_headers(1, [("grpc-status", "0")], end_stream=True)
 
 
 @pytest.mark.parametrize(
-    ("response", "failure"),
+    ("message", "failure"),
     [
-        (grpc_message(b"\x08\x01"), ""),
-        (grpc_message(b"\x08\x02"), 'service unhealthy (responded with "NOT_SERVING")'),
-        (grpc_message(b""), 'service unhealthy (responded with "UNKNOWN")'),
-        (b"\0\0\0\1\5\0\0\0\1", 'does not know the service "db"'),
+        (b"\x08\x01", ""),
+        (b"\x08\x02", 'service unhealthy (responded with "NOT_SERVING")'),
+        (b"", 'service unhealthy (responded with "UNKNOWN")'),
+        (None, 'does not know the service "db"'),
         (b"HTTP/1.1 400 Bad Request\r\n\r\n", "does not speak HTTP/2"),
     ],
 )
-async def test_a_grpc_probe_needs_the_status_serving(response, failure):
+async def test_a_grpc_probe_needs_the_status_serving(message, failure):
     is_closed = asyncio.Event()
 
     async def serve(reader, writer):
-        await reader.readuntil(b"\n\x02db")
-        writer.write(response)
+        connection = H2Connection(H2Configuration(client_side=False))
+        connection.initiate_connection()
+        connection.receive_data(await reader.readuntil(b"\n\x02db"))
+        answer_health(connection, message)
+        writer.write(message if "HTTP/2" in failure else connection.data_to_send())
         with contextlib.closing(writer), contextlib.suppress(ConnectionError):
             await reader.read()
         is_closed.set()

@@ -3,6 +3,7 @@
 import re
 
 import pytest
+from aiohttp import ClientPayloadError
 from aiohttp.test_utils import TestClient, TestServer
 
 from labkit.cluster.control.executor import Logs
@@ -28,6 +29,10 @@ class FakePod:
         self.chunks = [b"HTTP/1.0 302 Found\r\nLocation: %s/next\r\n\r\n" % data.split()[1]]
         if b"/page" in data:
             self.chunks = [PAGE, b"HTTP/1.0 200 OK\r\nContent-Type: text/html\r\n\r\n"]
+        if b"/chunked" in data:
+            end = b"" if b"cut" in data else b"0\r\n\r\n"
+            head = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+            self.chunks = [b"2\r\nok\r\n" + end, head]
 
     async def read(self):
         return (1, self.chunks.pop()) if self.chunks else None
@@ -79,6 +84,14 @@ async def test_logs_are_served_over_binary_and_base64_websockets(client):
 async def test_redirects_lead_through_the_proxy(client, path, status, location):
     async with client.get(f"{POD}/proxy{path}", allow_redirects=False) as response:
         assert (response.status, response.headers["Location"]) == (status, f"{POD}/proxy{location}")
+
+
+async def test_a_chunked_body_arrives_whole_or_as_an_error(client):
+    async with client.get(f"{POD}/proxy/chunked") as response:
+        assert await response.read() == b"ok"
+    async with client.get(f"{POD}/proxy/chunked?cut") as response:
+        with pytest.raises(ClientPayloadError):
+            await response.read()
 
 
 async def test_links_to_the_pod_lead_through_the_proxy(client):

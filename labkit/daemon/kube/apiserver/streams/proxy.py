@@ -6,7 +6,7 @@ import asyncio
 import re
 from collections.abc import Callable
 from functools import partial
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import urlsplit
 
 from aiohttp import web
@@ -21,7 +21,9 @@ from labkit.daemon.kube.apiserver.streams.tls_stream import wrap_tls
 from labkit.kubeapi.endpoint_slices import endpoints_at_port
 from labkit.kubeapi.errors import StatusError, not_found
 
-_HEAD_MAX = 1 << 16
+if TYPE_CHECKING:
+    from labkit.base.http_exchange import HttpExchange
+
 _PAGE_BYTES_MAX = 4 << 20
 """Links are rewritten in this much of a page. The rest passes unchanged."""
 _TAG = re.compile(r"(?is)(<script[^<>]*>)(.*?(?:</script|\Z))|<[a-z][^<>]*")
@@ -121,8 +123,7 @@ async def proxy_request(
     try:
         if target.scheme == "https":
             stream = await wrap_tls(stream)
-        await stream.write(_head(request, body, port) + body)
-        return await _send_back(request, stream, port)
+        return await _forward(request, body, stream, port)
     finally:
         await stream.close()
 
@@ -163,45 +164,53 @@ def _rewrite_links(page: bytes, rewrite: Callable[[str], str]) -> bytes:
     return _TAG.sub(rewrite_tag, page.decode("latin-1")).encode("latin-1")
 
 
-def _head(request: web.Request, body: bytes, port: int) -> bytes:
-    """Encode the request head as HTTP/1.0, so that the response ends with the connection."""
-    path, query = "/" + _split_path(request)[1].lstrip("/"), _query(request)
-    lines = [f"{request.method} {path}{query} HTTP/1.0", f"Host: localhost:{port}"]
-    lines += [f"{k}: {v}" for k, v in request.headers.items() if k.lower() not in _STRIPPED_HEADERS]
-    lines += [f"Content-Length: {len(body)}"] if body else []
-    return "\r\n".join([*lines, "", ""]).encode()
+async def _forward(
+    request: web.Request, body: bytes, stream: Stream, port: int
+) -> web.StreamResponse:
+    from labkit.base.http_exchange import HttpExchange
 
-
-async def _send_back(request: web.Request, stream: Stream, port: int) -> web.StreamResponse:
-    buffer = b""
-    while b"\r\n\r\n" not in buffer and len(buffer) < _HEAD_MAX:
+    async def receive() -> bytes:
         chunk = await stream.read()
-        if chunk is None:
-            break
-        buffer += chunk[1]
-    head, _, rest = buffer.partition(b"\r\n\r\n")
-    status_line, *lines = head.decode("latin-1").split("\r\n")
+        return b"" if chunk is None else chunk[1]
+
+    target = "/" + _split_path(request)[1].lstrip("/") + _query(request)
+    headers = [("Host", f"localhost:{port}"), ("Connection", "close")]
+    headers += [
+        item for item in request.headers.items() if item[0].lower() not in _STRIPPED_HEADERS
+    ]
+    exchange = HttpExchange(receive)
     try:
-        status = int(status_line.split(" ", 2)[1])
-    except (IndexError, ValueError):
-        raise _unavailable("error trying to reach service: the response is not HTTP") from None
-    response = web.StreamResponse(status=status)
-    for line in lines:
-        name, _, value = line.partition(":")
-        if name.strip().lower() == "location":
-            value = _proxied_location(request, value.strip(), port)
-        if name.strip().lower() not in _STRIPPED_HEADERS:
-            response.headers.add(name.strip(), value.strip())
-    if response.content_type == "text/html" and "Content-Encoding" not in response.headers:
-        page = bytearray(rest)
-        while len(page) < _PAGE_BYTES_MAX and (chunk := await stream.read()) is not None:
-            page += chunk[1]
-        rewrite = partial(_proxied_location, request, port=port)
-        rest = await asyncio.to_thread(_rewrite_links, bytes(page), rewrite)
+        await stream.write(exchange.encode_request(request.method, target, headers, body))
+        response, first_part = await _begin_response(request, exchange, port)
+    except (EOFError, ValueError) as error:
+        raise _unavailable(f"error trying to reach service: {error}") from None
     await response.prepare(request)
-    if rest:
-        await response.write(rest)
-    while (chunk := await stream.read()) is not None:
-        await response.write(chunk[1])
+    await response.write(first_part)
+    try:
+        while data := await exchange.read():
+            await response.write(data)
+    except (EOFError, ValueError):
+        # The client must not take the part that it has for the whole body.
+        if request.transport is not None:
+            request.transport.close()
+        return response
     await response.write_eof()
     return response
+
+
+async def _begin_response(
+    request: web.Request, exchange: HttpExchange, port: int
+) -> tuple[web.StreamResponse, bytes]:
+    """Return the pod's response with its links rewritten, and what has been read of its body."""
+    head = await exchange.read_head()
+    rewrite = partial(_proxied_location, request, port=port)
+    response = web.StreamResponse(status=head.status)
+    for name, value in head.headers:
+        if name.lower() not in _STRIPPED_HEADERS:
+            response.headers.add(name, rewrite(value) if name.lower() == "location" else value)
+    if response.content_type != "text/html" or "Content-Encoding" in response.headers:
+        return response, b""
+    page = bytearray()
+    while len(page) < _PAGE_BYTES_MAX and (data := await exchange.read()):
+        page += data
+    return response, await asyncio.to_thread(_rewrite_links, bytes(page), rewrite)

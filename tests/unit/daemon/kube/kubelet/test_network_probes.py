@@ -82,6 +82,15 @@ async def test_a_response_without_a_body_succeeds_while_the_connection_stays_ope
     assert failure == ""
 
 
+async def test_a_response_that_a_shell_script_prints_succeeds():
+    assert (await probe("httpGet", {}, b"HTTP/1.1 200 OK\n\nok\n", keep_open=True))[0] == ""
+
+
+async def test_a_path_is_escaped_like_gos():
+    _, lines = await probe("httpGet", {"path": "/a b/é?x=%20"})
+    assert lines[0] == "GET /a%20b/%C3%A9?x=%20 HTTP/1.1"
+
+
 async def test_an_https_probe_does_not_verify_the_certificate():
     now = datetime.now(UTC)
     pair = Authority.create("unknown", now).issue(Subject("other"), now, timedelta(days=1))
