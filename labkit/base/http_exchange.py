@@ -42,9 +42,12 @@ class HttpExchange:
         self, method: str, target: str, headers: Iterable[tuple[str, str]], body: bytes = b""
     ) -> bytes:
         """Return the bytes to send. Raises ValueError for what HTTP does not allow."""
-        fields = [(name, value.strip().encode(errors="surrogateescape")) for name, value in headers]
+        fields = [
+            (name.encode(), value.strip().encode(errors="surrogateescape"))
+            for name, value in headers
+        ]
         if body or method in ("POST", "PUT", "PATCH"):
-            fields.append(("Content-Length", b"%d" % len(body)))
+            fields.append((b"Content-Length", b"%d" % len(body)))
         try:
             data = self._connection.send(h11.Request(method=method, target=target, headers=fields))
             if body:
