@@ -35,7 +35,10 @@ def _request_message(service: str) -> bytes:
 async def _call(
     reader: asyncio.StreamReader, writer: asyncio.StreamWriter, authority: str, service: str
 ) -> bytes:
-    """Return the body of the response. Raises OSError, IncompleteReadError and ProtocolError."""
+    """Return the body of the response, or b"" if the call has failed.
+
+    Raises OSError, IncompleteReadError and ProtocolError.
+    """
     headers = {
         ":method": "POST",
         ":scheme": "http",
@@ -59,8 +62,10 @@ async def _call(
         for event in connection.receive_data(data):
             if isinstance(event, events.DataReceived):
                 body += event.data
+            elif isinstance(event, events.TrailersReceived):
+                return body if dict(event.headers).get(b"grpc-status") == b"0" else b""
             elif isinstance(event, _ENDS):
-                return body
+                return b""
         writer.write(connection.data_to_send())
         await writer.drain()
         data = await reader.read(_READ_BYTES)
