@@ -57,7 +57,7 @@ COPY notebooks notebooks
 COPY exercises exercises
 RUN pip install --no-cache-dir --no-build-isolation --no-deps --root /out .
 RUN --mount=type=cache,target=/cache \
-    XDG_DATA_HOME=/cache/$(uname -m) python -m labkit.cli tools install helm \
+    XDG_DATA_HOME=/cache/$(uname -m) python -m labkit.cli tools install helm kubectl \
     && cp -a /cache/$(uname -m)/labkit-tools/bin/. /out/opt/labkit/bin
 
 FROM packages

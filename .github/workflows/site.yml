@@ -17,12 +17,17 @@ jobs:
       image: debian:12
       options: --privileged --init --volume /tmp
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make python3
+      - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates curl git make python3
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
-      - run: make packages-long site
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+      # Chapters 23, 26 and 27 need the real kubectl and Helm.
+      - run: tests/install-programs build clients
+      - run: PATH="$PATH:$PWD/build/clients/bin" make packages-long site
         env:
           LABKIT_OFFLINE: images
           REPOSITORY: ${{ github.server_url }}/${{ github.repository }}

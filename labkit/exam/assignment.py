@@ -38,9 +38,10 @@ from labkit.progress.store import TOPICS
 _POINTS = 10
 _MAX_ANSWER = 20_000
 _NO_PROXY = "the grader has no ingress controller"
+_KUSTOMIZE = "kube-kustomize"
 _UNFIT = {
     "kube-helm-install": "it needs Helm on every student's machine and on the grader's",
-    "kube-kustomize": "its check would build the student's files outside the sandbox",
+    _KUSTOMIZE: "its check would build the student's files outside the sandbox",
     "kube-find-allocatable": "its answer depends on the machine",
     "kube-ingress-path": _NO_PROXY,
 }
@@ -81,6 +82,8 @@ def collect_files(runner: Runner) -> None:
 
 def judge_task(world: World, kinds: Sequence[str]) -> list[Verdict]:
     """Return verdicts that give a drill the share of its points that the practice exam would."""
+    if _KUSTOMIZE in kinds:
+        raise world.not_gradable(f"cannot grade {_KUSTOMIZE}: {_UNFIT[_KUSTOMIZE]}")
     with tempfile.TemporaryDirectory() as parent:
         drill = variant(world.seed, kinds, Path(parent))
         with closing(Runner(drill, Path(parent), world)) as runner:

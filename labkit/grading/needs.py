@@ -9,7 +9,7 @@ from labkit.sandbox.outer_index import PACKAGES_NEED
 
 LIMIT_NEEDS = frozenset({"memory", "pids", "cpu", "blkio", "cpuset", "freezer"})
 USER_IDS_NEED = "user-ids"
-# Every sandbox can run a box; released exercises name it all the same.
+# Every sandbox can run a box, so that need is always met.
 KNOWN_NEEDS = LIMIT_NEEDS | {USER_IDS_NEED, PACKAGES_NEED, UPSTREAM_NEED, "box"}
 
 

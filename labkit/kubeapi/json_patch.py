@@ -78,7 +78,7 @@ def _get(parent: Any, name: str, path: str, verb: Any) -> Any:
 
 
 def _position(parent: Sequence[Any], name: str, path: str, verb: Any, extra: int = 0) -> int:
-    """Return a list index. A negative one counts from the end, as in Kubernetes and kustomize."""
+    """Return a list index. A negative one counts from the end, as in Kubernetes."""
     size = len(parent) + extra
     if name.removeprefix("-").isdecimal() and -size <= int(name) < size:
         return int(name) % size

@@ -198,6 +198,12 @@ class CommandLine:
         return not is_local and not any(map(self.flags.get, ("client", "context", "server")))
 
     @property
+    def needs_kustomize(self) -> bool:
+        return self.program == "kubectl" and (
+            self.verb == "kustomize" or bool(self.flags.get("kustomize"))
+        )
+
+    @property
     def sets_secret(self) -> bool:
         """Whether its input and its files are secret, whatever they look like."""
         is_patch = self.verb in ("patch", "edit") and "".join(self.operands).startswith("secret")

@@ -37,6 +37,8 @@ class SandboxState(TypedDict, total=False):
     """How often the memory limit was hit."""
     pids: int
     """How often the limit on processes was hit."""
+    lacked_kustomize: bool
+    """Whether a command failed because the machine has no Kustomize."""
 
 
 class Shell(Protocol):

@@ -22,6 +22,7 @@ from labkit.base.errors import SystemFailure, Unavailable
 from labkit.base.extraction import extracting_to
 from labkit.base.package_index import RELAY_VARIABLE
 from labkit.base.polling import wait_until
+from labkit.client.kustomize import SANDBOX_KUBECTL, find_kubectl
 from labkit.client.storage import hold_grader_store
 from labkit.coursefiles.answers import parse_answers
 from labkit.coursefiles.notebook_file import Attachment
@@ -266,6 +267,8 @@ class LabFactory(BaseLabFactory):
         if helm := find_program("helm"):
             binds.append([helm, f"{_KUBE_PROGRAMS}/helm", True])
             shell_env["PATH"] += f":{_KUBE_PROGRAMS}"
+        if kubectl := find_kubectl():
+            binds.append([kubectl, SANDBOX_KUBECTL, True])
         if uses_index(exercise, prepare_images=prepare_images):
             binds.append([str(self._index or self._outer_index.socket_path()), _INDEX_SOCKET, True])
             lab_env[RELAY_VARIABLE] = _INDEX_SOCKET

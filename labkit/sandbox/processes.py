@@ -30,6 +30,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base import syscalls as sc
 from labkit.base.paths import WRITABLE_RUN
+from labkit.client.kustomize import MISSING_RECORD
 from labkit.host.isolation import idmap
 from labkit.host.isolation.spec import IdMapping
 from labkit.sandbox.plan import HOSTNAME, LAB_HOME, LAB_RUN, STUDENT_HOME, Plan
@@ -376,6 +377,7 @@ class _Lab:
             "daemon": self._ended.get(self._daemon),
             "shell": self._ended.get(self._reaper),
             "disk_free": min(home.f_bavail * home.f_bsize, temporary.f_bavail * temporary.f_bsize),
+            "lacked_kustomize": os.path.lexists(f"{_CLIENT_STATE}/{MISSING_RECORD}"),
         }, []
 
 

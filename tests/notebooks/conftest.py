@@ -21,6 +21,7 @@ from labkit.client.shutdown import remove_lab, take_down
 from labkit.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
 from labkit.lesson_labs.labs import all_labs
 from tests.online.control import is_behind_mock
+from tests.support.kustomize import need_kustomize
 
 ROOT = Path(__file__).resolve().parents[2]
 CI_LESSONS = ("05", "12", "16")
@@ -105,6 +106,10 @@ def need_images(paths: LabPaths, notebook: Path) -> None:
     name = notebook.stem if notebook.suffix else notebook.name
     if "24-control-plane" in (name, notebook.parent.name) and not installed_programs():
         pytest.skip(f"needs etcd and kube-apiserver, on PATH or in {DIRECTORY_VARIABLE}")
+    if {"23-packaging", "26-shipping"} & {name, notebook.parent.name} or (
+        notebook.name == "27-unknown-cluster.ipynb"
+    ):
+        need_kustomize()
     if is_behind_mock():
         return  # the course fetches its images itself, and must succeed
     expected = {"06-registries": ["registry:3"]}.get(name, [])

@@ -112,7 +112,7 @@ class ImperfectLearner(Learner):
             self.problems.append(f"part {part.number} is not recorded as finished")
 
     def take_step(self, step):
-        runs_in_any_lab = step.needs in ("", "lab", "builtin-control-plane")
+        runs_in_any_lab = step.needs in ("", "lab", "builtin-control-plane", "kustomize")
         if step.task and runs_in_any_lab:
             return next(self.habits)(step)
         if step.gap and runs_in_any_lab:

@@ -22,6 +22,7 @@ from labkit.practice.drills import session
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.incident import drill_of, evidence_key, evidence_of
 from labkit.practice.drills.incident_solution import repair_cells, script_cells
+from tests.support.kustomize import need_kustomize_for
 
 from . import incidents
 from .conftest import need_images
@@ -108,6 +109,7 @@ def test_a_false_start_costs_nothing(name, own_lab, tmp_path, monkeypatch):  # n
     variant, script = FALSE_STARTS[name]["variant"], FALSE_STARTS[name]["script"]
     seed = next(n for n in itertools.count(1) if drill_of(name, n).names == (variant,))
     drill, origin = drill_of(name, seed), ORIGINS[name]
+    need_kustomize_for(drill)
     if "upstream-kubernetes" in drill.needs and not installed_programs():
         pytest.skip("needs the upstream Kubernetes programs")
     source = write_exercise(name, seed, tmp_path)

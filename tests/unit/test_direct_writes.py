@@ -11,7 +11,7 @@ SOURCE = Path(__file__).parents[2] / "labkit"
 # These work within the lab's state or a sandbox, or implement the safe operations.
 EXEMPT_PACKAGES = {"base", "cluster", "daemon", "host", "sandbox", "trash", "world"}
 # These write the files that the programs of the same names write.
-EXEMPT_PACKAGES |= {"compose", "docker", "kubectl", "kustomize"}
+EXEMPT_PACKAGES |= {"compose", "docker", "kubectl"}
 DESTRUCTIVE = re.compile(
     r"\b(unlink|rmtree|remove_tree|rename|write_text|write_bytes|replace_file|write_atomically"
     r"|copy_file|private_file|os\.(remove|replace)|shutil\.(move|copy|copy2|copyfile))\("

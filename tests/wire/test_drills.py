@@ -35,6 +35,7 @@ from labkit.progress.review import cards
 from labkit.progress.store import TOPICS
 from tests.online.control import is_behind_mock
 from tests.rootless.course import assert_no_stand_ins
+from tests.support.kustomize import need_kustomize_for
 from tests.support.seed import SEED
 
 from .conftest import Lab, private_lab
@@ -98,6 +99,7 @@ def built(drill: Drill, parent: Path, *, broken: bool = True) -> Iterator[Runner
             pytest.skip("the lab does not enforce memory limits")
         if drill.faults[0].repair.startswith("helm ") and not find_program("helm"):
             pytest.skip("Helm is not installed")
+        need_kustomize_for(drill)
         runner.ensure_unused()
         before = inventory(runner)
         try:

@@ -4,6 +4,7 @@ from contextlib import ExitStack, closing
 
 import pytest
 
+from labkit.client.kustomize import find_kubectl
 from labkit.client.lab_selection import selected
 from labkit.client.lesson_labs import use
 from labkit.client.shutdown import take_down
@@ -47,7 +48,8 @@ def build(stack, names, parent):
         runner = stack.enter_context(closing(Runner(drill_with(name), parent)))
         _, fault = FAULTS[name]
         lacks_helm = fault.repair.startswith("helm ") and not find_program("helm")
-        if not (lacks_helm or runner.missing_feature(fault.needs)):
+        lacks_kustomize = name == "kube-kustomize" and not find_kubectl()
+        if not (lacks_helm or lacks_kustomize or runner.missing_feature(fault.needs)):
             runner.ensure_unused()
             runner.build()
             runners[name] = runner

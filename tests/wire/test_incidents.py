@@ -13,6 +13,7 @@ from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.variants import Offer
+from tests.support.kustomize import need_kustomize_for
 
 from .test_drills import in_lab, lab  # noqa: F401  # fixtures
 
@@ -54,6 +55,7 @@ def own_control_plane(runner):
 def test_a_variant_shows_its_evidence_and_is_repaired(name, tmp_path):
     """This is also how `drill --like` builds it: without the exercise's other cells."""
     drill = VARIANTS[name]
+    need_kustomize_for(drill)
     if "upstream-kubernetes" in drill.needs and not installed_programs():
         pytest.skip("needs the upstream Kubernetes programs")
     evidence = evidence_of(drill)

@@ -13,6 +13,7 @@ from labkit.kubeapi.programs import installed_programs
 from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.model import App
 from labkit.practice.drills.runner import Runner
+from tests.support.kustomize import need_kustomize_for
 
 from .test_drills_across_a_stop import practice  # noqa: F401  # a fixture
 from .test_incidents import VARIANTS
@@ -50,6 +51,7 @@ OUTSIDE = {
 
 def build(stack, variant, parent):
     drill = VARIANTS[variant]
+    need_kustomize_for(drill)
     if "upstream-kubernetes" in drill.needs and not installed_programs():
         pytest.skip("needs the upstream Kubernetes programs")
     runner = stack.enter_context(closing(Runner(drill, parent)))

@@ -11,6 +11,7 @@ from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.model import App
 from labkit.practice.drills.runner import Runner
+from tests.support.kustomize import need_kustomize_for
 
 from .lazy_repairs import Damage, Lazy, docker, kube, troubleshooting
 from .test_drills import in_lab, lab  # noqa: F401  # fixtures
@@ -80,6 +81,7 @@ def assert_is_accepted(runner):
 @pytest.mark.parametrize("case", CASES)
 def test_only_a_real_repair_earns_the_mark(case, tmp_path):
     drill = VARIANTS[case.variant]
+    need_kustomize_for(drill)
     if "upstream-kubernetes" in drill.needs and not installed_programs():
         pytest.skip("needs the upstream Kubernetes programs")
     with contextlib.closing(Runner(drill, tmp_path)) as runner, own_control_plane(runner):

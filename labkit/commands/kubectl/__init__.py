@@ -1,7 +1,7 @@
 """The `kubectl` command line, with kubectl's columns, messages and exit codes.
 
-`main` runs one command. The `cmd` package has one module per command; `describe`, `printers` and
-`kustomize` mirror the upstream libraries; the other modules are shared by the commands.
+`main` runs one command. The `cmd` package has one module per command; `describe` and `printers`
+mirror the upstream libraries; the other modules are shared by the commands.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
@@ -23,25 +23,22 @@ def manifests(call: Call) -> Iterator[tuple[str, JsonDict]]:
     names, kustomize_dir = call.flags["filename"], call.flags["kustomize"]
     if not names and not kustomize_dir:
         raise CommandError("error: must specify one of -f and -k")
+    sources: Iterable[tuple[str, bytes]]
     if kustomize_dir:
         if names:
             raise CommandError("error: only one of -f or -k can be specified")
-        from labkit.commands.kubectl.kustomize.builder import build
+        from labkit.client.kustomize import build
 
-        values = build(call.cwd / Path(kustomize_dir).expanduser())
-        yield from (
-            (kustomize_dir, item) for value in values for item in objects_in(value, kustomize_dir)
-        )
-        if not values:
-            raise CommandError("error: no objects passed to " + call.name)
-        return
+        built = build(kustomize_dir, cwd=call.cwd, paths=call.paths, warn=call.surface.err)
+        sources = [(kustomize_dir, built)]
+    else:
+        sources = (source for name in names for source in _read_sources(call, name))
     has_objects = False
-    for name in names:
-        for source, text in _read_sources(call, name):
-            for value in read_yaml(text, source):
-                for item in objects_in(value, source):
-                    has_objects = True
-                    yield source, item
+    for source, text in sources:
+        for value in read_yaml(text, source):
+            for item in objects_in(value, source):
+                has_objects = True
+                yield source, item
     if not has_objects:
         raise CommandError("error: no objects passed to " + call.name)
 

@@ -1,4 +1,4 @@
-"""Client-side patching, for kustomize and client dry runs.
+"""Client-side patching, for client dry runs and `debug --custom`.
 
 The strategic merge finds merge keys by field name. The one in `kubeapi` needs the server's schema,
 which takes too long to load for one command and does not cover custom resources.

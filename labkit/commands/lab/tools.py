@@ -31,7 +31,8 @@ TABLE = Command(
 
 `install` without names installs all three. On x86-64 they come from conda-forge, or from its mirror
 in LABKIT_CONDA_CHANNEL; on ARM, from each project's releases. Downloads are verified by checksum,
-and an interrupted one is resumed. The lab finds the programs without PATH.""",
+and an interrupted one is resumed. The lab finds the programs without PATH. `kubectl apply -k` and
+`kubectl kustomize` need the real kubectl, for its Kustomize.""",
     "",
     operands=(0, 4),
     flags="",
@@ -158,7 +159,7 @@ def run(argv: Sequence[str], surface: Surface, program: str) -> int:
         )
     channel = os.environ.get("LABKIT_CONDA_CHANNEL") or _CHANNEL
     for name in operands[1:] or tools:
-        directory = Path(sys.prefix, "bin")  # where the container image has Helm
+        directory = Path(sys.prefix, "bin")  # where the container image has Helm and kubectl
         if not all(_is_installed(package, directory) for package in tools[name]):
             directory = tools_directory()
         for package in tools[name]:

@@ -158,15 +158,16 @@ def changed_at(source: Path) -> float:
 
 
 def _read(source: Path) -> list[Json]:
-    """Return the objects of a file or of a kustomization's directory. Raises CommandError."""
+    """Return the objects of a file or of a kustomization's directory. Raises LabkitError."""
     if source.is_dir():
-        from labkit.commands.kubectl.kustomize.builder import build
+        from labkit.client.kustomize import build_confined
 
-        values = build(source)
+        data = build_confined(source)
     elif source.is_file() and source.stat().st_size <= _BYTES_MAX:
-        values = list(read_yaml(source.read_bytes(), source.name))
+        data = source.read_bytes()
     else:
         return []
+    values = read_yaml(data, source.name)
     objects = [obj for value in values for obj in objects_in(value, source.name)]
     return [obj for obj in objects if obj.get("metadata", {}).get("name")]
 

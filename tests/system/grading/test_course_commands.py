@@ -1,6 +1,7 @@
 """The commands that the chapters teach work in the grader's sandbox."""
 
 from dataclasses import replace
+from unittest.mock import patch
 
 import pytest
 
@@ -12,6 +13,7 @@ from labkit.grading.self_check import prepare_images
 from labkit.judging.exercise import Limits
 from labkit.kubeapi.programs import find_program
 from labkit.tutor.chapter_checks import load_lesson
+from tests.support.kustomize import need_kustomize
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.id_range, pytest.mark.timeout(900)]
 
@@ -52,10 +54,30 @@ def test_a_notebook_can_change_its_contexts_and_fill_a_volume_from_an_image(
     assert (result.status, result.troubles) == ("partial", [])
 
 
+KUSTOMIZATION = "%%writefile kustomization.yaml\nconfigMapGenerator: [{name: prices}]"
+
+
+@pytest.mark.parametrize("line", ["%kubectl kustomize", "!kubectl kustomize | grep prices-"])
+def test_the_sandbox_has_the_graders_kustomize(factory, answers_exercise, line):
+    need_kustomize()
+    result = run_cells(factory, answers_exercise, [KUSTOMIZATION, line], [])
+    assert (result.status, result.troubles) == ("partial", [])
+
+
+@pytest.mark.parametrize("line", ["%kubectl kustomize", "!labkit kubectl kustomize || true"])
+def test_a_replay_that_lacked_kustomize_gets_no_mark(factory, answers_exercise, line):
+    with patch("labkit.sandbox.lab.find_kubectl", lambda: None):
+        result = run_cells(factory, answers_exercise, [KUSTOMIZATION, line], [])
+    assert (result.status, result.score) == ("not-gradable-here", None)
+    assert "labkit tools install kubectl" in result.reason
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("number", CHAPTERS)
 def test_the_sandbox_refuses_no_cell_of_a_chapter(factory, answers_exercise, number):
     lesson = load_lesson(number, CHAPTERS[number])
+    if any("kustomize" in step.needs for step in lesson.steps):
+        need_kustomize()
     sources, intended = [], set()
     for part in lesson.parts:
         sources.append(part.preamble)

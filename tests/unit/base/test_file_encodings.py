@@ -20,7 +20,6 @@ from labkit.commands.docker.options.container import _read_lines
 from labkit.commands.docker.registry.credentials import Credentials, erase, store
 from labkit.commands.docker.swarm.secrets_configs import _read as read_secret
 from labkit.commands.kubectl.cmd.create_config import _data_sources
-from labkit.commands.kubectl.kustomize.builder import build
 from labkit.commands.kubectl.serialization import read_yaml
 from labkit.daemon.api.registry.htpasswd import Accounts
 from labkit.host.engine.core.settings import read_settings
@@ -85,9 +84,6 @@ def test_every_file_reader_accepts_every_encoding(tmp_path, config, encoding):
     assert Accounts(put("htpasswd", HASHED))._hashes.keys() == {"ana"}
     put("config.json", '{"auths": {"é": {}}}')
     assert load_config() == {"auths": {"é": {}}}
-    put("kustomization.yaml", "resources: [map.yaml]\ncommonLabels: {city: é}\n")
-    put("map.yaml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: é}}")
-    assert build(tmp_path)[0]["metadata"] == {"name": "é", "labels": {"city": "é"}}
     assert read_config(put("kubeconfig", "current-context: é")) == {"current-context": "é"}
 
 
@@ -100,13 +96,12 @@ def test_every_file_reader_accepts_every_encoding(tmp_path, config, encoding):
     ],
 )
 def test_yaml_that_cannot_be_read_names_its_file_and_the_cause(tmp_path, text, message):
-    file = tmp_path / "kustomization.yaml"
+    file = tmp_path / "broken.yaml"
     file.write_bytes(text)
-    for read in (lambda: build(tmp_path), lambda: read_config(file),
-                 lambda: list(read_yaml(text, "kustomization.yaml"))):  # fmt: skip
+    for read in (lambda: read_config(file), lambda: list(read_yaml(text, "broken.yaml"))):
         with pytest.raises(LabkitError, match=message) as refused:
             read()
-        assert "kustomization.yaml" in refused.value.message
+        assert "broken.yaml" in refused.value.message
 
 
 def test_a_blank_file_of_settings_sets_nothing(tmp_path, config):

@@ -13,7 +13,6 @@ from labkit.base.yaml_loader import json_as_yaml, load_document, load_documents,
 from labkit.client.kubeconfig import read_config
 from labkit.commands.compose_file import load
 from labkit.commands.compose_file.model import ProjectOptions
-from labkit.commands.kubectl.kustomize.builder import build
 from labkit.host.engine.core import settings
 from tests.unit.commands.kubectl.kubectl_kit import Sandbox, api_server, config_map
 
@@ -80,10 +79,9 @@ def test_every_reader_names_a_fence_or_a_tab(box, tmp_path, text, cause):
     (box.folder / "pasted.yaml").write_text(text)
     for line in ("apply -f pasted.yaml", "patch configmap settings --patch-file pasted.yaml"):
         assert cause in box.run(line)[1].stderr
-    (tmp_path / "kustomization.yaml").write_text(text)
+    (tmp_path / "kubeconfig").write_text(text)
     for read in (
-        lambda: build(tmp_path),
-        lambda: read_config(tmp_path / "kustomization.yaml"),
+        lambda: read_config(tmp_path / "kubeconfig"),
         lambda: compose(tmp_path, text),
     ):
         with pytest.raises(LabkitError, match=cause):
@@ -100,20 +98,6 @@ def test_a_fence_or_a_tab_that_is_allowed_is_not_blamed(text):
     with pytest.raises(yaml.YAMLError) as caught:
         load_documents(text)
     assert ";" not in describe_yaml_error(caught.value, text)
-
-
-def test_a_kustomizations_empty_values_are_empty_strings(tmp_path):
-    (tmp_path / "service.yaml").write_text(
-        "{apiVersion: v1, kind: Service, metadata: {name: a}, spec: {type: NodePort}}"
-    )
-    (tmp_path / "kustomization.yaml").write_text(
-        "resources: [service.yaml]\ncommonAnnotations:\n  note:\ncommonLabels:\n  tier:\n"
-        "configMapGenerator: [{name: b, options: {labels: {own: }}}]\n"
-    )
-    generated, service = build(tmp_path)
-    assert generated["metadata"]["labels"] == {"own": "", "tier": ""}
-    assert service["metadata"]["annotations"] == {"note": ""}
-    assert service["spec"]["selector"] == {"tier": ""}
 
 
 @pytest.mark.parametrize("hosts", ["{db: }", "{db: [~]}", "[~]"])

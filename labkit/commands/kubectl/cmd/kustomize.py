@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
-from labkit.base.errors import CommandError
+from labkit.client.kustomize import build
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
-from labkit.commands.kubectl.kustomize.builder import build
-from labkit.commands.kubectl.serialization import as_yaml
 
 COMMANDS = (
     Command(
@@ -25,13 +21,8 @@ COMMANDS = (
 
 def kustomize(call: Call) -> int:
     """Run `kubectl kustomize`."""
-    directory = call.cwd / Path(call.args[0] if call.args else ".").expanduser()
-    restrictor = call.flags["load-restrictor"]
-    if restrictor not in ("LoadRestrictionsRootOnly", "LoadRestrictionsNone"):
-        raise CommandError(
-            f"error: illegal flag value --load-restrictor {restrictor}; legal values: "
-            "[LoadRestrictionsRootOnly LoadRestrictionsNone]"
-        )
-    objects = build(directory, is_restricted=restrictor == "LoadRestrictionsRootOnly")
-    call.surface.out("---\n".join(map(as_yaml, objects)))
+    restrictor = f"--load-restrictor={call.flags['load-restrictor']}"
+    directory = call.args[0] if call.args else "."
+    built = build(directory, restrictor, cwd=call.cwd, paths=call.paths, warn=call.surface.err)
+    call.surface.out_bytes(built)
     return 0

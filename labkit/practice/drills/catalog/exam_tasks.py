@@ -18,9 +18,10 @@ from typing import Any
 
 import yaml
 
-from labkit.base.errors import InvalidParameter
+from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.paths import LabPaths
 from labkit.base.text_files import read_text
+from labkit.client.kustomize import build_confined
 from labkit.commands import kubectl
 from labkit.commands.surface import BufferSurface
 from labkit.judging.checks import Verdict, expect, expect_all
@@ -454,14 +455,16 @@ def _unchanged(*names: str) -> Goal:
 
 
 def _judge_kustomization(app: App) -> Verdict:
-    surface = _kubectl(app, "kustomize", str(_directory(app)))
+    expected = f"{app['web']} with replicas: {app['replicas']}"
+    try:
+        manifests = build_confined(_directory(app))
+    except CommandError as error:
+        return expect(False, expected=expected, found=error.message)
     built = []
-    for value in yaml.safe_load_all(surface.stdout):
+    for value in yaml.safe_load_all(manifests):
         name = value["metadata"]["name"]
         built += [f"{name} with replicas: {count}" for count in _values_at(value, "spec.replicas")]
-    expected = f"{app['web']} with replicas: {app['replicas']}"
-    found = ", ".join(built) or surface.stderr.strip() or "no Deployment"
-    return expect(expected in built, expected=expected, found=found)
+    return expect(expected in built, expected=expected, found=", ".join(built) or "no Deployment")
 
 
 def _judge_job(app: App) -> Verdict:
@@ -635,7 +638,7 @@ EXAM_TASKS = (
                      "templates/deployment.yaml": _deployment("{{ .Release.Name }}", replicas="{{ .Values.workers.count }}")},
               repair="helm --kubeconfig <kubeconfig> install <web> <files> -n <app> --set workers.count=<replicas>"),
     _scenario("kube-kustomize", "23", "deployment",
-              "Make the kustomization in this directory put the prefix <app>- before each name and give the Deployment <replicas> replicas, and apply it. Do not change deployment.yaml.\n    <files>",
+              "Make the kustomization in this directory put the prefix <app>- before each name and give the Deployment <replicas> replicas, and apply it. Do not change deployment.yaml.\n    <files>\n`labkit tools install kubectl` installs Kustomize.",
               "See the fields namePrefix and replicas. kubectl kustomize shows the result.",
               Goal("The kustomization builds the Deployment <web> with <replicas> replicas", "", _judge_kustomization),
               _REPLICAS, _unchanged("deployment.yaml"),

@@ -1,177 +1,158 @@
-"""Manifests from a kustomization.yaml, as the real kubectl kustomize makes them."""
+"""`kubectl kustomize` and `-k`: finding the real kubectl, running it, and confining it."""
 
 import json
+import select
+import socket
 
 import pytest
 
-from labkit.base.errors import CommandError
-from labkit.commands.kubectl.kustomize.builder import build
+from labkit.base.errors import CommandError, Unavailable
+from labkit.base.paths import LabPaths
+from labkit.client import kustomize
+from labkit.client.kustomize import build_confined, find_kubectl, is_missed_in
+from labkit.commands import kubectl
+from labkit.commands.lab.shell import exec_line
+from labkit.commands.surface import BufferSurface
+from tests.support.kustomize import need_kustomize
 
-DEPLOYMENT = {
-    "apiVersion": "apps/v1",
-    "kind": "Deployment",
-    "metadata": {"name": "web"},
-    "spec": {
-        "selector": {"matchLabels": {"app": "web"}},
-        "template": {
-            "metadata": {"labels": {"app": "web"}},
-            "spec": {
-                "containers": [
-                    {
-                        "name": "c",
-                        "image": "nginx:1.25",
-                        "envFrom": [{"configMapRef": {"name": "conf"}}],
-                        "env": [
-                            {
-                                "name": "P",
-                                "valueFrom": {"secretKeyRef": {"name": "db", "key": "password"}},
-                            }
-                        ],
-                    }
-                ]
-            },
-        },
-    },
-}
-SERVICE = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"},
-           "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}}  # fmt: skip
-BASE = {
-    "resources": ["web.yaml", "service.yaml"],
-    "configMapGenerator": [
-        {"name": "conf", "files": ["app.conf"], "literals": ["alive=yes"], "envs": ["x.env"]}
-    ],
-    "secretGenerator": [{"name": "db", "literals": ["password=s3cret"]}],
-}
+NAMESPACE = "{apiVersion: v1, kind: Namespace, metadata: {name: draft}}"
+INSTALL = "labkit tools install kubectl"
 
 
 @pytest.fixture
-def base(tmp_path):
-    folder = tmp_path / "base"
-    folder.mkdir()
-    (folder / "web.yaml").write_text(json.dumps(DEPLOYMENT))
-    (folder / "service.yaml").write_text(json.dumps(SERVICE))
-    (folder / "app.conf").write_text("a<b>&ü\n")
-    (folder / "x.env").write_text("K=1\n# c\nL=x y\n")
-    (folder / "kustomization.yaml").write_text(json.dumps(BASE))
-    return folder
+def paths(tmp_path, monkeypatch):
+    for variable, name in (("LABKIT_HOME", "home"), ("LABKIT_RUN", "run")):
+        (tmp_path / name).mkdir(mode=0o700)
+        monkeypatch.setenv(variable, str(tmp_path / name))
+    return LabPaths.from_environment()
 
 
-def over(base, **plan):
-    folder = base.parent / "over"
-    folder.mkdir()
-    (folder / "kustomization.yaml").write_text(json.dumps({"resources": ["../base"], **plan}))
-    return {value["kind"]: value for value in build(folder)}
+@pytest.fixture
+def app(tmp_path):
+    (tmp_path / "app").mkdir()
+    (tmp_path / "app/namespace.yaml").write_text(NAMESPACE)
+    (tmp_path / "app/kustomization.yaml").write_text("resources: [namespace.yaml]\nnamespace: live")
+    return tmp_path / "app"
 
 
-def pod(obj):
-    return obj["Deployment"]["spec"]["template"]["spec"]
+@pytest.fixture
+def real():
+    need_kustomize()
 
 
-def test_generated_names_carry_the_hash_of_their_content_and_are_followed(base):
-    by_kind = {value["kind"]: value for value in build(base)}
-    assert list(by_kind) == ["ConfigMap", "Secret", "Service", "Deployment"]
-    # Measured: kubectl 1.31 and 1.32.
-    assert by_kind["ConfigMap"]["metadata"]["name"] == "conf-h699hdct54"
-    assert by_kind["Secret"]["metadata"]["name"] == "db-bf5fk5d75b"
-    (container,) = pod(by_kind)["containers"]
-    assert container["envFrom"] == [{"configMapRef": {"name": "conf-h699hdct54"}}]
-    assert container["env"][0]["valueFrom"]["secretKeyRef"]["name"] == "db-bf5fk5d75b"
+@pytest.fixture
+def install(tmp_path, monkeypatch):
+    """Hide the machine's programs, and return a function that installs a script as kubectl."""
+    monkeypatch.setenv("PATH", f"{tmp_path}/first:{tmp_path}/second")
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+
+    def write(directory, script):
+        program = tmp_path / directory / "kubectl"
+        program.parent.mkdir(parents=True)
+        program.write_text(f"#!/bin/sh\n{script}\n")
+        program.chmod(0o755)
+        return str(program)
+
+    return write
 
 
-def test_an_overlay_renames_labels_and_patches(base):
-    container = {"name": "c", "resources": {"limits": {"cpu": 1}}}
-    patch = {**DEPLOYMENT, "spec": {"template": {"spec": {
-        "containers": [container, {"name": "side", "image": "busybox"}]}}}}  # fmt: skip
-    objects = over(
-        base,
-        namespace="prod",
-        namePrefix="p-",
-        labels=[{"pairs": {"env": "prod"}, "includeSelectors": True}],
-        images=[{"name": "nginx", "newTag": "alpine"}],
-        replicas=[{"name": "web", "count": 5}],
-        patches=[
-            {"patch": json.dumps(patch)},
-            {"target": {"kind": "Service"},
-             "patch": json.dumps([{"op": "replace", "path": "/spec/ports/0/port", "value": 8080}])},
-        ],
-    )  # fmt: skip
-    assert objects["Secret"]["metadata"]["name"] == "p-db-bf5fk5d75b"
-    web, service = objects["Deployment"], objects["Service"]
-    assert web["metadata"] == {"labels": {"env": "prod"}, "name": "p-web", "namespace": "prod"}
-    assert web["spec"]["replicas"] == 5
-    assert web["spec"]["selector"]["matchLabels"] == {"app": "web", "env": "prod"}
-    first, second = pod(objects)["containers"]
-    assert (first["image"], first["resources"]) == ("nginx:alpine", {"limits": {"cpu": 1}})
-    assert second == {"name": "side", "image": "busybox"}
-    assert service["spec"] == {"selector": {"app": "web", "env": "prod"}, "ports": [{"port": 8080}]}
+def run(line, cwd, paths):
+    surface = BufferSurface()
+    return kubectl.main(line.split(), surface=surface, cwd=cwd, paths=paths), surface
 
 
-@pytest.mark.parametrize(
-    ("plan", "message"),
-    [
-        ({"resources": ["nope.yaml"]}, r"nope\.yaml: no such file or directory"),
-        ({"resources": ["."]}, "cycle detected"),
-        ({"configmapGenerator": []}, 'unknown field "configmapGenerator"'),
-        ({"patches": [{"patch": "[{op: remove, path: /x}]"}]}, "must specify a target"),
-    ],
-)
-def test_an_invalid_kustomization_is_named(tmp_path, plan, message):
-    (tmp_path / "kustomization.yaml").write_text(json.dumps(plan))
-    with pytest.raises(CommandError, match=message):
-        build(tmp_path)
+def test_the_real_kustomize_builds_for_the_command_and_the_flag(real, app, paths):
+    code, surface = run("kustomize", app, paths)
+    assert (code, surface.stdout) == (
+        0,
+        "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: live\n",
+    )
+    code, surface = run("label --local -k app a=b -o json", app.parent, paths)
+    assert json.loads(surface.stdout)["metadata"] == {"name": "live", "labels": {"a": "b"}}
 
 
-def test_an_empty_resource_file_is_accepted_but_an_empty_kustomization_is_not(tmp_path):
-    (tmp_path / "kustomization.yaml").write_text("resources: [later.yaml]")
-    (tmp_path / "later.yaml").write_text("# nothing yet\n")
-    assert build(tmp_path) == []
-    (tmp_path / "kustomization.yaml").write_text("resources: []")
-    with pytest.raises(CommandError, match=r"kustomization\.yaml is empty"):
-        build(tmp_path)
+def test_its_warnings_and_errors_are_shown(real, app, paths):
+    (app / "kustomization.yaml").write_text("resources: [namespace.yaml]\ncommonLabels: {a: b}")
+    code, surface = run("kustomize", app, paths)
+    assert code == 0
+    assert "'commonLabels' is deprecated" in surface.stderr
+    (app / "kustomization.yaml").write_text("resource: []")
+    code, surface = run("kustomize", app, paths)
+    assert (code, surface.stdout) == (1, "")
+    assert 'unknown field "resource"' in surface.stderr
 
 
-@pytest.mark.parametrize(
-    "kustomization",
-    [
-        "resources: [{file}]",
-        "configMapGenerator: [{{name: a, files: [{file}]}}]",
-        "secretGenerator: [{{name: a, envs: [{file}]}}]",
-        "patches: [{{path: {file}, target: {{kind: Pod}}}}]",
-    ],
-)
-@pytest.mark.parametrize("file", ["../private.yaml", "link.yaml", "{tmp_path}/private.yaml"])
-def test_files_outside_the_directory_are_not_read(tmp_path, kustomization, file):
-    (tmp_path / "private.yaml").write_text(json.dumps(SERVICE))
-    folder = tmp_path / "app"
-    folder.mkdir()
-    (folder / "link.yaml").symlink_to("../private.yaml")
-    text = kustomization.format(file=file.format(tmp_path=tmp_path))
-    (folder / "kustomization.yaml").write_text(text)
-    with pytest.raises(CommandError, match=r"security; file .*private\.yaml' is not in or below"):
-        build(folder)
-    assert len(build(folder, is_restricted=False)) == (0 if "patches" in text else 1)
+@pytest.mark.parametrize("file", ["../private.yaml", "link.yaml"])
+def test_a_file_outside_the_directory_is_read_only_on_request(real, app, paths, file):
+    (app.parent / "private.yaml").write_text(NAMESPACE)
+    (app / "link.yaml").symlink_to("../private.yaml")
+    (app / "kustomization.yaml").write_text(f"resources: [{file}]")
+    with pytest.raises(CommandError, match="is not in or below"):
+        build_confined(app)
+    assert run("kustomize", app, paths)[0] == 1
+    assert "draft" in run("kustomize --load-restrictor LoadRestrictionsNone", app, paths)[1].stdout
 
 
-@pytest.mark.parametrize(
-    ("text", "message"),
-    [
-        ("images: [{name: a, newTag: 1.10}]", r"images\[0\].newTag must be a string.*in quotes"),
-        ("commonLabels: {version: 1.10}", "commonLabels.version must be a string"),
-        ("patches: [web.yaml]", r"patches\[0\] must be a mapping"),
-        ("patches: [{patch: text}]", "patch must be a mapping"),
-        ("patches: [{target: {kind: Pod}}]", "must have a path or a patch"),
-        ("resources: web.yaml", "resources must be a list"),
-        ("replicas: [{name: web}]", r"replicas\[0\].count is missing"),
-        ("configMapGenerator: [{literals: [a=b]}]", r"\[0\].name is missing"),
-    ],
-)
-def test_a_field_of_the_wrong_type_is_named(tmp_path, text, message):
-    (tmp_path / "kustomization.yaml").write_text(text)
-    with pytest.raises(CommandError, match=message):
-        build(tmp_path)
+@pytest.mark.parametrize("url", ["http://{}/a.yaml", "http://{}/team/app.git//base", "file://{}"])
+def test_a_confined_build_downloads_nothing(real, app, url):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        place = app if url.startswith("file") else f"127.0.0.1:{server.getsockname()[1]}"
+        (app / "kustomization.yaml").write_text(f"resources: ['{url.format(place)}']")
+        with pytest.raises(Unavailable, match="remote resource"):
+            build_confined(app)
+        assert select.select([server], [], [], 0)[0] == []
+        socket.create_connection(server.getsockname()).close()  # this process keeps its network
 
 
-def test_an_env_file_may_have_a_byte_order_mark(tmp_path):
-    (tmp_path / "a.env").write_bytes(b"\xef\xbb\xbfUSER=ann\r\n")
-    (tmp_path / "kustomization.yaml").write_text("configMapGenerator: [{name: a, envs: [a.env]}]")
-    assert build(tmp_path)[0]["data"] == {"USER": "ann"}
+def test_a_confined_build_runs_neither_a_plugin_nor_helm(real, app):
+    (app / "plugin").write_text(f"#!/bin/sh\ntouch {app}/ran\n")
+    (app / "plugin").chmod(0o755)
+    annotations = {"config.kubernetes.io/function": "exec: {path: ./plugin}"}
+    plugin = {
+        "apiVersion": "a/v1",
+        "kind": "A",
+        "metadata": {"name": "a", "annotations": annotations},
+    }
+    (app / "plugin.yaml").write_text(json.dumps(plugin))
+    for text, message in (
+        ("generators: [plugin.yaml]", "external plugins disabled"),
+        ("helmCharts: [{name: a}]", "must specify --enable-helm"),
+    ):
+        (app / "kustomization.yaml").write_text(text)
+        with pytest.raises(CommandError, match=message):
+            build_confined(app)
+    assert not (app / "ran").exists()
+
+
+def test_a_confined_build_has_limits_on_output_and_time(real, app, monkeypatch):
+    (app / "large").write_text("x" * 200_000)
+    (app / "kustomization.yaml").write_text("configMapGenerator: [{name: a, files: [large]}]")
+    assert len(build_confined(app)) > 200_000
+    monkeypatch.setattr(kustomize, "_OUTPUT_BYTES_MAX", 100_000)
+    with pytest.raises(Unavailable, match="manifests exceed"):
+        build_confined(app)
+    monkeypatch.setattr(kustomize, "_TIMEOUT_S", 0)
+    with pytest.raises(Unavailable, match="takes longer"):
+        build_confined(app)
+
+
+def test_a_launcher_and_an_old_kubectl_are_passed_over(install, tmp_path):
+    install("first", f": > {tmp_path}/ran\n{exec_line('kubectl')}")
+    install("second", "echo 'Client Version: version.Info{Major:1, Minor:20}'")
+    assert find_kubectl() is None
+    assert not (tmp_path / "ran").exists()
+    installed = install("labkit-tools/bin", "echo 'Kustomize Version: v5.7.1'")
+    assert find_kubectl() == installed
+
+
+@pytest.mark.parametrize("line", ["kustomize", "label --local -k . a=b"])
+def test_without_the_program_the_error_says_how_to_install_it(install, app, paths, line):
+    with pytest.raises(Unavailable, match=INSTALL):
+        build_confined(app)
+    assert not is_missed_in(paths)  # advice that nobody asked for costs no points
+    code, surface = run(line, app, paths)
+    assert code == 1
+    assert INSTALL in surface.stderr
+    assert is_missed_in(paths)
+    install("first", "echo 'Kustomize Version: v5.7.1'")
+    assert not is_missed_in(paths)

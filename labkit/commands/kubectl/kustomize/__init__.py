@@ -1,1 +1,0 @@
-"""The subset of kustomize behind `kubectl kustomize` and `-k`."""
