@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 import time
-from typing import Any
 
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
@@ -21,6 +20,7 @@ from labkit.commands.kubectl.generators import (
 )
 from labkit.commands.kubectl.options import AT_LEAST_ONE, CREATE_FLAGS
 from labkit.commands.kubectl.streams import attach_or_print_log, show_log
+from labkit.kubeapi.merge_patch import merge_patched
 
 COMMANDS = (
     Command(
@@ -50,24 +50,6 @@ COMMANDS = (
 """,
     ),
 )
-
-
-def _apply_overrides(value: Any, changes: Any) -> Any:
-    """Merge `--overrides` into a value as a JSON merge patch; lists are replaced whole."""
-    if not isinstance(value, dict) or not isinstance(changes, dict):
-        return changes
-    merged = {
-        **value,
-        **{
-            key: _apply_overrides(value.get(key), field_value)
-            for key, field_value in changes.items()
-        },
-    }
-    return {
-        key: field_value
-        for key, field_value in merged.items()
-        if changes.get(key, field_value) is not None
-    }
 
 
 def run(call: Call) -> int:
@@ -117,7 +99,7 @@ def run(call: Call) -> int:
             raise CommandError(f"error: invalid --overrides: {error}") from None
         if not isinstance(overrides, dict):
             raise CommandError("error: invalid --overrides: it must be a JSON object")
-        value = _apply_overrides(value, overrides)
+        value = merge_patched(value, overrides)
     should_attach = flags["stdin"] or flags["attach"]
     if flags["rm"] and not should_attach:
         raise CommandError(

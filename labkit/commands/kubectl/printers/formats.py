@@ -169,8 +169,6 @@ def _base64decode(text: str) -> str:
 def _columns_of_template(text: str) -> list[tuple[str, str]]:
     """Return the header and path of each column, from a line of headers and a line of paths."""
     lines = [line.split() for line in text.strip().splitlines()]
-    if lines and ":" in lines[0][0]:
-        return _columns_of_spec(text.strip())  # earlier releases read only this form
     if len(lines) < 2:
         raise CommandError(
             "error: invalid template, missing spec line",
