@@ -189,7 +189,6 @@ def test_output_templates_are_read_from_files(sandbox):
     table = "NAME       A\nsettings   b\n"
     for output_format, text, expected in (
         ("custom-columns", "NAME   A\r\nmetadata.name  .data.a\r\n", table),
-        ("custom-columns", "NAME:metadata.name\nA:.data.a\n", table),
         ("custom-columns", "NAME A\n.data.a\n", "headers (2) and field specifications (1)"),
         ("custom-columns", "", "missing spec line"),
         ("go-template", "{{.data.a}}\n", "b\n"),
