@@ -16,6 +16,7 @@ from labkit.coursecopy.learner_copy import copy_course
 from tests.online.control import is_behind_mock
 from tests.plugins.skips import is_listed
 from tests.rootless.course import SKIPPED_CELL, assert_no_stand_ins
+from tests.support.kustomize import need_kustomize
 from tests.support.seed import with_copy_seed
 from tests.tools.settings import SETTINGS, VARIABLE, lessons_in
 
@@ -64,6 +65,8 @@ def assert_listed(item, skips):
 
 @pytest.mark.parametrize("name", lessons("notebooks"))
 def test_a_chapter_accepts_the_model_answers(name, home, copy):
+    if name.startswith(("23-", "26-", "27-")):
+        need_kustomize()
     kind, log = TerminalLearner if SETTING.typing == "terminal" else Learner, []
     learner = kind(home, copy / "notebooks", name[:2], plain=True, thorough=False, log=log.append)
     learner.only_model_answers = True
@@ -76,6 +79,8 @@ def test_a_chapter_accepts_the_model_answers(name, home, copy):
 
 @pytest.mark.parametrize("name", lessons("exercises"))
 def test_an_exercise_gets_all_points_from_check_and_from_hand_in(name, home, copy):
+    if name.startswith(("23-", "26-")):
+        need_kustomize()
     path = copy / "exercises" / name / f"{name}.ipynb"
     with closing(TerminalStudent(path, is_real=SETTING.client == "real")) as student:
         report = student.solve(in_cells=SETTING.typing == "cells")
