@@ -226,11 +226,6 @@ def restore_faults(call: Call, runner: Runner, *, is_solved: bool) -> None:
             say(call, sentence, "")
 
 
-def becomes_solved(runner: Runner) -> bool:
-    """Judge a drill, allowing a few seconds for a repair that has just been applied."""
-    return runner.check().outcome == "met"
-
-
 def show_checklist(call: Call, checklist: Checklist, *remarks: str) -> None:
     """Show the results of a check. Raises CannotJudge if they are neither success nor failure."""
     result = {"met": "Solved.", "unmet": "Not yet."}.get(checklist.outcome, "Not judged.")
