@@ -7,7 +7,7 @@ EXERCISE.json.bak, which is used if the file is damaged.
 
 A course copy may be shared through git or a synced folder, so there no two computers write the same
 file. Each writes EXERCISE@COMPUTER.json, which maps a key to its time and value, and the newest
-value counts. EXERCISE.json, which releases up to 0.4.0 wrote, is only read and counts as oldest.
+value counts. EXERCISE.json, which a copy inherits from the home, is only read and counts as oldest.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from labkit.coursefiles.course_location import has_exercise
 
 MAX_BYTES = 1 << 20
 """The size of an answers file that the grader accepts, and that recording does not exceed."""
-_READ_MAX_BYTES = 64 << 20  # releases up to 0.2.0 wrote files of any size
+_READ_MAX_BYTES = 64 << 20  # a file beyond MAX_BYTES still holds answers, and is not damaged
 
 
 def answers_file(exercise: str = "") -> Path:
@@ -161,13 +161,8 @@ def read_answers(path: Path) -> dict[str, Any]:
     return {key: value for _, key, value in _entries(path)}
 
 
-def read_versions(path: Path, key: str) -> list[Any]:
-    """Return the value that each computer has recorded under `key`, oldest first."""
-    return read_all_versions(path).get(key, [])
-
-
 def read_all_versions(path: Path) -> dict[str, list[Any]]:
-    """Return what `read_versions` returns, for every key."""
+    """Return the value that each computer has recorded, oldest first, by key."""
     versions: dict[str, list[Any]] = {}
     for _, key, value in _entries(path):
         versions.setdefault(key, []).append(value)

@@ -1,7 +1,7 @@
 """The directory with a learner's progress, answers and review cards.
 
-It is .labkit/answers in the course copy. Without a copy it is LABKIT_HOME/answers, which is also
-where all earlier releases stored them.
+It is .labkit/answers in the course copy. Without a copy it is LABKIT_HOME/answers, which a copy
+may inherit later.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def answers_of_copy(folder: Path) -> Iterator[None]:
 
 
 def answers_directory(*, or_last_copy: bool) -> Path:
-    """Return the directory of the copy around the current directory, migrating it if needed."""
+    """Return the directory of the copy around the current directory, or else the home's."""
     copy = _selected.get()
     if copy is None:
         copy = copy_around(Path())
@@ -48,7 +48,7 @@ def answers_directory(*, or_last_copy: bool) -> Path:
     if (copy / SOURCE).is_dir():  # what the home has is progress in labkit's own course
         return _in_copy(copy)
     try:
-        _migrate(_in_copy(copy))
+        _inherit(_in_copy(copy))
     except OSError:  # on a full disk the answers stay in use where they are
         return _in_home()
     return _in_copy(copy)
@@ -57,8 +57,8 @@ def answers_directory(*, or_last_copy: bool) -> Path:
 def prepare_copy(folder: Path, *, is_new: bool) -> None:
     """Copy the answers in LABKIT_HOME to a course copy, if it should inherit them.
 
-    The first copy that a lab is used with does, and so does a copy made by an earlier release. Any
-    further copy starts without answers: it may be another course, or meant for another person.
+    The first copy that a lab is used with does, and so does an existing copy without answers. Any
+    new copy after that starts without: it may be another course, or meant for another person.
     """
     if (folder / SOURCE).is_dir():
         return
@@ -66,7 +66,7 @@ def prepare_copy(folder: Path, *, is_new: bool) -> None:
         remember_copy(folder)
     if is_new and last_copy() != folder.absolute():
         _in_copy(folder).mkdir(parents=True, exist_ok=True)
-    _migrate(_in_copy(folder))
+    _inherit(_in_copy(folder))
 
 
 def _own_course() -> Path | None:
@@ -86,7 +86,7 @@ def _in_copy(folder: Path) -> Path:
     return folder / STATE / "answers"
 
 
-def _migrate(directory: Path) -> None:
+def _inherit(directory: Path) -> None:
     """Copy the home's answers, all or none. They also stay, for the learner's other copies."""
     if directory.exists() or not any(_in_home().glob("*.json")):
         return

@@ -18,7 +18,7 @@ from labkit.progress.export_file import (
     Progress,
     Requirement,
 )
-from labkit.progress.released import chosen_among
+from labkit.progress.rewording import chosen_among
 from labkit.progress.store import counted_predictions, failed_attempts, finished, steps_done
 
 

@@ -16,7 +16,7 @@ from labkit.outline.index import chapters, lesson_of
 from labkit.outline.lesson import Step
 from labkit.outline.question import question_before
 from labkit.outline.why import Why
-from labkit.progress.released import chosen_among, current_key, was_expected
+from labkit.progress.rewording import chosen_among, was_expected
 from labkit.progress.store import TOPICS, counted_predictions, stored_cards, update_card
 
 DAY_S = 86400
@@ -69,8 +69,7 @@ def _read_card(key: str, value: object) -> ReviewCard | None:
 
 
 def _stored_cards() -> dict[str, ReviewCard]:
-    # Entries are in order of creation, so one under today's key replaces one under a wording.
-    stored = (_read_card(current_key(key), value) for key, value in stored_cards().items())
+    stored = (_read_card(key, value) for key, value in stored_cards().items())
     return {card.key: card for card in stored if card}
 
 

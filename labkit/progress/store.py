@@ -3,8 +3,7 @@
 The files are in the answers directory (`coursefiles/answers.py`):
 
     course      `route`; `ran:NN` and `parts:NN`, the IDs of a chapter's steps that ran and of its
-                finished parts; `attempts:NN`, the failures at each requirement; `milestones`.
-                `steps:NN` is what releases up to 0.2.0 stored, and is only read
+                finished parts; `attempts:NN`, the failures at each requirement; `milestones`
     places      `last-part`, in which a step last succeeded; `last-cells`, the cells on screen
     marks       an exercise's latest marks, for the course panel; no grader reads them.
                 `scores:NAME` has each check's score, and `SOURCE:NAME` a score and its maximum
@@ -27,8 +26,6 @@ from labkit.base.errors import LabkitError
 from labkit.coursefiles.answers import (
     answers_file,
     read_all_versions,
-    read_answers,
-    read_versions,
     record,
     update,
 )
@@ -38,7 +35,7 @@ from labkit.coursefiles.course_config import TOPIC_NAMES, load_course
 from labkit.coursefiles.course_copy import copy_around
 from labkit.coursefiles.course_directory import builtin_course
 from labkit.outline.lesson import Lesson, Part, Step
-from labkit.progress.released import current_choice, current_key, finished_parts
+from labkit.progress.upgrade import upgrade_progress
 
 if TYPE_CHECKING:
     from labkit.judging.checklist import Checklist
@@ -64,9 +61,19 @@ TOPICS = _builtin_topics()
 """The topics of practice, with their chapters in labkit's own course."""
 
 
+def _read_versions(name: str) -> dict[str, list[Any]]:
+    """Return what each computer has stored in one of the files, oldest first, by key."""
+    return upgrade_progress(read_all_versions(answers_file(name)))
+
+
+def _read(name: str = "") -> dict[str, Any]:
+    """Return the latest values in one of the files, by default the current notebook's."""
+    return {key: values[-1] for key, values in _read_versions(name).items()}
+
+
 def chosen_route() -> str:
     """Return the name of the route that the learner chose, or ""."""
-    return str(read_answers(answers_file(_COURSE)).get("route", ""))
+    return str(_read(_COURSE).get("route", ""))
 
 
 def record_route(name: str) -> None:
@@ -80,7 +87,7 @@ def progress_snapshot() -> Iterator[None]:
 
     The course's contents ask about each of its parts, and are drawn again after every cell.
     """
-    token = _snapshot.set(read_all_versions(answers_file(_COURSE)))
+    token = _snapshot.set(_read_versions(_COURSE))
     try:
         yield
     finally:
@@ -90,7 +97,7 @@ def progress_snapshot() -> Iterator[None]:
 def _stored_ids(key: str) -> list[str]:
     versions = _snapshot.get()
     if versions is None:
-        versions = read_all_versions(answers_file(_COURSE))
+        versions = _read_versions(_COURSE)
     ids: list[str] = []
     for stored in versions.get(key, ()):
         if isinstance(stored, list):
@@ -108,7 +115,7 @@ def _add_id(key: str, cell_id: str) -> None:
 
 def steps_done(number: str) -> list[str]:
     """Return the IDs of the steps of a chapter that have run."""
-    return list(dict.fromkeys(_stored_ids(f"steps:{number}") + _stored_ids(f"ran:{number}")))
+    return _stored_ids(f"ran:{number}")
 
 
 def record_step(number: str, step: str) -> None:
@@ -118,10 +125,7 @@ def record_step(number: str, step: str) -> None:
 
 def parts_done(number: str) -> set[str]:
     """Return the IDs of the finished parts of a chapter."""
-    return {
-        *_stored_ids(f"parts:{number}"),
-        *finished_parts(number, _stored_ids(f"steps:{number}")),
-    }
+    return set(_stored_ids(f"parts:{number}"))
 
 
 def record_part(number: str, part: str) -> None:
@@ -132,7 +136,7 @@ def record_part(number: str, part: str) -> None:
 def failed_attempts(number: str) -> dict[str, dict[str, int]]:
     """Return how many attempts failed on each requirement in a chapter, by step and title."""
     attempts: dict[str, dict[str, int]] = {}
-    for stored in read_versions(answers_file(_COURSE), f"attempts:{number}"):
+    for stored in _read_versions(_COURSE).get(f"attempts:{number}", ()):
         for step, counts in stored.items() if isinstance(stored, dict) else ():
             if _has_counts(counts):
                 highest = attempts.setdefault(step, {})
@@ -202,7 +206,7 @@ def finished(lesson: Lesson, part: Part, done: Iterable[str]) -> bool:
         return True
     # A part that was split off has a new ID, but its tasks may have been solved before that.
     tasks = {step.id for step in lesson.steps if step.part == part.number and step.task}
-    return bool(tasks) and tasks <= set(_stored_ids(f"ran:{lesson.number}"))
+    return bool(tasks) and tasks <= set(steps_done(lesson.number))
 
 
 def is_bookmark_file(path: Path) -> bool:
@@ -212,7 +216,7 @@ def is_bookmark_file(path: Path) -> bool:
 
 def last_part() -> str:
     """Return the part in which a step last succeeded, such as "05.2", or ""."""
-    return str(read_answers(answers_file(_PLACES)).get("last-part", ""))
+    return str(_read(_PLACES).get("last-part", ""))
 
 
 def record_last_part(number: str, part: int) -> bool:
@@ -226,7 +230,7 @@ def record_last_part(number: str, part: int) -> bool:
 
 def visited_cells() -> dict[str, str]:
     """Return the ID of the last visited cell by the notebook's path, the latest visit last."""
-    cells = read_answers(answers_file(_PLACES)).get("last-cells")
+    cells = _read(_PLACES).get("last-cells")
     return cells if isinstance(cells, dict) else {}
 
 
@@ -277,7 +281,7 @@ def _copy_with(directory: Path, exercise: str) -> Path | None:
 
 def latest_mark(exercise: str, source: _MarkSource) -> dict[str, float] | None:
     """Return the `score` and `max` of the last check or hand-in, if it had a mark."""
-    match read_answers(answers_file(MARKS)).get(f"{source}:{exercise}"):
+    match _read(MARKS).get(f"{source}:{exercise}"):
         case [int() | float() as score, int() | float() as maximum]:
             return {"score": score, "max": maximum}
     return None
@@ -290,7 +294,7 @@ def record_choice(key: str, choice: str) -> None:
 
 def expected_for(key: str) -> str | None:
     """Return the prediction stored under `key`, or None."""
-    answer = _predictions(read_answers(answers_file())).get(key)
+    answer = _predictions(_read()).get(key)
     return answer if isinstance(answer, str) and answer else None
 
 
@@ -307,7 +311,7 @@ def store_judged_choice(key: str, choice: str) -> None:
 
 def stored_predictions() -> dict[str, object]:
     """Return the predictions that were made in the chapters, by key."""
-    return _predictions(read_answers(answers_file(_PREDICTIONS)))
+    return _predictions(_read(_PREDICTIONS))
 
 
 def settle_prediction(key: str) -> None:
@@ -315,32 +319,26 @@ def settle_prediction(key: str) -> None:
 
     The learner can still change their choice afterwards, but that does not affect the review.
     """
-    if (choice := expected_for(key)) and _COUNTED + key not in read_answers(answers_file()):
+    if (choice := expected_for(key)) and _COUNTED + key not in _read():
         record(_COUNTED + key, choice)
 
 
 def counted_predictions() -> dict[str, object]:
     """Return the chapters' predictions without the changes that were made after the result."""
-    answers = read_answers(answers_file(_PREDICTIONS))
+    answers = _read(_PREDICTIONS)
     return {key: answers.get(_COUNTED + key, last) for key, last in _predictions(answers).items()}
 
 
 def _predictions(answers: dict[str, Any]) -> dict[str, object]:
-    """Return the predictions by key. Those of earlier releases also appear under today's key."""
-    stored = {
+    """Return the predictions by key."""
+    return {
         key.removeprefix(_PREDICTED): answers[key] for key in answers if key.startswith(_PREDICTED)
     }
-    translated = {
-        current_key(key): current_choice(current_key(key), choice)
-        for key, choice in stored.items()
-        if isinstance(choice, str)
-    }
-    return translated | stored
 
 
 def stored_cards() -> dict[str, object]:
     """Return the stored review cards by key, in the order of their creation."""
-    stored = read_answers(answers_file(PRACTICE))
+    stored = _read(PRACTICE)
     return {key.removeprefix(_CARD): stored[key] for key in stored if key.startswith(_CARD)}
 
 
@@ -351,7 +349,7 @@ def update_card(key: str, change: Callable[[object], dict[str, object]]) -> None
 
 def load_state(name: str, **fields: type) -> dict[str, Any]:
     """Return the stored state of a command, or {} unless it has these fields with these types."""
-    state = read_answers(answers_file(PRACTICE)).get(name)
+    state = _read(PRACTICE).get(name)
     is_valid = isinstance(state, dict) and all(
         isinstance(state.get(field), kind) for field, kind in fields.items()
     )

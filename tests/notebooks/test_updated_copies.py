@@ -20,9 +20,9 @@ from labkit.coursefiles.markup import source_of
 from labkit.outline.lesson import learners_form, read_lesson
 from labkit.practice.project.files import catch_up
 from labkit.progress import store as progress
-from labkit.progress.released import earlier_steps
 from labkit.progress.review import cards
 from labkit.progress.store import parts_done, steps_done, stored_predictions
+from labkit.progress.upgrade import earlier_steps
 from labkit.tutor.chapter_checks import load_lesson
 from tests.support.releases import RELEASES, since
 

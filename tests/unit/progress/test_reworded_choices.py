@@ -10,12 +10,12 @@ from labkit.coursefiles.course_directory import course_files
 from labkit.coursefiles.files import chapter_document
 from labkit.outline.lesson import read_lesson
 from labkit.outline.navigation import Navigation
-from labkit.progress import released
+from labkit.progress import rewording
 from labkit.progress.export import _collect
 from labkit.progress.review import cards
 from labkit.progress.store import finished, record_part, record_step, store_judged_choice
 
-REWORDED = json.loads(Path(released.__file__).with_suffix(".json").read_text())["choices"]
+REWORDED = json.loads(Path(rewording.__file__).with_suffix(".json").read_text())["choices"]
 # The right choice and a wrong one, as 0.9.0 had them.
 WEBHOOK = "24/3f715681"
 RIGHT = "The API server does not know what the rule is"
@@ -50,9 +50,9 @@ def test_the_review_and_the_class_report_judge_an_earlier_answer_as_before(answe
 
 
 def test_an_instructors_copy_with_the_earlier_wording_keeps_its_answers():
-    assert released.chosen_among((RIGHT, WRONG), WEBHOOK, RIGHT) == RIGHT
-    assert released.chosen_among((RIGHT, WRONG), WEBHOOK, "something else") is None
-    assert released.chosen_among((RIGHT, WRONG), WEBHOOK, ["damaged"]) is None
+    assert rewording.chosen_among((RIGHT, WRONG), WEBHOOK, RIGHT) == RIGHT
+    assert rewording.chosen_among((RIGHT, WRONG), WEBHOOK, "something else") is None
+    assert rewording.chosen_among((RIGHT, WRONG), WEBHOOK, ["damaged"]) is None
 
 
 @pytest.mark.parametrize(

@@ -31,9 +31,9 @@ from labkit.practice.drills.choice import suitable_drill
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
 from labkit.practice.drills.model import Fault, Scenario
 from labkit.practice.drills.scripts import command_lines
-from labkit.progress.released import current_key
 from labkit.progress.review import DAY_S, ReviewCard, cards, due_cards, record_result
 from labkit.progress.store import TOPICS
+from labkit.progress.upgrade import _current_key
 from labkit.tutor.questions import read_question
 from tests.wire.drill_fakes import FAKES, WRONG_REPAIRS, wrong_answers
 
@@ -228,7 +228,7 @@ def test_a_wrong_prediction_of_an_earlier_release_is_reviewed(
     steps = read_lesson("07", chapter_document("07")).steps
     asked = [(step, read_question(step.question)) for step in steps if step.expected]
     # Only a question that such a release had is stored under its wording.
-    step, question = next(pair for pair in asked if current_key(pair[1].key) != pair[1].key)
+    step, question = next(pair for pair in asked if _current_key(pair[1].key))
     wrong = next(choice for choice in question.choices if choice != step.expected)
     record(f"predicted:{question.key}", wrong, exercise="notebook")
     assert "| Volumes | ○○○○○ | 0 of 1 right |" in start_page(course_files())
