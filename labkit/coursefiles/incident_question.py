@@ -23,11 +23,6 @@ lab that rules it out.
 change, and say why it would have worked in your case.
 
 Your instructor marks this, for {points}."""
-RELEASED_QUESTION = (
-    "Write a few sentences for a colleague. What was the cause, and why did it lead to this "
-    "symptom? Which output showed you that? Why does your repair last?"
-)
-"""What 0.8.0 asked. Its notebooks are still handed in."""
 
 
 def incident_names(notebook: Notebook) -> list[str]:

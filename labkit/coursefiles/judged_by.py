@@ -14,8 +14,8 @@ changes before she is graded. Each field answers one kind of change:
   incidents and milestones is part of labkit, so no edition keeps it. If her repair of an incident
   fails only that goal, the instructor is offered her mark without it. A milestone skips it for her.
 
-Work of 0.9.0 and earlier has no such record. Its edition is inferred from its texts, and its
-release from its receipt or its variants (`Submission.release`).
+In work without such a record, the edition is inferred from the texts, and the release by
+`labkit.grading.submissions.upgrade`.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ class JudgedBy:
 
 
 def release_numbers(release: str) -> tuple[int, ...]:
-    """Return a version in the form in which 0.10.0 comes after 0.9.0."""
+    """Return a version in the form in which 1.10.0 comes after 1.9.0."""
     return tuple(int(number) for number in release.split("."))
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
+from labkit.exam.upgrade import upgrade_journal
 
 ExamEntry = dict[str, Any]
 METADATA_KEY = "labkit_exam"
@@ -42,7 +43,7 @@ _FIELDS: dict[str, dict[str, type]] = {
 }
 """The fields of each kind of entry. A `file` without a digest was deleted.
 
-Since 0.8.0 its `data` is empty, and its `content` is the digest of an entry of that kind.
+Its `content` is the digest of an entry of that kind, from which `work_on` fills in its `data`.
 """
 _MAX_NUMBER = 2**32
 
@@ -65,7 +66,7 @@ class ExamAttempt:
         is_valid = isinstance(entries, list) and entries and all(map(_is_valid, entries))
         if not is_valid or entries[0]["kind"] != "start":
             raise InvalidParameter("the exam's journal is missing or damaged")
-        self.entries: list[ExamEntry] = entries
+        self.entries: list[ExamEntry] = upgrade_journal(entries)
         self.student: str = entries[0]["student"]
         self.exam_id: str = entries[0]["exam"]
         self.started_at: float = entries[0]["at"]
@@ -87,7 +88,7 @@ class ExamAttempt:
         steps: set[str] = set()
         contents = {entry["digest"]: entry["data"] for entry in self.of_kind("content")}
         for entry in self.entries:
-            if entry["kind"] == "file" and "content" in entry:
+            if entry["kind"] == "file":
                 entry = {**entry, "data": contents.get(str(entry["content"]), "")}
             fields = _FIELDS[entry["kind"]]
             if "task" not in fields:

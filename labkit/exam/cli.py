@@ -438,7 +438,7 @@ def _debrief(call: Call, drill: Drill, key: str, state: PracticeState) -> None:
         except LabkitError as error:
             say(call, f"The solution could not be run, so it has no output: {error.message}")
         else:
-            state["diagnoses"].setdefault(key, diagnosis)  # earlier releases recorded none
+            state["diagnoses"].setdefault(key, diagnosis)  # the learner's own comes first
             state["outputs"][key] = result
             save_state(STATE_NAME, state)
     with closing(Runner(drill, Path())) as runner:

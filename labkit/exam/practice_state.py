@@ -9,8 +9,8 @@ from labkit.progress.store import load_state
 
 STATE_NAME = "exam"
 
-_ADDED_LISTS = ("building", "kept")
-_ADDED_TABLES = (
+_LATER_LISTS = ("building", "kept")
+_LATER_TABLES = (
     "shares",
     "unmet",
     "diagnoses",
@@ -64,11 +64,11 @@ def load_practice_state() -> PracticeState | None:
         return None
     if len(state["seeds"]) != len(state["names"]):
         return None
-    # A new exam has none of these fields, and neither has one of an earlier release.
-    for name in _ADDED_LISTS:
+    # A new exam has none of these fields yet.
+    for name in _LATER_LISTS:
         if not isinstance(state.get(name), list):
             state[name] = []
-    for name in _ADDED_TABLES:
+    for name in _LATER_TABLES:
         if not isinstance(state.get(name), dict):
             state[name] = {}
     return cast(PracticeState, state)

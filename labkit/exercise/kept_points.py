@@ -12,13 +12,13 @@ import json
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
-from pathlib import Path
 from typing import Any, TypedDict
 
 from labkit.base.stored_file import replace_file
 from labkit.client.lesson_labs import boot_report
 from labkit.client.resume_notice import describe_lost
 from labkit.coursefiles.answers import answers_for
+from labkit.exercise.upgrade_kept_points import upgrade_passes
 from labkit.judging.checks import CheckResult
 from labkit.judging.report import Report
 from labkit.judging.state.inventory import selected_inventory
@@ -44,14 +44,14 @@ def with_kept_points(report: Report) -> Report:
     with suppress(OSError, ValueError, TypeError):
         passes = dict(json.loads(path.read_bytes()))
     facts = _facts(report.exercise) if boot["lost"] or boot["hand_made"] else {}
+    unreported = upgrade_passes(passes, report, boot, lab.paths.home)
     results, titles, causes = list(report.results), [], set[str]()
     for index, result in enumerate(report.results):
-        key, lost = f"{report.exercise}/{result.check.name}", set()
+        key = f"{report.exercise}/{result.check.name}"
+        lost = unreported.get(key, set())
         match passes.get(key):
             case {"hand_made": [*names], "facts": {**then}} if then.items() <= facts.items():
                 lost = set(names) & set(boot["lost"])
-            case str(passed_in) if passed_in != boot["boot"] and not boot["hand_made"]:
-                lost = _lost_before_reports(report, result, lab.paths.home)
         if result.state == "passed":
             passes[key] = _basis(result.reads, boot["hand_made"], facts)
         elif lost:
@@ -89,18 +89,3 @@ def _basis(reads: Collection[str], hand_made: list[str], facts: dict[str, str]) 
     links = [name for name in hand_made if f"links on {name.partition(' on ')[2]}" in reads]
     used = {name: value for name, value in facts.items() if links or name in reads}
     return {"hand_made": boxes + links, "facts": used}
-
-
-def _lost_before_reports(report: Report, result: CheckResult, home: Path) -> set[str]:
-    """Return the boxes and links that a check needs and no longer finds.
-
-    This is for a check that passed in 0.6.0, whose labs did not report what a stop had lost.
-    """
-    if not (home / "volatile-cells.json").exists():
-        return set()
-    names = {read for read in result.reads if read.startswith("links ")}
-    for other in report.results:
-        for box in (read for read in other.reads & result.reads if read.startswith("box ")):
-            if box.replace("box", "container", 1) not in other.reads:  # `cgroup` takes either
-                names.add(box)
-    return names

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from labkit.grading.reports.result import MARKED, MarkChange, Result
+from labkit.grading.reports.upgrade import UNNAMED_RELEASE
 from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason, kind_of
 from labkit.grading.seen_marks import CorrectionNote
 from labkit.judging.report import format_points
@@ -66,7 +67,7 @@ def _cause(stored: Result, result: Result) -> str:
     """Return what has changed between two runs, or "" if nothing is known to have."""
     if stored.version and stored.version != result.version:
         return _CORRECTED
-    release = stored.judged_by.labkit or "0.9.0 or earlier"
+    release = stored.judged_by.labkit or UNNAMED_RELEASE
     if stored.conditions != result.conditions:
         if stored.version:
             return "the grader's options or images have changed"

@@ -35,18 +35,17 @@ from labkit.grading.replay.difference import first_difference
 from labkit.grading.replay.exclusive import RunLock
 from labkit.grading.replay.judge import Judge
 from labkit.grading.replay.observer import LabObserver
-from labkit.grading.replay.pasted_ids import PastedIds
 from labkit.grading.replay.pauses import early_commands, plan_pauses
 from labkit.grading.replay.saved_outputs import (
     saved_checks,
     saved_ids,
-    saved_texts,
     unrun_sources,
 )
-from labkit.grading.replay.session import ReplaySession
+from labkit.grading.replay.session import IdTranslator, ReplaySession
 from labkit.grading.replay.settler import Settler
 from labkit.grading.replay.setup_cells import setup_failures, setup_problem
 from labkit.grading.replay.slowdown import SlowdownMeter
+from labkit.grading.replay.upgrade_pasted_ids import upgrade_pasted_ids
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import (
     Result,
@@ -406,9 +405,9 @@ class Grader:
         judge = self._judge(lab, notebook, seed)
         judge.receipt_score = receipt
         given = [cell.source for cell in self.exercise.notebook.code]
-        pasted_ids: PastedIds | RecordedIds
+        pasted_ids: IdTranslator
         if (records := saved_ids(notebook)) is None:
-            pasted_ids = PastedIds(saved_texts(notebook), "\n".join(given))
+            pasted_ids = upgrade_pasted_ids(notebook, given)
         else:
             pasted_ids = RecordedIds(records, lambda: take_inventory(*lab.clients()).items, given)
         session = ReplaySession(

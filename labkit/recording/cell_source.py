@@ -206,7 +206,7 @@ class CellSource:
         command = self._command
         lines = [heading(command.id, self._timed.pause_s, command.status)]
         if MASK in "".join(command.argv) and command.line.masked() == command.argv:
-            lines.append(f"# ⚠ Fill in each {MASK}: an earlier labkit did not keep the secret.")
+            lines.append(f"# ⚠ Fill in each {MASK}: the secret was not recorded.")
         context = self._context()
         if context or statements[0].startswith("repeat."):
             lines.append(_IMPORT)

@@ -246,11 +246,11 @@ class ExerciseHistory(Stage):
         return serialize({**document, "cells": cells}).encode()
 
     def _state(self) -> tuple[list[record.OwnershipEntry], SavedNotebook, dict[str, Item]]:
-        from labkit.recording.earlier_releases import with_earlier_commands
+        from labkit.recording.upgrade import upgrade_history
 
         saved, inventory = self._saved(), self._take_inventory()
         code = "\n".join(saved.cells.values())
-        entries = with_earlier_commands(record.entries(self._owner), code)
+        entries = upgrade_history(record.entries(self._owner), code)
         return entries, saved, inventory.items if inventory.is_complete else self._known
 
     def _terminal_work(

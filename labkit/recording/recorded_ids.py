@@ -156,7 +156,7 @@ class RecordedIds:
         return "".join([*pieces, source[position:]])
 
     def learn(self, source: str, replay_text: str) -> None:
-        """Do nothing. Only `PastedIds`, which has the same interface, needs a cell's output."""
+        """Do nothing. The record and the lab's inventory make a cell's output unnecessary."""
 
     def _find(self, record: Mapping[str, Any], live: Mapping[str, Item]) -> Item | None:
         if record["id"] in self._mapped:

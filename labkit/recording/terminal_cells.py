@@ -57,6 +57,7 @@ from labkit.recording.unsaved_work import (
     lasting_commands,
     overwritten_code,
 )
+from labkit.recording.upgrade import unversioned_outputs
 
 _OVERWRITTEN = "was edited, but a cell writes its earlier version; Hand in offers to add yours"
 _RESTARTED = "# The incident was started again here"
@@ -189,16 +190,9 @@ class TerminalWork:
 
     def _offer_edited_files(self) -> list[str]:
         """Offer the editor's version of each file below the cell that would overwrite it."""
-        by_cells, last_effects = set(self._by_cells), {}
-        for entry in self._history:
-            last_effects.update(dict.fromkeys(entry.detail.get("files", ()), entry))
-        for name, effect in last_effects.items():
-            # 0.6.0 recorded which step last changed a file, but not the version.
-            if "stamps" not in effect.detail and self._entries[effect.step][0].kind == "run":
-                by_cells.add((name, self._stamp(name)))
-        names = []
+        unversioned, names = unversioned_outputs(self._history), []
         for name, cell_id in self._writers.items():
-            if (name, self._stamp(name)) in by_cells:
+            if name in unversioned or (name, self._stamp(name)) in self._by_cells:
                 continue
             written = parse_writefile(self._cells[cell_id])
             with suppress(OSError, LabkitError):

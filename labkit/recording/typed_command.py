@@ -86,8 +86,7 @@ def read_commands(
         if fact["kind"] == "command":
             command = TypedCommand(fact["id"], shlex.split(fact["line"]), fact["at"])
             command.cwd, command.environment = fact["cwd"], dict(fact["environment"])
-            # The exams of 0.7.0 and earlier recorded only whether the input was a terminal.
-            command.stdin = fact.get("stdin", "terminal" if fact.get("is_terminal") else "")
+            command.stdin = fact.get("stdin", "")
             command.stdout, command.root = fact.get("stdout", ""), fact.get("root", "")
             command.variables, command.named = fact.get("variables", {}), fact.get("named", {})
             command.reads, command.mounts = list(fact.get("reads", ())), fact.get("mounts", [])

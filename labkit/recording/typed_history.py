@@ -23,11 +23,11 @@ from labkit.client.ownership import history, record
 from labkit.judging.state.inventory import Item
 from labkit.recording.capture import INTERRUPTED, record_run, stream, used_variables
 from labkit.recording.command_line import CommandLine
-from labkit.recording.earlier_releases import earlier_command
 from labkit.recording.folder import MAX_FILES, snapshot, stamps
 from labkit.recording.recorded_ids import describe_pasted
 from labkit.recording.store import Fact, Store
 from labkit.recording.typed_command import TypedCommand, read_commands
+from labkit.recording.upgrade import upgrade_commands
 
 
 def stored_commands(entries: Sequence[record.OwnershipEntry]) -> dict[str, TypedCommand]:
@@ -38,13 +38,11 @@ def stored_commands(entries: Sequence[record.OwnershipEntry]) -> dict[str, Typed
     store, stored = Store.of_lesson(starts[0].owner), {}
     with suppress(OSError):
         stored = read_commands(store.facts(), cache(store.content))
-    ends = {entry.step: entry.detail for entry in entries if entry.kind == "end"}
+    stored = upgrade_commands(entries) | stored
     commands = {}
     for entry in starts:
         if entry.step in stored:
             commands[entry.step] = stored[entry.step]
-        elif "argv" in entry.detail:
-            commands[entry.step] = earlier_command(entry, ends.get(entry.step))
         else:
             lost = TypedCommand(entry.step, [entry.name, "…"], entry.detail["at"])
             lost.omissions.append("its record, or the key of that record, is lost")

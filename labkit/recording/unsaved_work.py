@@ -37,8 +37,6 @@ class SavedNotebook:
     name: str
     saved_at: float = 0.0
     cells: Mapping[str, str] = field(default_factory=dict)
-    prose: str = ""
-    """Unused; earlier releases read the names of functions from the notebook's Markdown."""
 
 
 @dataclass

@@ -13,11 +13,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from string import ascii_lowercase
 
-from labkit.coursefiles.incident_question import ANSWER_ID, RELEASED_QUESTION
+from labkit.coursefiles.incident_question import ANSWER_ID
 from labkit.coursefiles.pictures import DATA_URL
 from labkit.gradebook.pages.page import render_page
 from labkit.gradebook.written_marks import WrittenMarks
 from labkit.grading.reports.result import Result
+from labkit.grading.submissions.upgrade import CAUSE_QUESTION
 from labkit.grading.submissions.written import WrittenAnswer
 
 
@@ -93,7 +94,7 @@ def render_marking(
         following=groups[(index + 1) % len(groups)],
         earlier=next(filter(None, (marks.get(row, answer) for row in group.rows)), None),
         is_on_incident=is_on_incident,
-        asks_for_cause=RELEASED_QUESTION in answer.question,
+        asks_for_cause=CAUSE_QUESTION in answer.question,
         quoted_share=max(row.quoted_share for row in group.rows) if is_on_incident else 0,
         has_twin=any(other.answer.text == answer.text for other in groups if other is not group),
         rubric=rubric,

@@ -1,7 +1,7 @@
 """Work that loses points only to goals which were added after the student did it.
 
-Say that a student repaired an incident with labkit 0.8.0 and saw 4 of 4 points, and that 0.9.0
-added a goal which this repair does not meet. The replay then gives less, through no fault of the
+Say that a student repaired an incident and saw 4 of 4 points, and that a newer labkit has added a
+goal which this repair does not meet. The replay then gives less, through no fault of the
 student's. The submission is listed for review, and the instructor is offered the earlier mark.
 """
 
@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from labkit.grading.replay.receipts import visible_score
 from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind, ReviewReason
+from labkit.grading.submissions.upgrade import describe_release
 from labkit.judging.report import Report, format_points
 
 _EPSILON = 1e-4
@@ -28,12 +29,8 @@ def list_added_goals(result: Result, report: Report, release: str) -> None:
         return
     goals = ", ".join(dict.fromkeys(titles))
     result.saved_score = round(result.score + lost, 6)
-    # A decision in marks.json settles the text before the semicolon, which 0.9.0 worded like this.
-    origin = "whose hand-ins record no variant, like this one"
-    if release != "0.8.0":
-        origin = "with which it was done"
     text = (
-        f"earns less than with labkit {release}, {origin}; the repair loses "
+        f"earns less than with {describe_release(release)}; the repair loses "
         f"{format_points(lost)} points only because of what was added since: {goals}"
     )
     result.review.append(ReviewReason(ReasonKind.EARLIER_MARK, text))

@@ -4,16 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import Protocol
 
 from labkit.coursefiles.markup import is_work
 from labkit.grading.replay.judge import Judge
-from labkit.grading.replay.pasted_ids import PastedIds
 from labkit.grading.replay.pauses import with_pauses
 from labkit.grading.replay.saved_outputs import output_text
 from labkit.recording.exported_manifests import portable_text
-from labkit.recording.recorded_ids import RecordedIds
 from labkit.sandbox.interface import Shell
 from labkit.sandbox.session import CellOutcome
+
+
+class IdTranslator(Protocol):
+    """The replacement of IDs that a student pasted into cells with those of the replay's lab."""
+
+    def rewrite(self, source: str, /) -> str: ...
+
+    def learn(self, source: str, replay_text: str, /) -> None: ...
 
 
 @dataclass
@@ -25,7 +32,7 @@ class ReplaySession:
 
     shell: Shell
     judge: Judge
-    pasted_ids: PastedIds | RecordedIds
+    pasted_ids: IdTranslator
     remaining_s: float
     after_cell: Callable[[Shell, str], None] | None = None
     pauses: dict[str, float] = field(default_factory=dict)

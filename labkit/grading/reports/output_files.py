@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import threading
 from pathlib import Path
 
@@ -11,10 +10,9 @@ from labkit.grading.reports.result import (
     ResultStore,
     private_folder,
 )
+from labkit.grading.reports.upgrade import upgrade_ledger
 
 _LEDGER = "written.log"
-_OLD_LEDGER = "written.json"
-_OURS = ("*.csv", "*.xlsx", "reports/*", "notebooks/*")
 
 
 class OutputFiles:
@@ -31,26 +29,7 @@ class OutputFiles:
         """The files that were edited by hand and left unchanged."""
         self._files = WrittenFiles(out, ledger=ledger)
         if not ledger.exists():
-            for name, digest in self._earlier_digests().items():
-                self._files.record(name, digest)
-
-    def _earlier_digests(self) -> dict[str, str]:
-        """Return the digests that an earlier release recorded. The first release recorded none."""
-        try:
-            digests = json.loads((self._out / "grader" / _OLD_LEDGER).read_text("utf-8"))
-            return {str(name): str(digest) for name, digest in digests.items()}
-        except (OSError, ValueError, AttributeError):
-            return self._adopt_outputs() if ResultStore(self._out).load_all() else {}
-
-    def _adopt_outputs(self) -> dict[str, str]:
-        """Return the digests of unrecorded outputs, after a backup: any may have been edited."""
-        backups, digests = WrittenFiles(self._out / "grader" / "earlier"), {}
-        for pattern in _OURS:
-            for path in filter(Path.is_file, self._out.glob(pattern)):
-                name, data = self._name(path), path.read_bytes()
-                if backups.write(name, data, mode=0o600):
-                    digests[name] = content_hash(data)
-        return digests
+            upgrade_ledger(self._files, out, lambda: bool(ResultStore(out).load_all()))
 
     def _name(self, path: Path) -> str:
         return path.relative_to(self._out).as_posix()

@@ -2,9 +2,17 @@
 
 from __future__ import annotations
 
+import json
 import re
+from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
+from labkit.base.written_files import WrittenFiles, content_hash
+
+UNNAMED_RELEASE = "0.9.0 or earlier"
+"""The release of a stored result that names none."""
+_OUTPUTS = ("*.csv", "*.xlsx", "reports/*", "notebooks/*")
 _KINDS_BY_PHRASE = {
     "earns less than with labkit": "earlier_mark",
     "the same code, character for character": "same_code",
@@ -34,3 +42,25 @@ def _kind_of(reason: str) -> str:
 def upgraded_reason(reviewed: str) -> str:
     """Return a reason that marks.json settles in today's words, so that it stays settled."""
     return _FALL.sub(r"the same files got \1 before", reviewed)
+
+
+def upgrade_ledger(files: WrittenFiles, out: Path, has_results: Callable[[], bool]) -> None:
+    """Record in a new ledger what written.json lists. The first release kept no such list."""
+    try:
+        stored = json.loads((out / "grader" / "written.json").read_text("utf-8"))
+        digests = {str(name): str(digest) for name, digest in stored.items()}
+    except (OSError, ValueError, AttributeError):
+        digests = _adopt_outputs(out) if has_results() else {}
+    for name, digest in digests.items():
+        files.record(name, digest)
+
+
+def _adopt_outputs(out: Path) -> dict[str, str]:
+    """Return the digests of unrecorded outputs, after a backup: any may have been edited."""
+    backups, digests = WrittenFiles(out / "grader" / "earlier"), {}
+    for pattern in _OUTPUTS:
+        for path in filter(Path.is_file, out.glob(pattern)):
+            name, data = path.relative_to(out).as_posix(), path.read_bytes()
+            if backups.write(name, data, mode=0o600):
+                digests[name] = content_hash(data)
+    return digests

@@ -19,6 +19,7 @@ from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.given_cells import restore_given_cells
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.receipt import Receipt
+from labkit.grading.submissions.upgrade import unrecorded_release
 from labkit.judging.exercise import Exercise
 from labkit.judging.similarity import is_distinctive
 from labkit.lesson_labs.incident_records import VariantRecord
@@ -76,15 +77,12 @@ class Submission:
 
     @property
     def release(self) -> str:
-        """The newest version of labkit that has judged this work for the student.
-
-        A notebook of 0.9.0 or earlier names none. 0.9.0 was the first to record variants.
-        """
+        """The newest version of labkit that has judged this work for the student."""
         records = notebook_records(self.notebook) if self.notebook else []
         if self.receipt:
             records.append(self.receipt.judged_by)
         releases = [record.labkit for record in records if record.labkit]
-        return max(releases, key=release_numbers, default="0.9.0" if self.variants else "0.8.0")
+        return max(releases, key=release_numbers, default=unrecorded_release(self.variants))
 
     def with_doubt(self, kind: ReasonKind, text: str) -> Submission:
         return replace(self, doubts=(*self.doubts, ReviewReason(kind, text)))

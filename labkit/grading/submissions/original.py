@@ -26,7 +26,7 @@ def original_exercise(folder: Path) -> Iterator[Exercise]:
 
 
 def _without_answers(exercise: Exercise, scratch: Path) -> Exercise:
-    # A release of 0.2.0 kept no original, and some platforms drop hidden directories.
+    # Some platforms drop hidden directories, and the original with them.
     ignore = shutil.ignore_patterns("__pycache__", ".ipynb_checkpoints", ".git", ".venv")
     folder = shutil.copytree(exercise.folder, scratch / exercise.name, symlinks=True, ignore=ignore)
     cells = [

@@ -29,17 +29,17 @@ class Receipt:
     score: float | None = None
     max: float = 0.0
     executables: tuple[str, ...] | None = field(default=None, repr=False, compare=False)
-    """The packed files that were executable. Earlier releases did not record them."""
+    """The packed files that were executable, or None if the receipt does not list them."""
     last_check: dict[str, float] = field(default_factory=dict, repr=False, compare=False)
-    """The points of each check in the student's own lab, by name. 0.8.0 added them."""
+    """The points of each check in the student's own lab, by name."""
     hints: dict[str, int] | None = field(default=None, repr=False, compare=False)
     """The number of hints that the student has read, by check. They cost no points."""
     variants: dict[str, VariantRecord] = field(default_factory=dict, repr=False, compare=False)
-    """The variant of each incident in the student's lab. 0.8.0 did not record them."""
+    """The variant of each incident in the student's lab."""
     drawn_seed: int | None = field(default=None, repr=False, compare=False)
     """The seed that the student's copy of the course drew, if it drew one."""
     judged_by: JudgedBy = field(default=JudgedBy(labkit=__version__), repr=False, compare=False)
-    """What gave `score`. Up to 0.9.0, only labkit's version was recorded."""
+    """What gave `score`."""
 
     def encode(self) -> bytes:
         packed_at = datetime.now(UTC).isoformat(timespec="seconds")

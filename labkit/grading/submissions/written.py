@@ -14,9 +14,10 @@ from itertools import takewhile
 from urllib.parse import unquote
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.incident_question import ANSWER_ID, RELEASED_QUESTION
+from labkit.coursefiles.incident_question import ANSWER_ID
 from labkit.coursefiles.notebook_file import Attachment, Cell, Notebook, read_notebook
 from labkit.coursefiles.pictures import DATA_URL
+from labkit.grading.submissions.upgrade import CAUSE_QUESTION, cause_question_cells
 from labkit.judging.exercise import Exercise
 
 _MAX_TEXT = 20_000
@@ -93,8 +94,8 @@ def written_answers(
         return questions
     editions = exercise.editions(submitted)
     given = [cell for edition in editions for cell in edition.cells]
-    released = [cell for cell in submitted.cells if _is_released_question(cell)]
-    given_texts = {cell.normal for cell in (*given, *released)}
+    on_cause = cause_question_cells(submitted)
+    given_texts = {cell.normal for cell in (*given, *on_cause)}
     given_pictures = {url for cell in given for url in cell.pictures.values()}
     question_ids = {question.id for question in questions}
 
@@ -115,15 +116,10 @@ def written_answers(
         if not any(cell.normal for cell in cells):
             cells = [cell for cell in submitted.cells if is_added(cell)]
         answer = _answer(question, cells, files)
-        if answer.id == ANSWER_ID and released:
-            answer = replace(answer, question=RELEASED_QUESTION)
+        if answer.id == ANSWER_ID and on_cause:
+            answer = replace(answer, question=CAUSE_QUESTION)
         answers.append(answer)
     return answers
-
-
-def _is_released_question(cell: Cell) -> bool:
-    """Return whether a cell has 0.8.0's question on the incident, and nothing after it."""
-    return RELEASED_QUESTION in cell.normal and cell.normal.endswith((" point.", " points."))
 
 
 def _answer(

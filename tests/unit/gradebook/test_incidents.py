@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.incident_question import ANSWER_ID, RELEASED_QUESTION, incident_cells
+from labkit.coursefiles.incident_question import ANSWER_ID, incident_cells
 from labkit.coursefiles.judged_by import JudgedBy
 from labkit.gradebook import grade_cli
 from labkit.gradebook.grade_directory import GradeDirectory
@@ -20,6 +20,7 @@ from labkit.gradebook.review_server import ReviewServer
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.runner import Grader
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
+from labkit.grading.submissions.upgrade import CAUSE_QUESTION
 from labkit.judging.checks import expect
 from labkit.judging.exercise import Exercise
 from labkit.lesson_labs.incident_records import VariantRecord
@@ -107,7 +108,7 @@ def hand_in(room, student, seed, *, unmet=(), saved=None, receipt=None, answer="
     }
     if is_old:
         sources[f"{ANSWER_ID}-text"] = (
-            f"## Explain your incident\n\n{RELEASED_QUESTION} "
+            f"## Explain your incident\n\n{CAUSE_QUESTION} "
             "Your instructor marks this, for 2 points."
         )
     document = deepcopy(room.notebook.document)
@@ -365,7 +366,7 @@ def test_the_question_of_the_release_and_its_stored_mark_still_count(course):
     Path("grades/written-marks.json").write_text(json.dumps({ANSWER_ID: {"ada": entry}}))
     assert grades()["ada"].score == 5.5
     pages = marking_pages()
-    assert RELEASED_QUESTION in pages["ada"]
+    assert CAUSE_QUESTION in pages["ada"]
     assert "What to look for" not in pages["ada"]
     assert "What to look for" in pages["cy"]
 

@@ -18,11 +18,11 @@ from labkit.client.ownership.history import RUN_VARIABLE
 from labkit.judging.state.inventory import Item
 from labkit.recording import repeat, typed_history
 from labkit.recording.command_line import CommandLine
-from labkit.recording.earlier_releases import with_earlier_commands
 from labkit.recording.folder import stamps
 from labkit.recording.terminal_cells import TerminalWork
 from labkit.recording.typed_history import record_typed
 from labkit.recording.unsaved_work import SavedNotebook
+from labkit.recording.upgrade import upgrade_history
 
 OWNER = "history:test"
 CELLS = {
@@ -63,7 +63,7 @@ def typed(*lines, status=0, meanwhile=lambda: None, objects=()):
 
 
 def offered(cells=CELLS):
-    history = with_earlier_commands(record.entries(OWNER), "\n".join(cells.values()))
+    history = upgrade_history(record.entries(OWNER), "\n".join(cells.values()))
     return TerminalWork(history, SavedNotebook("a", time.time(), cells), (), Path.cwd()).offered
 
 

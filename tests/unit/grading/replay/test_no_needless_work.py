@@ -7,8 +7,8 @@ import pytest
 
 from labkit.grading.replay import capacity
 from labkit.grading.replay.exclusive import RunLock
-from labkit.grading.replay.pasted_ids import PastedIds
 from labkit.grading.replay.session import ReplaySession
+from labkit.grading.replay.upgrade_pasted_ids import PastedIds
 from labkit.judging.checks import Verdict, eventually
 from labkit.judging.exercise import Exercise
 from labkit.judging.state import waiting

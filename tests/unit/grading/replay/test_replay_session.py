@@ -1,8 +1,8 @@
 """Before each cell the lab settles, and no wait counts against the limits (docs/grading.md)."""
 
-from labkit.grading.replay.pasted_ids import PastedIds
 from labkit.grading.replay.session import ReplaySession
 from labkit.grading.replay.transitions import Transition
+from labkit.grading.replay.upgrade_pasted_ids import PastedIds
 from labkit.sandbox.session import CellOutcome
 from tests.unit.grading.replay.test_settling import VirtualLab
 

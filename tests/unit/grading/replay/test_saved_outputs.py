@@ -10,13 +10,13 @@ import pytest
 from labkit.coursefiles.notebook_file import parse_notebook
 from labkit.exercise.comparison import describe_rehearsal
 from labkit.grading.replay.exclusive import RunLock
-from labkit.grading.replay.pasted_ids import PastedIds
 from labkit.grading.replay.saved_outputs import SavedCheck, saved_checks
 from labkit.grading.replay.second_run import (
     better_run,
     compare_with_saved,
     could_be_timing,
 )
+from labkit.grading.replay.upgrade_pasted_ids import PastedIds
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.student_view import student_view
 from labkit.judging.report import MIME_TYPE

@@ -10,12 +10,20 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 
+from labkit.coursefiles.notebook_file import Notebook
+from labkit.grading.replay.saved_outputs import saved_texts
+
 # A join token, a container ID or an anonymous volume's name, and a Swarm ID.
 _ID = re.compile(r"\b(?:SWMTKN-1-[0-9a-z]+-[0-9a-z]+|[0-9a-f]{64}|[0-9a-f]{12}|[0-9a-z]{25})\b")
 _PASTED = re.compile(r"\b(?:SWMTKN-1-[0-9a-z]+-[0-9a-z]+|[0-9a-z]{6,64})\b")
 _CONTAINER_LIST = re.compile(r"\bdocker\b.* (?:ps|container ls)\b")
 _LEADING_CONTAINER_ID = re.compile(r"^(?:[0-9a-f]{64}|[0-9a-f]{12})\b", re.MULTILINE)
 _MAX_IDS = 1000
+
+
+def upgrade_pasted_ids(notebook: Notebook, given: list[str]) -> PastedIds:
+    """Return the translation for a notebook without a record. `given` is the exercise's code."""
+    return PastedIds(saved_texts(notebook), "\n".join(given))
 
 
 class PastedIds:

@@ -1,4 +1,7 @@
-"""Conversion of the typed commands that releases 0.6.0 and 0.7.0 stored to today's format."""
+"""Upgrading the records of typed commands that 0.6.0 and 0.7.0 stored.
+
+An entry tells its format, because a lesson that was begun then goes on in the same history.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,14 @@ from labkit.recording.typed_command import TypedCommand
 from labkit.world.real.cipher import AesGcm
 
 
-def earlier_command(start: OwnershipEntry, end: Mapping[str, Any] | None) -> TypedCommand:
+def upgrade_commands(entries: Sequence[OwnershipEntry]) -> dict[str, TypedCommand]:
+    """Return by ID the commands of a history that were recorded before there was a store."""
+    ends = {entry.step: entry.detail for entry in entries if entry.kind == "end"}
+    starts = (entry for entry in entries if entry.kind == "command" and "argv" in entry.detail)
+    return {start.step: _read_command(start, ends.get(start.step)) for start in starts}
+
+
+def _read_command(start: OwnershipEntry, end: Mapping[str, Any] | None) -> TypedCommand:
     """Read a command that 0.7.0 stored in a file of its own.
 
     If that file is missing or cannot be decrypted, only the history's `start` and `end` are used.
@@ -53,7 +63,7 @@ def earlier_command(start: OwnershipEntry, end: Mapping[str, Any] | None) -> Typ
     return command
 
 
-def with_earlier_commands(entries: Sequence[OwnershipEntry], code: str) -> list[OwnershipEntry]:
+def upgrade_history(entries: Sequence[OwnershipEntry], code: str) -> list[OwnershipEntry]:
     """Return a history with `command` and `end` entries added for the commands of 0.6.0.
 
     That release stored no such entries and no times, only a command's line with each of its
@@ -76,3 +86,17 @@ def with_earlier_commands(entries: Sequence[OwnershipEntry], code: str) -> list[
         converted.append(entry)
         previous = line
     return converted
+
+
+def unversioned_outputs(history: Sequence[OwnershipEntry]) -> set[str]:
+    """Return the files that a cell changed last under 0.6.0, which recorded no version of them."""
+    first_kinds: dict[str, str] = {}
+    last_effects: dict[str, OwnershipEntry] = {}
+    for entry in history:
+        first_kinds.setdefault(entry.step, entry.kind)
+        last_effects.update(dict.fromkeys(entry.detail.get("files", ()), entry))
+    return {
+        name
+        for name, effect in last_effects.items()
+        if "stamps" not in effect.detail and first_kinds[effect.step] == "run"
+    }
