@@ -49,7 +49,7 @@ def ensure_seed(folder: Path, course: Course) -> int | None:
     elif is_new or (folder / SOURCE).is_dir():  # an instructor's course has asked for seeds
         seed = secrets.choice(DRAWN_SEEDS)
     else:
-        return None  # a copy of labkit's own course from before 0.8.0
+        return None  # it was begun without one, and its answers depend on the default
     (folder / STATE).mkdir(exist_ok=True)
     replace_file(folder / SEED_FILE, f"{seed}\n", mode=0o644)
     return seed

@@ -1,6 +1,6 @@
 """A learner's copy of the course, and updates that preserve the learner's work.
 
-The manifest, `.labkit-course.json`, has a hash of each cell and file as it was handed out.
+The `manifest` has a hash of each cell and file as it was handed out.
 
 A chapter is merged cell by cell, by ID. If its IDs or the manifest are lost, the learner's version
 becomes NAME.earlier.ipynb, and the new one takes its name.
@@ -13,11 +13,9 @@ not on an earlier edition. Otherwise it stays as it is, and the new one becomes 
 from __future__ import annotations
 
 import contextlib
-import json
 import re
-import tomllib
 from collections.abc import Iterable, Mapping
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -28,8 +26,6 @@ from labkit.base.sanitize import for_terminal
 from labkit.base.stored_file import locked, replace_file
 from labkit.base.text_files import read_text
 from labkit.base.written_files import WrittenFiles
-from labkit.client.trash.displaced import trash_unrecorded
-from labkit.client.trash.files import FileTrash
 from labkit.coursecopy.cell_merge import (
     code_hashes,
     digest,
@@ -42,25 +38,26 @@ from labkit.coursecopy.cell_merge import (
 )
 from labkit.coursecopy.copy_seed import ensure_seed, seeded, stored_seed, was_given_unseeded
 from labkit.coursecopy.generated_page import write_page
+from labkit.coursecopy.manifest import Manifest, read_manifest, write_manifest
 from labkit.coursecopy.start_page import start_page
-from labkit.coursecopy.upgrade import upgrade_hashes
+from labkit.coursecopy.upgrade import upgrade_hashes, upgrade_manifest
 from labkit.coursefiles.answers_directory import answers_of_copy, prepare_copy
 from labkit.coursefiles.course_config import Course, Route, load_course, number_of
 from labkit.coursefiles.course_copy import MARK, STATE, current_copy
 from labkit.coursefiles.course_directory import course_of, is_course
 from labkit.coursefiles.editions import edition_folder
+from labkit.coursefiles.exercise_settings import read_exercise_settings
 from labkit.coursefiles.given_files import given_files
 from labkit.coursefiles.links import (
     AGENTS,
-    GLOSSARY,
     notebooks_of,
     supporting_files,
     without_links_outside,
 )
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import document_text, parse_document, read_document
-from labkit.coursefiles.precedence import replacement_notices
 from labkit.coursefiles.private_content import public_document
+from labkit.coursefiles.upgrade_clone import replacement_notices
 from labkit.outline.lesson import learners_form
 from labkit.outline.navigation import Navigation
 from labkit.progress.store import (
@@ -72,7 +69,6 @@ from labkit.progress.store import (
 )
 
 _MACHINE_NOTICE = ".labkit-machine.md"
-_FORMAT = 1
 _LEARN = re.compile(r"""(labkit\.learn\(["']\d\d\.\d+["'])\)""")
 _MAX_NAMED = 8
 
@@ -136,14 +132,6 @@ def _listed(names: list[str]) -> str:
     return for_terminal(abbreviate(names, _MAX_NAMED))
 
 
-@dataclass
-class _Manifest:
-    """What was distributed, by path: the hashes of a notebook's cells, and of each whole file."""
-
-    notebooks: dict[str, dict[str, str]] = field(default_factory=dict)
-    files: dict[str, str] = field(default_factory=dict)
-
-
 def copy_course(
     folder: Path, trashed: Iterable[str] = (), *, has_learner: bool = True
 ) -> CopyResult:
@@ -166,11 +154,11 @@ def copy_course(
         folder.mkdir(parents=True, exist_ok=True)
         with locked(folder / MARK):
             is_new = not (folder / MARK).exists()
-            manifest = _read_manifest(folder / MARK)
-            _upgrade_manifest(manifest, folder, course)
+            manifest = read_manifest(folder)
+            result.trashed += upgrade_manifest(manifest, folder, course)
             seed = ensure_seed(folder, course) if has_learner else None
             if is_new:  # only a marked copy can inherit the answers, which decide its route
-                _write_manifest(folder, manifest)
+                write_manifest(folder, manifest)
             prepare_copy(folder, is_new=is_new)
             with answers_of_copy(folder):
                 if is_new:
@@ -188,7 +176,7 @@ def copy_course(
                 _sync_notebook(name, path, document, manifest, result)
             for name in sorted(manifest.notebooks.keys() - notebooks.keys()):
                 _remove_if_untouched(name, manifest, result)
-            _write_manifest(folder, manifest)
+            write_manifest(folder, manifest)
         write_page(folder, "cheat-sheet.md", cheat_sheet(source, navigation.numbers))
         _write_start_page(folder)
         for name in ("playground.ipynb", "tour.ipynb"):
@@ -227,7 +215,7 @@ def _learners_edition(name: str, path: Path, navigation: Navigation) -> dict[str
         raise InvalidParameter(f"{name}: {error.message}", hint=error.hint) from None
 
 
-def _takes_seed(name: str, document: Mapping[str, Any], manifest: _Manifest, folder: Path) -> bool:
+def _takes_seed(name: str, document: Mapping[str, Any], manifest: Manifest, folder: Path) -> bool:
     """Return whether a notebook gets the learner's seed.
 
     Every exercise does, unless it was begun with the default seed, on which its answers depend.
@@ -255,7 +243,7 @@ def given_cells(folder: Path, name: str) -> list[dict[str, Any]]:
     original = edition_folder(original.parent, folder / name) / original.name
     with answers_of_copy(folder):
         document = _learners_edition(name, original, Navigation(course, chosen_route()))
-    given = _read_manifest(folder / MARK).notebooks.get(name, {})
+    given = read_manifest(folder).notebooks.get(name, {})
     seed = stored_seed(folder)
     if seed and name.startswith("exercises/") and not was_given_unseeded(document, given):
         document = seeded(document, seed)
@@ -298,7 +286,7 @@ def outdated_copy(directory: Path, number: str) -> Path | None:
     chapter = load_course(course_of(folder)).chapters.get(number) if folder else None
     if folder is None or chapter is None:
         return None
-    given = _read_manifest(folder / MARK).notebooks.get(f"notebooks/{chapter.name}")
+    given = read_manifest(folder).notebooks.get(f"notebooks/{chapter.name}")
     cells = learners_form(public_document(read_document(chapter)))["cells"]
     is_current = not given or code_hashes(cells).items() <= upgrade_hashes(given, cells).items()
     return None if is_current else folder
@@ -334,8 +322,7 @@ def _exercise_files(course: Course) -> dict[str, Path]:
     """Return the exercises' supporting files, by their paths in the copy."""
     files = {}
     for name, folder in course.exercises.items():
-        settings = folder / "exercise.toml"  # loading the exercise would run its checks.py
-        listed = tomllib.loads(read_text(settings)).get("files") if settings.exists() else None
+        listed = read_exercise_settings(folder).get("files")
         for path in given_files(folder, listed):
             files[f"exercises/{name}/{path.relative_to(folder).as_posix()}"] = path
     return files
@@ -345,7 +332,7 @@ def _follow_rename(
     name: str,
     document: Mapping[str, Any],
     dropped: list[str],
-    manifest: _Manifest,
+    manifest: Manifest,
     result: CopyResult,
 ) -> None:
     """Rename the learner's copy of a chapter that the course has renamed to `name`.
@@ -370,7 +357,7 @@ def _follow_rename(
         return
 
 
-def _remove_if_untouched(name: str, manifest: _Manifest, result: CopyResult) -> None:
+def _remove_if_untouched(name: str, manifest: Manifest, result: CopyResult) -> None:
     """Remove a notebook that the course has dropped, unless the learner has worked in it."""
     path, given = result.folder / name, manifest.notebooks[name]
     theirs = _read_notebook(path) if path.is_file() and not name.endswith(".new.ipynb") else None
@@ -381,37 +368,10 @@ def _remove_if_untouched(name: str, manifest: _Manifest, result: CopyResult) -> 
         result.notices.append(f"{name} is no longer in the course; it stays, with your work")
 
 
-def _write_manifest(folder: Path, manifest: _Manifest) -> None:
-    _write(folder / MARK, json.dumps({"format": _FORMAT, **asdict(manifest)}, indent=1))
-
-
-def _read_manifest(path: Path) -> _Manifest:
-    try:
-        stored = json.loads(path.read_text(encoding="utf-8"))
-        notebooks = {str(name): dict(cells) for name, cells in stored["notebooks"].items()}
-        return _Manifest(notebooks, dict(stored.get("files", {})))
-    except (OSError, ValueError, KeyError, TypeError, AttributeError):
-        return _Manifest()
-
-
-def _upgrade_manifest(manifest: _Manifest, folder: Path, course: Course) -> None:
-    originals = notebooks_of(course)
-    for name, given in manifest.notebooks.items():
-        for path in (folder / name, originals.get(name)):
-            if path and path.is_file() and (document := _read_notebook(path)):
-                given.update(upgrade_hashes(given, document["cells"]))
-
-
-def _sync_files(course: Course, manifest: _Manifest, result: CopyResult) -> None:
+def _sync_files(course: Course, manifest: Manifest, result: CopyResult) -> None:
     """Create or update the data files, except those that the learner wrote or edited."""
     sources = supporting_files(course) | _exercise_files(course)
     files = WrittenFiles(result.folder, manifest.files.items())
-    if manifest.notebooks and GLOSSARY not in manifest.files:
-        # Releases up to 0.2.0 recorded no hash of pages and diagrams, which would stay outdated.
-        pages = [n for n in sources if n.startswith("notebooks/") and n.endswith((".md", ".svg"))]
-        outdated = [name for name in pages if not files.holds(name, sources[name].read_bytes())]
-        trash = FileTrash(result.folder.absolute())
-        result.trashed += trash_unrecorded(files, outdated, trash, "before a course update")
     for name, source in sources.items():
         content = source.read_bytes()
         if course.replaced and name.startswith("notebooks/") and name.endswith(".md"):
@@ -430,7 +390,7 @@ def _sync_files(course: Course, manifest: _Manifest, result: CopyResult) -> None
 
 
 def _sync_notebook(
-    name: str, original: Path, document: Mapping[str, Any], manifest: _Manifest, result: CopyResult
+    name: str, original: Path, document: Mapping[str, Any], manifest: Manifest, result: CopyResult
 ) -> None:
     """Create or update one notebook, and record what was distributed."""
     path, text, ours = result.folder / name, document_text(document), document["cells"]

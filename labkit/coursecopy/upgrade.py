@@ -1,13 +1,49 @@
-"""Upgrading what a copy's manifest says about the cells that earlier releases handed out."""
+"""Upgrading what a copy's manifest says about the cells and files that were handed out."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
+from labkit.base.errors import InvalidParameter
+from labkit.base.written_files import WrittenFiles
+from labkit.client.trash.displaced import trash_unrecorded
+from labkit.client.trash.files import FileTrash
 from labkit.coursecopy.cell_merge import hashes
+from labkit.coursecopy.manifest import Manifest
+from labkit.coursefiles.course_config import Course
+from labkit.coursefiles.links import GLOSSARY, notebooks_of, supporting_files
 from labkit.coursefiles.markup import source_of
+from labkit.coursefiles.notebook_file import parse_document
 from labkit.coursefiles.upgrade_imports import earlier_spellings
+
+
+def upgrade_manifest(manifest: Manifest, folder: Path, course: Course) -> list[str]:
+    """Upgrade the manifest of the copy in `folder`, before an update. Raises OSError.
+
+    Returns the files that it has moved to the trash, for the update to write again.
+    """
+    originals = notebooks_of(course)
+    for name, given in manifest.notebooks.items():
+        for path in (folder / name, originals.get(name)):
+            if path and path.is_file():
+                with suppress(InvalidParameter):  # the update reports a damaged notebook
+                    given.update(upgrade_hashes(given, parse_document(path.read_bytes())["cells"]))
+    if manifest.notebooks and GLOSSARY not in manifest.files:
+        return _trash_outdated_pages(manifest, folder, course)
+    return []
+
+
+def _trash_outdated_pages(manifest: Manifest, folder: Path, course: Course) -> list[str]:
+    """Releases up to 0.2.0 recorded no hash of pages and diagrams, which would stay outdated."""
+    files, outdated = WrittenFiles(folder, manifest.files.items()), []
+    for name, source in supporting_files(course).items():
+        is_page = name.startswith("notebooks/") and name.endswith((".md", ".svg"))
+        if is_page and not files.holds(name, source.read_bytes()):
+            outdated.append(name)
+    return trash_unrecorded(files, outdated, FileTrash(folder.absolute()), "before a course update")
 
 
 def upgrade_hashes(given: Mapping[str, str], cells: Iterable[Mapping[str, Any]]) -> dict[str, str]:

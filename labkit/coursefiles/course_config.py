@@ -16,14 +16,14 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.text_files import describe_unusual_whitespace, read_settings, read_text
 from labkit.coursefiles.course_directory import COURSE_FILE, SOURCE, builtin_course
 from labkit.coursefiles.image_sources import ImageSources, parse_sources
-from labkit.coursefiles.part_numbers import (
+from labkit.coursefiles.upgrade_clone import replacements
+from labkit.coursefiles.upgrade_course import (
     THIS_VERSION,
-    UNSTATED_VERSION,
     Version,
     current_parts,
     parse_version,
+    upgrade_settings,
 )
-from labkit.coursefiles.precedence import replacements
 
 BUILTIN = "labkit:"
 """The prefix of an entry that names one of labkit's own chapters or exercises."""
@@ -37,9 +37,6 @@ RELEASED_IDS = "notebooks/released-ids.json"
 """In the course's directory: {chapter number: {kind: IDs, separated by spaces}}."""
 NO_OWN_EXERCISE = "no own exercise"
 """A key beside those kinds: the chapter was published without an exercise of the instructor's."""
-UPGRADE_NOTICE = "this course needs a newer labkit than 0.4.0; upgrade labkit"
-"""A key of a published course.toml. 0.4.0 compares no versions, and would replace a student's
-course with one that it cannot read. An unknown key stops it before that, and is printed."""
 _KEYS = (
     "id title page image_lock image_mirror image_bundle share_progress timezone files weeks "
     "sections routes prerequisites topics personal_seeds agents_file incident_question "
@@ -244,8 +241,7 @@ def load_course(root: Path) -> Course:
         chapters, exercises = (available(root, kind) for kind in ("chapters", "exercises"))
         section = Section("Chapters", tuple(chapters.values()), tuple(exercises.values()))
         return Course(root, root.name, root.name, (section,))
-    settings = _parse(file)
-    settings.pop(UPGRADE_NOTICE, None)
+    settings = upgrade_settings(_parse(file))
     top = _Table(file, "", settings, _KEYS)
     title, identifier = top.get("title", str), top.get("id", str)
     if not title:
@@ -311,7 +307,7 @@ def _added_to_clone(
 ) -> tuple[Section, ...]:
     """Return a section with what an instructor has put beside labkit's own chapters, if anything.
 
-    Up to 0.3.0 that was the way to add a chapter, and it came with the data files beside it.
+    No list names their data files, so the section has all that lie beside them.
     """
     listed = Course(root, "", "", sections)
     numbers, names = listed.chapters, listed.exercises
@@ -443,7 +439,7 @@ def _resolve(
 
 
 def _read_routes(top: _Table, chapters: Mapping[str, Path]) -> dict[str, Route]:
-    version = parse_version(top.get("part_numbers", str) or UNSTATED_VERSION)
+    version = parse_version(top.get("part_numbers", str) or "")
     if version is None:
         raise top.error("part_numbers", "must be a version of labkit", _TODAYS_NUMBERS)
     builtin_chapters: Container[Path] = ()

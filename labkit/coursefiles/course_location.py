@@ -8,7 +8,7 @@ from pathlib import Path
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.coursefiles.course_config import Course, load_course
 from labkit.coursefiles.course_directory import SOURCE, builtin_course, course_files
-from labkit.coursefiles.precedence import own_first
+from labkit.coursefiles.upgrade_clone import own_first
 
 
 def current_course() -> Course:

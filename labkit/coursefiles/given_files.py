@@ -20,7 +20,7 @@ _PRIVATE = re.compile(
 def given_entries(folder: Path, listed: Sequence[str] | None) -> list[Path]:
     """Return the files and directories in `folder` that match a pattern in `listed`.
 
-    Earlier releases had no list. Without one, everything is given that does not look private.
+    The list is optional. Without one, everything is given that does not look private.
     """
     if listed is not None:
         listed = [pattern.rstrip("/") for pattern in listed]

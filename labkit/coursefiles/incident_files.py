@@ -10,42 +10,32 @@ The grader's sandbox and an exam's task lack that directory, and get both files 
 from __future__ import annotations
 
 import re
-import tomllib
 from pathlib import Path
-from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import read_text
+from labkit.coursefiles.exercise_settings import SETTINGS_FILE, read_exercise_settings
 
 INCIDENTS_FILE = "incidents.py"
 CARRIED = ".labkit-incidents"
 VARIANTS_TABLE = re.compile(r"(?ms)^(?:\r?\n)?\[variants\].*?(?=^(?:\r?\n)?\[|\Z)")
 """The table in the text of exercise.toml, with the blank line above it."""
-_SETTINGS = "exercise.toml"
 
 
 def read_variant_lists(folder: Path) -> dict[str, tuple[str, ...]]:
     """Return the variants that an exercise lists, by incident. Raises InvalidParameter."""
-    return parse_variant_lists(_settings(folder).get("variants", {}), f"{folder.name}/{_SETTINGS}")
+    table = read_exercise_settings(folder).get("variants", {})
+    return parse_variant_lists(table, f"{folder.name}/{SETTINGS_FILE}")
 
 
 def read_withdrawn(folder: Path) -> dict[str, str]:
     """Return the reason for each variant that is withdrawn. Raises InvalidParameter."""
-    table = _settings(folder).get("withdrawn", {})
+    table = read_exercise_settings(folder).get("withdrawn", {})
     if not isinstance(table, dict) or not all(isinstance(text, str) for text in table.values()):
         raise InvalidParameter(
-            f"{folder.name}/{_SETTINGS}: withdrawn cannot be {table!r}",
+            f"{folder.name}/{SETTINGS_FILE}: withdrawn cannot be {table!r}",
             hint='below [withdrawn], write a line for each variant: VARIANT = "REASON"',
         )
     return table
-
-
-def _settings(folder: Path) -> dict[str, Any]:
-    path, name = folder / _SETTINGS, f"{folder.name}/{_SETTINGS}"
-    try:
-        return tomllib.loads(read_text(path, name)) if path.is_file() else {}
-    except tomllib.TOMLDecodeError as error:
-        raise InvalidParameter(f"{name}: {error}") from error
 
 
 def parse_variant_lists(table: object, file: str) -> dict[str, tuple[str, ...]]:
@@ -65,5 +55,5 @@ def parse_variant_lists(table: object, file: str) -> dict[str, tuple[str, ...]]:
 
 def carried_files(folder: Path) -> dict[str, bytes]:
     """Return the files that build an exercise's incidents elsewhere, by their path there."""
-    paths = [folder / _SETTINGS, folder / INCIDENTS_FILE] if read_variant_lists(folder) else []
+    paths = [folder / SETTINGS_FILE, folder / INCIDENTS_FILE] if read_variant_lists(folder) else []
     return {f"{CARRIED}/{path.name}": path.read_bytes() for path in paths if path.is_file()}

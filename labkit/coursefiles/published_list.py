@@ -11,16 +11,15 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from unicodedata import normalize
 
-from labkit.base.errors import CommandError, InvalidParameter
+from labkit.base.errors import InvalidParameter
 from labkit.base.listing import abbreviate
 from labkit.base.sanitize import for_terminal
 from labkit.base.text_files import read_settings
 from labkit.base.version import __version__
 from labkit.base.written_files import content_hash
-from labkit.coursefiles.course_directory import SOURCE, course_files
 
 LIST_FILE = "published.json"
-"""In .course. Courses that earlier releases published have none."""
+"""In .course."""
 PUBLISHED_RECORD = ".labkit-published.json"
 """Beside .course: the hash of each file that publishing wrote, and may therefore replace."""
 _FORMAT = 1
@@ -42,27 +41,9 @@ def written_hashes(folder: Path) -> dict[str, str]:
     return read_settings(record.read_bytes(), str(record)) if record.exists() else {}
 
 
-def _release(version: str) -> list[int]:
+def minor_version(version: str) -> list[int]:
+    """Return the first two numbers of a version of labkit."""
     return [int(number) for number in re.findall(r"\d+", version)[:2]]
-
-
-def is_published_before(version: str) -> bool:
-    """Return whether a release before `version` published the current course.
-
-    Its text and its checks are frozen, and read our commands' output as that release printed it.
-    """
-    try:
-        course = course_files()
-    except CommandError:  # the grader's sandbox has no course, which would show the solutions
-        return False
-    if course.name != SOURCE:
-        return False
-    try:
-        return _release(json.loads((course / LIST_FILE).read_bytes())["labkit"]) < _release(version)
-    except FileNotFoundError:
-        return True
-    except (OSError, ValueError, KeyError, TypeError):
-        return False  # opening the course reports the damage
 
 
 def read_list(path: Path) -> tuple[dict[str, str], set[str]]:
@@ -73,7 +54,7 @@ def read_list(path: Path) -> tuple[dict[str, str], set[str]]:
     try:
         record = json.loads(path.read_bytes())
         version = record["labkit"]
-        if record["format"] <= _FORMAT and _release(version) <= _release(__version__):
+        if record["format"] <= _FORMAT and minor_version(version) <= minor_version(__version__):
             return dict(record["files"].items()), set(record["executable"])
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         raise InvalidParameter(f"the course's {LIST_FILE} is damaged", hint=_REPUBLISH) from None

@@ -8,18 +8,18 @@ from __future__ import annotations
 
 import os
 import sys
-import tomllib
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
-from labkit.base.errors import InvalidParameter
+from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.paths import LabPaths
 from labkit.cells.execution import extension_of, has_extension
 from labkit.coursefiles.answers import answers_for
 from labkit.coursefiles.editions import Editions, edition_folder
+from labkit.coursefiles.exercise_settings import read_exercise_settings
 from labkit.coursefiles.markup import OPTIONAL
 from labkit.exercise.hint_counts import count_hint
 from labkit.exercise.kept_points import with_kept_points
@@ -197,9 +197,8 @@ def find_edition(exercise: str | None = None, directory: Path | None = None) -> 
 def _image_names(folder: Path) -> list[str]:
     """Return the images that exercise.toml lists. The grader reports a file that is invalid."""
     try:
-        settings = tomllib.loads((folder / "exercise.toml").read_text("utf-8-sig"))
-        return [str(name) for name in settings.get("images", ())]
-    except (OSError, ValueError, TypeError):
+        return [str(name) for name in read_exercise_settings(folder).get("images", ())]
+    except (LabkitError, TypeError):
         return []
 
 

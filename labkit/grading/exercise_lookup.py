@@ -7,7 +7,7 @@ from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
 from labkit.coursefiles.course_location import exercise_files, named_exercise
-from labkit.coursefiles.precedence import own_first
+from labkit.coursefiles.upgrade_clone import own_first
 from labkit.exam_journal import refuse_during_exam
 
 

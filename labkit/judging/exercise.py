@@ -29,8 +29,6 @@ from __future__ import annotations
 import hashlib
 import math
 import os
-import re
-import tomllib
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -41,11 +39,12 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.quantities import parse_bytes
-from labkit.base.text_files import check_keys, decode, describe_unusual_whitespace
+from labkit.base.text_files import check_keys
 from labkit.coursefiles.course_config import Course
 from labkit.coursefiles.course_directory import SOURCE, course_files
 from labkit.coursefiles.course_location import course_exercises, named_exercise
 from labkit.coursefiles.editions import HANDOUT, Editions, Handout, read_handouts
+from labkit.coursefiles.exercise_settings import read_exercise_settings
 from labkit.coursefiles.given_files import OWN_FILES, given_entries, given_files
 from labkit.coursefiles.incident_question import has_question, with_question
 from labkit.coursefiles.judged_by import JudgedBy
@@ -59,6 +58,7 @@ from labkit.coursefiles.notebook_file import (
 from labkit.judging.checks import Check, load_checks
 from labkit.judging.fingerprint import graded_content, hint_texts, judged_by
 from labkit.judging.similarity import is_same_code
+from labkit.judging.upgrade import upgrade_settings
 
 PLANTED = "planted"
 """The directory of an exercise with the wrong solutions that `labkit exercise validate` grades."""
@@ -67,8 +67,6 @@ _CACHES = frozenset({"__pycache__", ".ipynb_checkpoints", ".git", ".DS_Store", H
 # The minimum length of a distinctive cell, and the share of such cells that must match.
 _DISTINCTIVE_LENGTH = 20
 _MIN_MATCH_RATIO = 0.3
-
-_RUNS_REGISTRY = re.compile(r"""\bsample\(["']release["']\)|\bincident +registries\b""")
 
 _NAMES = (list, 'a list of texts, such as ["a", "b"]')
 _KEYS: dict[str, tuple[Any, str]] = {
@@ -102,17 +100,6 @@ def _check_types(table: Mapping[str, Any], name: str) -> None:
             or not all(isinstance(item, str) for item in items)
         ):
             raise InvalidParameter(f"{name}: {key} cannot be {value!r}", hint=f"give {expected}")
-
-
-def _images(table: Mapping[str, Any], folder: Path) -> tuple[str, ...]:
-    """Return the images that an exercise's submissions need."""
-    images = [*table.get("images", ()), *table.get("packages", ())]
-    # In 0.8.0 a sample and an incident ran registry:2, so its exercises list only that version.
-    if "registry:2" in images:
-        cells = read_notebook(folder / f"{folder.name}.ipynb").code
-        if any(_RUNS_REGISTRY.search(cell.source) for cell in cells):
-            images.append("registry:3")
-    return tuple(dict.fromkeys(images))
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,30 +182,21 @@ class Exercise:
                 f"there is no exercise directory {folder.name}",
                 hint="give the directory that contains NAME.ipynb and checks.py",
             )
-        table: dict[str, Any] = {}
-        settings = folder / "exercise.toml"
-        if settings.is_file():
-            text = decode(settings.read_bytes(), f"{folder.name}/exercise.toml")
-            try:
-                table = tomllib.loads(text)
-            except tomllib.TOMLDecodeError as error:
-                name = f"{folder.name}/exercise.toml"
-                raise InvalidParameter(
-                    f"{name}: {error}", hint=describe_unusual_whitespace(text) or None
-                ) from error
-            check_keys(table, _KEYS, f"{folder.name}/exercise.toml")
-            _check_types(table, f"{folder.name}/exercise.toml")
+        table = read_exercise_settings(folder)
+        check_keys(table, _KEYS, f"{folder.name}/exercise.toml")
+        _check_types(table, f"{folder.name}/exercise.toml")
         if not (folder / f"{folder.name}.ipynb").is_file():
             raise InvalidParameter(
                 f"{folder.name} has no notebook of its own name",
                 hint=f"the exercise is expected in {folder.name}/{folder.name}.ipynb",
             )
+        table = upgrade_settings(table, folder)
         return cls(
             folder=folder,
             name=folder.name,
             title=str(table.get("title", folder.name)),
             minutes=int(table.get("minutes", 30)),
-            images=_images(table, folder),
+            images=tuple(dict.fromkeys([*table.get("images", ()), *table.get("packages", ())])),
             packages=table.get("packages", {}),
             needs=tuple(map(str, table.get("needs", ()))),
             lab=bool(table.get("lab", True)),

@@ -1,7 +1,6 @@
 """The types of a report as JSON: in the output of `%check`, and in a graded result.
 
-These are stored formats, so a key can be added but not renamed. They are dictionaries because
-released functions return them.
+These are stored formats, so a key can be added but not renamed.
 """
 
 from __future__ import annotations

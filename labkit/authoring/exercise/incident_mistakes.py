@@ -77,7 +77,7 @@ def _changed_list(exercise: Exercise, offer: Offer) -> Iterator[str]:
     for handout in exercise.handouts:
         released = handout.variants.get(name)
         if released is None and name in incident_names(handout.notebook):
-            with suppress(NotFound):  # 0.8.0 recorded no lists
+            with suppress(NotFound):  # a handout without a list had labkit's `unlisted_variants`
                 released = find_offer(name).names
         if released and released != offer.names:
             yield (

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shutil
 import tempfile
-import tomllib
 from collections.abc import Sequence
 from copy import deepcopy
 from pathlib import Path
@@ -17,6 +16,7 @@ from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.git_ignore import hide_from_git
 from labkit.base.text_files import read_text
 from labkit.coursefiles.editions import HANDOUT
+from labkit.coursefiles.exercise_settings import read_exercise_settings
 from labkit.coursefiles.given_files import given_entries, is_leftover
 from labkit.coursefiles.incident_files import INCIDENTS_FILE, read_variant_lists
 from labkit.coursefiles.links import links_in
@@ -169,7 +169,7 @@ def _write_handout(exercise: Exercise, folder: Path) -> None:
             shutil.copy(path, folder)
     settings = exercise.folder / "exercise.toml"
     if settings.exists():
-        text = toml_lines(**tomllib.loads(read_text(settings)))
+        text = toml_lines(**read_exercise_settings(exercise.folder))
         (folder / settings.name).write_text(text, encoding="utf-8")
     incidents = exercise.folder / INCIDENTS_FILE
     if incidents.is_file() and read_variant_lists(exercise.folder):

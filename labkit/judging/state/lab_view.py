@@ -174,7 +174,7 @@ class LabView(EngineView):
         loads = [load for load in self._loads_of(service) if "disturbances" not in load]
         results = [dict(self._lab().get(f"/v1/loads/{load['id']}")) for load in loads]
         for result in results:
-            if result.get("failed"):  # released exercises were marked without the later requests
+            if result.get("failed"):
                 result.update(result.get("during_command", {}))
             if failures := result.get("failures"):
                 reasons = [f"{count} failed: {reason}" for reason, count in failures.items()]

@@ -36,6 +36,7 @@ from labkit.client.trash.displaced import trash_files
 from labkit.client.trash.files import FileTrash
 from labkit.commands.docker.swarm.routing import engine_managers
 from labkit.practice.drills.drill import Drill
+from labkit.practice.drills.upgrade import unrecorded_swarm
 from labkit.recording.incident_restarts import is_named_after
 
 _GROUP_LABELS = ("com.docker.compose.project", "com.docker.stack.namespace")
@@ -201,15 +202,7 @@ def _docker_answers(
                 spec = value["Spec"]["TaskTemplate"]["ContainerSpec"]
                 names |= {used["SecretName"] for used in spec.get("Secrets") or ()}
                 names |= {used["ConfigName"] for used in spec.get("Configs") or ()}
-            if name == f"{app}-server" and not ownership.entries(owner):  # of an earlier release
-                yield OwnershipEntry(
-                    owner,
-                    step="",
-                    kind="swarm",
-                    place="default",
-                    id=swarm["Cluster"]["ID"],
-                    name="",
-                )
+            yield from unrecorded_swarm(owner, app, name, swarm)
             is_unlabeled = kind == "volume" and VOLUME_LABEL not in labels_of(value)
             yield OwnershipEntry(
                 owner,

@@ -75,7 +75,7 @@ class Drill:
 
     A `suffix` makes a copy with other object names, which can run beside the original.
     With `shows_all_files`, the learner gets the files exactly as they were deployed, as in assigned
-    drills and those of earlier releases.
+    drills.
     """
 
     seed: int

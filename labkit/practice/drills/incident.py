@@ -56,7 +56,7 @@ def drill_of(
 ) -> Drill:
     """Return the `recorded` variant, or else the seed's, of an incident. Raises LabkitError.
 
-    Without the `folder` of an exercise, the seed selects what it did in 0.8.0.
+    Without the `folder` of an exercise, the seed selects among the `unlisted_variants`.
     """
     return find_offer(name, folder).drill(seed, recorded)
 

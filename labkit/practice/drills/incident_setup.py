@@ -38,6 +38,7 @@ from labkit.practice.drills.incident import (
 )
 from labkit.practice.drills.incident_exercise import exercise_with
 from labkit.practice.drills.runner import Runner
+from labkit.practice.drills.upgrade import upgrade_incident_record
 from labkit.practice.drills.variants import Offer, find_offer
 from labkit.recording.incident_restarts import Restart, note_restart, restart_line
 from labkit.targets.selection import is_lab_selected
@@ -55,6 +56,7 @@ def start(call: Call) -> None:
         )
     seed = record.seed if record and not call.flags.given("seed") else call.flags["seed"]
     drill = offer.drill(seed, _earlier_variant(name))
+    record = record and upgrade_incident_record(record, seed, drill)
     if call.flags["again"] and drill.names[0] in offer.withdrawn and not is_grading():
         drill = offer.drill(seed)
     if not is_lab_selected():
@@ -96,8 +98,8 @@ def start(call: Call) -> None:
 
 
 def _is_of(record: IncidentRecord, seed: int, drill: Drill) -> bool:
-    """Return whether a lab has this variant. A record of 0.8.0 names none."""
-    return record.seed == seed and record.variant_name in ("", *drill.names)
+    """Return whether a lab has this variant."""
+    return record.seed == seed and record.variant_name in drill.names
 
 
 def _earlier_variant(name: str) -> VariantRecord | None:

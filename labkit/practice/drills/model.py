@@ -45,7 +45,7 @@ class Goal:
     function: GoalFunction
     wait_s: float = 0.0
     added_after: str = ""
-    """The last release whose incident did not have this goal, such as "0.8.0"."""
+    """The last release whose incident did not have this goal: see `coursefiles.judged_by`."""
 
     @property
     def check(self) -> Check:
@@ -114,7 +114,7 @@ class Relapse:
 
 @dataclass(frozen=True)
 class Fault:
-    """One way to break a drill's scenario. Released code depends on the order of its fields.
+    """One way to break a drill's scenario.
 
     For example, `edit=("PORT=<api_port>\\n", "")` deletes a variable, so that the API listens on
     its default port. The fault `breaks` the goal that visitors get the page. Its `diagnose` is

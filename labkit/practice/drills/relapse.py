@@ -13,10 +13,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
 
-from labkit.base.errors import NotFound
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 from labkit.base.types import JsonDict
@@ -53,10 +51,12 @@ class RelapseRecord:
         carriers = {fault.name: self._carrier(fault) for fault in faults}
         self._write(self._boot()["boot"] if faults else "", carriers)
 
-    def adopt(self) -> None:
-        """Record an unsolved drill that an earlier release has built. An upgrade stops the lab."""
-        if not read_records(self._paths, self._drill.values["app"]):
-            self._write("", {fault.name: _ANY for fault in self.faults})
+    def exists(self) -> bool:
+        return bool(read_records(self._paths, self._drill.values["app"]))
+
+    def mark_healed(self, faults: list[Fault | Variant]) -> None:
+        """Record that these faults must be injected again, whatever their carriers are now."""
+        self._write("", {fault.name: _ANY for fault in faults})
 
     def has_lost_parts(self) -> bool:
         """Return whether the lab has stopped, so that the scene's `after_stop` script must run.
@@ -79,16 +79,14 @@ class RelapseRecord:
             return []
         carriers = records[0]["carriers"]
         healed = [f for f in self.faults if f.name in carriers and self._has(f, carriers[f.name])]
-        self._write("", {fault.name: _ANY for fault in healed})
+        self.mark_healed(healed)
         return healed
 
     def remove(self) -> None:
         self._path.unlink(missing_ok=True)
 
     def _boot(self) -> JsonDict:
-        with suppress(NotFound):  # the daemon of an earlier release
-            return dict(self._lab.json("GET", "/v1/boot"))
-        return {"boot": "", "first_starts": {}}
+        return dict(self._lab.json("GET", "/v1/boot"))
 
     def _has(self, fault: Fault | Variant, carrier: str) -> bool:
         """Return whether a fault's recorded carrier is still there."""

@@ -1,6 +1,22 @@
-"""What an exercise.toml of 0.8.0 meant by listing no variants."""
+"""Upgrading what earlier releases recorded of drills and incidents, or left unrecorded."""
 
-VARIANTS_OF_0_8 = {
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from labkit.client import ownership
+from labkit.client.ownership.record import OwnershipEntry
+
+if TYPE_CHECKING:
+    from labkit.base.types import JsonDict
+    from labkit.lesson_labs.incident_records import IncidentRecord
+    from labkit.practice.drills.drill import Drill
+    from labkit.practice.drills.relapse import RelapseRecord
+    from labkit.practice.drills.scene import Incident
+
+_VARIANTS_OF_0_8 = {
     "access": "access-binding-subject access-borrowed-account access-read-only-root "
     "access-admission",
     "builds": "builds-stage-path builds-ignored-file builds-argument-scope "
@@ -56,7 +72,37 @@ VARIANTS_OF_0_8 = {
     "volumes-hidden-by-tmpfs",
     "window": "window-other-port window-loopback window-internal-network window-forwarder",
 }
-"""Each incident's variants, for an exercise whose exercise.toml lists none, as in 0.8.0.
 
-A seed selects a variant by its position, so a longer list would give students other faults.
-"""
+
+def unlisted_variants(incident: Incident) -> tuple[str, ...]:
+    """Return the variants of an exercise or a handout that lists none, as in 0.8.0.
+
+    A seed selects a variant by its position, so a longer list would give students other faults.
+    """
+    return tuple(_VARIANTS_OF_0_8.get(incident.name, "").split() or incident.variants)
+
+
+def upgrade_incident_record(record: IncidentRecord, seed: int, drill: Drill) -> IncidentRecord:
+    """Return a record with its variant, which 0.8.0 did not store. `drill` is that of `seed`."""
+    if record.variant_name or record.seed != seed:
+        return record
+    return replace(record, variant_name=drill.names[0], values_seed=drill.seed)
+
+
+def upgrade_relapse_record(record: RelapseRecord) -> None:
+    """Write the record of an unsolved drill that was built before there were such records.
+
+    The upgrade has stopped the lab, and so has healed its faults.
+    """
+    if not record.exists():
+        record.mark_healed(record.faults)
+
+
+def unrecorded_swarm(owner: str, app: str, name: str, swarm: JsonDict) -> Iterator[OwnershipEntry]:
+    """Yield the swarm of a drill that was built before its objects had a recorded owner.
+
+    `name` is one of its objects. Every Swarm drill has the config APP-server.
+    """
+    if name == f"{app}-server" and not ownership.entries(owner):
+        cluster = swarm["Cluster"]["ID"]
+        yield OwnershipEntry(owner, step="", kind="swarm", place="default", id=cluster, name="")

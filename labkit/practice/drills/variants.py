@@ -15,7 +15,7 @@ from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident_file import load_incidents
 from labkit.practice.drills.scene import Incident
-from labkit.practice.drills.upgrade import VARIANTS_OF_0_8
+from labkit.practice.drills.upgrade import unlisted_variants
 
 
 @dataclass(frozen=True)
@@ -104,7 +104,7 @@ def find_offer(name: str, folder: Path | None = None) -> Offer:
                 hint=f"it has: {', '.join(incident.variants)}",
             )
     if not (listed and folder):
-        return Offer(incident, tuple(VARIANTS_OF_0_8.get(name, "").split() or incident.variants))
+        return Offer(incident, unlisted_variants(incident))
     offer = Offer(incident, listed, folder, read_withdrawn(folder))
     if not offer.available:
         raise InvalidParameter(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Collection
 from pathlib import Path
 
@@ -11,6 +10,7 @@ from labkit.base.written_files import WrittenFiles, content_hash
 from labkit.commands.kubectl.serialization import read_yaml
 from labkit.coursefiles.course_copy import MARK
 from labkit.coursefiles.course_directory import builtin_course
+from labkit.practice.project.upgrade import earlier_versions
 
 
 def default_directory(cwd: Path) -> Path:
@@ -39,17 +39,6 @@ def files_after(number: int) -> dict[str, bytes]:
     return {name: data for step in range(number + 1) for name, data in files_of(step).items()}
 
 
-def _earlier_versions(number: int) -> list[tuple[str, str]]:
-    """Return the name and `content_hash` of earlier releases' solutions, up to a milestone."""
-    record = json.loads((builtin_course() / "notebooks/project/earlier-versions.json").read_bytes())
-    versions = []
-    for path, digests in record.items():
-        milestone, _, name = path.partition("/")
-        if int(milestone) <= number:
-            versions += [(name, digest) for digest in digests]
-    return versions
-
-
 def catch_up(
     directory: Path, number: int, passed: Collection[int] = ()
 ) -> tuple[list[str], list[str]]:
@@ -62,7 +51,7 @@ def catch_up(
     written, kept = [], []
     steps = [files_of(step) for step in range(number + 1)]
     files = WrittenFiles(directory)
-    versions = _earlier_versions(number)
+    versions = earlier_versions(number)
     versions += [(name, content_hash(data)) for step in steps for name, data in step.items()]
     for name, digest in versions:
         files.record(name, digest)

@@ -61,7 +61,7 @@ _SAVED = "/var/lib/docker/<app>-manifests"
 _SAVE_MANIFESTS = (
     f"{_ON_NODE} 'mkdir -p {_SAVED} && cp -n /etc/kubernetes/manifests/kube-* {_SAVED}'"
 )
-# If none were saved, as by release 0.8.0, the next start of the cluster writes new ones.
+# If none were saved, the next start of the cluster writes new ones.
 _RESTORE_MANIFESTS = (
     f"{_ON_NODE} 'cd /etc/kubernetes || exit; rm -f <kubeconfig_file>; mkdir -p manifests.old; "
     "mv --backup=numbered manifests/kube-* manifests.old; "

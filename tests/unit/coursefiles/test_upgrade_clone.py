@@ -5,7 +5,7 @@ import pytest
 from labkit.coursefiles import course_config
 from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.course_location import course_exercises, named_exercise
-from labkit.coursefiles.precedence import replacement_notices
+from labkit.coursefiles.upgrade_clone import replacement_notices
 from labkit.grading.exercise_lookup import find_exercise
 
 SETTINGS = """

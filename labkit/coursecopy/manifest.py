@@ -1,0 +1,36 @@
+"""The manifest of a course copy, `.labkit-course.json`, which records what was handed out."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+from labkit.base.stored_file import replace_file
+from labkit.coursefiles.course_copy import MARK
+
+_FORMAT = 1
+
+
+@dataclass
+class Manifest:
+    """What was distributed, by path: the hashes of a notebook's cells, and of each whole file."""
+
+    notebooks: dict[str, dict[str, str]] = field(default_factory=dict)
+    files: dict[str, str] = field(default_factory=dict)
+
+
+def read_manifest(folder: Path) -> Manifest:
+    """Return the manifest of the copy in `folder`, or an empty one if it is lost or damaged."""
+    try:
+        stored = json.loads((folder / MARK).read_text(encoding="utf-8"))
+        notebooks = {str(name): dict(cells) for name, cells in stored["notebooks"].items()}
+        return Manifest(notebooks, dict(stored.get("files", {})))
+    except (OSError, ValueError, KeyError, TypeError, AttributeError):
+        return Manifest()
+
+
+def write_manifest(folder: Path, manifest: Manifest) -> None:
+    """Replace the manifest of the copy in `folder`. Raises OSError."""
+    text = json.dumps({"format": _FORMAT, **asdict(manifest)}, indent=1)
+    replace_file(folder / MARK, text, mode=0o644)

@@ -1,0 +1,18 @@
+"""Recognizing the reference solutions that earlier releases wrote into a learner's project."""
+
+from __future__ import annotations
+
+import json
+
+from labkit.coursefiles.course_directory import builtin_course
+
+
+def earlier_versions(number: int) -> list[tuple[str, str]]:
+    """Return the name and `content_hash` of earlier releases' solutions, up to a milestone."""
+    record = json.loads((builtin_course() / "notebooks/project/earlier-versions.json").read_bytes())
+    versions = []
+    for path, digests in record.items():
+        milestone, _, name = path.partition("/")
+        if int(milestone) <= number:
+            versions += [(name, digest) for digest in digests]
+    return versions
