@@ -17,6 +17,7 @@ from labkit.coursefiles.answers import answers_for
 from labkit.coursefiles.course_directory import course_files
 from labkit.coursefiles.files import chapter_document
 from labkit.coursefiles.markup import source_of
+from labkit.exercise.hint_counts import hint_counts
 from labkit.outline.lesson import learners_form, read_lesson
 from labkit.practice.project.files import catch_up
 from labkit.progress import store as progress
@@ -126,6 +127,23 @@ with open(folder / "start.md", "a") as page:
 print(json.dumps(labkit.__file__))
 """
 
+FIRST_RELEASE = "21134b6"
+ANSWER_WITHOUT_A_COPY = """
+from labkit.notebook.course.predictions import predict
+from labkit.notebook.grading.answers import record
+
+predict("pid", "Which PID does it see?", "1", "another")._keep({"new": "1"})
+record("total", 648, exercise="07-volumes")
+print("null")
+"""
+
+READ_TWO_HINTS = """
+from labkit.exercise.hint_counts import count_hint
+
+count_hint("07-volumes", "total", 2)
+print("null")
+"""
+
 
 @pytest.fixture(params=[RELEASES[version] for version in ("0.1.0", "0.2.0", "0.3.0")])
 def finished(request, tmp_path):
@@ -228,6 +246,50 @@ def test_catching_up_replaces_the_solutions_that_a_release_wrote(commit, tmp_pat
     assert "k8s/web.yaml" in run_release(commit, CATCH_UP, tmp_path)
     assert "k8s/web.yaml" in catch_up(tmp_path / "course", 7)[1]  # it is of a later milestone
     assert catch_up(tmp_path / "course", 12)[1] == []
+
+
+def test_the_first_copy_inherits_what_the_first_release_stored(tmp_path, monkeypatch):
+    run_release(FIRST_RELEASE, ANSWER_WITHOUT_A_COPY, tmp_path)  # it had no copies
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
+    folder = copy_course(tmp_path / "course").folder
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "another-laptop"))
+    monkeypatch.chdir(folder)
+    assert (stored_predictions(), answers_for("07-volumes")) == ({"pid": "1"}, {"total": 648})
+
+
+def test_progress_that_a_synced_computer_brings_back_joins_todays(tmp_path, monkeypatch):
+    finished = run_release(RELEASES["0.2.0"], FINISH_COURSE, tmp_path)
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "another-laptop"))
+    folder = copy_course(tmp_path / "synced").folder
+    monkeypatch.chdir(folder)
+    [ids] = [ids for name, ids in finished.items() if name.startswith("07-")]
+    changed, unchanged = (f"07/{question}" for question in ids["%%ask"][:2])
+    progress.record_part("07", "today")
+    progress.store_prediction(changed, "today")
+
+    stored = {path.name: path.read_bytes() for path in (tmp_path / "home/answers").glob("*.json")}
+    for name, data in stored.items():
+        (folder / ".labkit/answers" / name).write_bytes(data)
+    progress.record_step("07", "later")
+    assert parts_done("07") == {"today", *ids["labkit.part("]}
+    assert {"later", *ids["answers"]} <= set(steps_done("07"))
+    assert stored_predictions()[changed] == "today" != stored_predictions()[unchanged]
+    assert stored == {name: (folder / ".labkit/answers" / name).read_bytes() for name in stored}
+
+
+def test_hint_counts_stay_in_the_home_until_a_copy_can_take_them(tmp_path, monkeypatch):
+    run_release(RELEASES["0.8.0"], READ_TWO_HINTS, tmp_path)
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
+    shared, copy = tmp_path / "home/hint-counts/07-volumes.json", tmp_path / "course"
+    (copy / ".labkit").mkdir(parents=True)
+    (copy / ".labkit-course.json").write_text("{}")
+    (copy / ".labkit/local").touch()  # writing below it fails, as on a full disk
+    assert hint_counts("07-volumes", copy) == {"total": 2}
+    assert shared.exists()
+    (copy / ".labkit/local").unlink()
+    assert hint_counts("07-volumes", copy) == {"total": 2}
+    assert not shared.exists()
+    assert hint_counts("07-volumes", copy) == {"total": 2}
 
 
 def test_a_home_and_a_copy_from_before_the_trash_open_whole(tmp_path, monkeypatch):
