@@ -18,10 +18,11 @@ from labkit.exam.attempt import METADATA_KEY, ExamAttempt
 from labkit.exam.definition import Exam, identity
 from labkit.exam.left_state import compare_with_state, judge_state
 from labkit.exam.replay import Replay, transcript
+from labkit.grading.findings import report_json
 from labkit.grading.reports.result import Result, private_folder
 from labkit.grading.reports.result_json import GradedCheck, GradedReport
-from labkit.grading.review_reason import ReasonKind, ReviewReason, kind_of
-from labkit.grading.runner import Grader, report_json
+from labkit.grading.review_reason import ReasonKind, ReviewReason
+from labkit.grading.runner import Grader
 from labkit.grading.self_check import SelfCheck, format_duration, run_self_check
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.written import WrittenAnswer, written_answers
@@ -168,7 +169,7 @@ class ExamGrader(Grader):
         checks: list[GradedCheck] = []
         for part in parts:
             task = part.exercise
-            result.review += [ReviewReason(kind_of(r), f"{task}: {r}") for r in part.review]
+            result.review += [ReviewReason(r.kind, f"{task}: {r}") for r in part.review]
             result.notes += [f"{task}: {note}" for note in part.notes]
             for cell in part.troubles:
                 result.troubles.append({**cell, "error": f"{task}: {cell['error']}"})

@@ -6,7 +6,7 @@ its own in the `grade_directory`, and the final grades are computed from those f
 
 Suppose that Check showed Ada 8 of 10 points, her replay earns 6, and she is a day late:
 
-1. `labkit grade` (`grade_cli`) stores her result in grader/ada.json: 6 points, with a reason for
+1. `labkit grade` (`grade_class`) stores her result in grader/ada.json: 6 points, with a reason for
    review, and 8 as the mark to offer. Her mark is *undecided*: the sheets for Moodle and Canvas
    leave it out, and the other exports flag it.
 2. `labkit gradebook review` (`cli`, `review_server`) shows the cell that failed only in the replay.

@@ -15,7 +15,7 @@ from dataclasses import replace
 
 from labkit.grading.reports.result import MARKED, MarkChange, Result
 from labkit.grading.reports.upgrade import UNNAMED_RELEASE
-from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason, kind_of
+from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
 from labkit.grading.seen_marks import CorrectionNote
 from labkit.judging.report import format_points
 
@@ -106,7 +106,7 @@ def with_fall_listed(result: Result) -> Result:
     if result.was_reproduced and has_reason(result.review, ReasonKind.MISMATCH):
         # A receipt of 0.9.0 does not name its checks, so after a correction it looks forged. But
         # a run before the correction gave the receipt's mark.
-        reasons = [reason for reason in result.review if kind_of(reason) != ReasonKind.MISMATCH]
+        reasons = [reason for reason in result.review if reason.kind != ReasonKind.MISMATCH]
         result = replace(result, review=reasons, evidence={}, saved_score=None)
     highest = max(change.old for change in result.changes)
     if highest <= score:

@@ -7,11 +7,14 @@ import contextlib
 import logging
 import sys
 import time
+import warnings
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from functools import cache
+from pathlib import Path
 from typing import Any, Protocol
 
+from labkit.coursefiles.notebook_file import Notebook
 from labkit.grading.replay.progress import report_progress
 from labkit.sandbox.session import CellOutcome, Ending
 
@@ -151,3 +154,59 @@ def _without_iri_parsers() -> Iterator[None]:
         yield
     finally:
         del sys.modules[name]
+
+
+def execute_cells(
+    session: _Session, notebook: Notebook, seed: int, cell_s: float, output: Path | None
+) -> ExecutionJournal:
+    """Run a notebook's cells in a session, and save the executed notebook as `output`."""
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")
+        engine_name = session_engine()
+        from papermill import execute_notebook
+        from papermill.exceptions import PapermillExecutionError
+    # Suppress papermill's warning about a missing parameters cell.
+    logging.getLogger("papermill").setLevel(logging.ERROR)
+    journal = ExecutionJournal()
+    # A cell's exception is recorded in the journal; only the checks determine the score.
+    with contextlib.suppress(PapermillExecutionError):
+        execute_notebook(
+            _clean_document(notebook),
+            str(output) if output else None,
+            parameters={"seed": seed},
+            engine_name=engine_name,
+            kernel_name="python3",
+            language="python",
+            progress_bar=False,
+            request_save_on_cell_execute=False,
+            session=session,
+            journal=journal,
+            cell_s=cell_s,
+        )
+    return journal
+
+
+def cell_number(notebook: Notebook, index: int) -> int:
+    """Return the student's cell number (from 1) for papermill's cell `index`.
+
+    papermill inserts one cell: after the one tagged `parameters`, or at the top.
+    """
+    tagged = [n for n, cell in enumerate(notebook.cells) if "parameters" in cell.tags]
+    inserted = tagged[0] + 1 if tagged else 0
+    return index + (0 if index >= inserted else 1)
+
+
+def _clean_document(notebook: Notebook) -> Any:
+    """Return a new notebook with only the student's sources.
+
+    This keeps unusual metadata, old formats and stored outputs from affecting the run.
+    """
+    import nbformat.v4 as v4
+
+    cells = []
+    for number, cell in enumerate(notebook.cells):
+        metadata: dict[str, Any] = {"tags": [tag for tag in cell.tags if tag == "parameters"]}
+        make = v4.new_code_cell if cell.is_code else v4.new_markdown_cell
+        cells.append(make(cell.source, id=f"cell-{number}", metadata=metadata))
+    kernel = {"name": "python3", "language": "python", "display_name": "Python 3"}
+    return v4.new_notebook(cells=cells, metadata={"kernelspec": kernel})

@@ -155,7 +155,8 @@ class DaskCluster:
             if grader.images.get(name, image_id) != image_id:
                 text = f"the worker had another {name} than this machine: {image_id[:19]}"
                 result.list_for_review(ReasonKind.GRADER, text)
-        return replace(result, fingerprint=grader.mark(submission), conditions=grader.conditions)
+        fingerprint = grader.fingerprint(submission)
+        return replace(result, fingerprint=fingerprint, conditions=grader.conditions)
 
     def _remote(
         self, grader: Grader, run: _Run, submission: Submission

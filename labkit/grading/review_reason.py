@@ -42,7 +42,7 @@ class ReasonKind(StrEnum):
     DECISION = auto()
     """The work or the maximum has changed since a mark was set by hand."""
     OTHER = auto()
-    """A reason that an earlier release stored, without a kind."""
+    """A stored reason whose kind is not known: see `reports.upgrade`."""
 
 
 class ReviewReason(str):
@@ -63,10 +63,5 @@ class ReviewReason(str):
         return self.kind, str(self)
 
 
-def kind_of(reason: str) -> ReasonKind:
-    """Return a reason's kind. A program written for an earlier release gives plain text."""
-    return reason.kind if isinstance(reason, ReviewReason) else ReasonKind.OTHER
-
-
-def has_reason(reasons: Iterable[str], kind: ReasonKind) -> bool:
-    return kind in map(kind_of, reasons)
+def has_reason(reasons: Iterable[ReviewReason], kind: ReasonKind) -> bool:
+    return any(reason.kind == kind for reason in reasons)

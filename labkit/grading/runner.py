@@ -3,35 +3,38 @@
 `Grader.grade` picks the exercise's edition, and `_run_until_sure` replays the notebook once or
 twice. `_run` is one replay: it opens a lab, lets papermill send the cells to the lab's shell, and
 collects the `RunEvidence`. This module does the I/O. The rules that turn the evidence into a mark
-are in `reports.status`, `two_runs` and `seen_marks`.
+are in `reports.status`, `two_runs` and `seen_marks`, and the rest of a result is in `findings`.
 """
 
 from __future__ import annotations
 
-# mypy: allow-untyped-calls
-import ast
 import contextlib
 import importlib.util
 import logging
 import os
-import re
-import sys
 import time
 import warnings
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
-from typing import Any, cast
 
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.coursefiles.incident_question import incident_names
 from labkit.coursefiles.notebook_file import Attachment, Notebook
 from labkit.coursefiles.seed_cell import DRAWN_SEEDS
-from labkit.grading.cell_runner import ExecutionJournal, session_engine
+from labkit.grading.cell_runner import ExecutionJournal, cell_number, execute_cells, session_engine
+from labkit.grading.findings import (
+    check_doubts,
+    missing_images,
+    quoted_cells,
+    record_cells,
+    redefinitions,
+    report_json,
+    without_own_paths,
+)
 from labkit.grading.needs import unmet_needs
 from labkit.grading.replay.added_goals import list_added_goals
 from labkit.grading.replay.confirmations import reply_files
-from labkit.grading.replay.difference import first_difference
 from labkit.grading.replay.exclusive import RunLock
 from labkit.grading.replay.judge import Judge
 from labkit.grading.replay.observer import LabObserver
@@ -39,7 +42,6 @@ from labkit.grading.replay.pauses import early_commands, plan_pauses
 from labkit.grading.replay.saved_outputs import (
     saved_checks,
     saved_ids,
-    unrun_sources,
 )
 from labkit.grading.replay.session import IdTranslator, ReplaySession
 from labkit.grading.replay.settler import Settler
@@ -55,7 +57,6 @@ from labkit.grading.reports.result import (
     slug,
     submission_digest,
 )
-from labkit.grading.reports.result_json import FailedCell, GradedCheck, GradedReport
 from labkit.grading.reports.status import RunEvidence, Suspicions, decide
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.seen_marks import SeenMarks, compare_with_seen, seen_marks
@@ -67,22 +68,17 @@ from labkit.grading.submissions.written import WrittenAnswer, written_answers, w
 from labkit.grading.two_runs import GradedRun, SecondRun, choose_result, plan_second_run
 from labkit.judging.checks import Check
 from labkit.judging.exercise import Exercise, Limits
-from labkit.judging.report import Report, first_code_line, run_all
+from labkit.judging.report import Report, run_all
 from labkit.judging.state.images import image_ids
 from labkit.judging.state.inventory import take_inventory
 from labkit.lesson_labs.incident_records import VariantRecord
-from labkit.recording.cell_source import HEADING
 from labkit.recording.exported_manifests import portable_file
 from labkit.recording.recorded_ids import RecordedIds
 from labkit.sandbox.factory import open_factory
 from labkit.sandbox.interface import BaseLab, BaseLabFactory, Shell
 from labkit.sandbox.plan import STUDENT_HOME
 
-_OWN_NAMES = frozenset({"check", "expect", "World", "Verdict", "run_checks", "run_all"})
 _MAX_GIVEN_BYTES = 64 << 10
-_MAX_QUOTE = 4000
-_MAX_TROUBLE = 2000
-_MAX_OUTPUT_TAIL = 1000
 _OBSERVE_TIMEOUT_S = 3.0
 _OURSELVES = "(self-check)"
 _LOG = logging.getLogger("labkit.grading")
@@ -147,7 +143,7 @@ class Grader:
         try:
             edition = self.exercise.for_notebook(submission.notebook)
             result = self.for_edition(edition)._graded(submission)
-            result.fingerprint, result.conditions = self.mark(submission), self.conditions
+            result.fingerprint, result.conditions = self.fingerprint(submission), self.conditions
         except Cancelled:
             raise
         except Exception as error:  # noqa: BLE001 - logged, and recorded in this student's result
@@ -159,7 +155,9 @@ class Grader:
         """Return the result for a submission on which the grader failed; it needs manual review."""
         result = self._result(submission)
         result.status, result.score = "not-gradable-here", None
-        result.reason = f"the grader failed: {type(error).__name__}: {_scrub(str(error))[:500]}"
+        result.reason = (
+            f"the grader failed: {type(error).__name__}: {without_own_paths(str(error))[:500]}"
+        )
         result.review.insert(0, _status_reason(result))
         return result
 
@@ -231,8 +229,8 @@ class Grader:
         seed = "each" if self.seeds_differ else self.seed
         return conditions_digest(self.exercise, self.limits, seed, self.images)
 
-    def mark(self, submission: Submission) -> str:
-        """Return the fingerprint that changes when the submission must be regraded."""
+    def fingerprint(self, submission: Submission) -> str:
+        """Return the digest that changes when the submission must be regraded."""
         conditions = repr((self.conditions, self._seed_doubts(submission)))
         exercise = self.exercise.for_notebook(submission.notebook)
         if exercise.edition:
@@ -336,7 +334,7 @@ class Grader:
             max=self._maximum,
             attempt=submission.attempt,
             seconds=0.0,
-            fingerprint=self.mark(submission),
+            fingerprint=self.fingerprint(submission),
             notes=notes,
             review=review,
             conditions=self.conditions,
@@ -377,16 +375,16 @@ class Grader:
             raise Cancelled
         result.seconds = round(time.monotonic() - start, 2)
         result.status, result.reason = decide(evidence, self.limits)
-        result.reason = _scrub(result.reason)
+        result.reason = without_own_paths(result.reason)
         if evidence.report is not None:
             result.report = report_json(evidence.report)
             result.score = evidence.report.score
         result.__post_init__()
         if evidence.report is not None:
             list_added_goals(result, evidence.report, self.release)
-            result.list_for_review(ReasonKind.VARIANT, *_doubts(evidence.report))
+            result.list_for_review(ReasonKind.VARIANT, *check_doubts(evidence.report))
         if result.status != "ok":
-            result.list_for_review(ReasonKind.GRADER, *_missing_images(result.troubles))
+            result.list_for_review(ReasonKind.GRADER, *missing_images(result.troubles))
         result.list_for_review(ReasonKind.CONDUCT, *evidence.suspicions.remarks)
         result.notes += evidence.suspicions.remarks
         return evidence
@@ -417,11 +415,11 @@ class Grader:
             journal = self._execute(session, notebook, seed, result)
         else:
             journal = self.execute(session, notebook, seed)
-        _record_cells(journal, notebook, result)
+        record_cells(journal, notebook, result)
         evidence.ending = journal.ending
-        evidence.ended_cell = _number(notebook, journal.ended_at)
+        evidence.ended_cell = cell_number(notebook, journal.ended_at)
         evidence.unrun = journal.unrun
-        evidence.interrupted = tuple(_number(notebook, index) for index in journal.interrupted)
+        evidence.interrupted = tuple(cell_number(notebook, index) for index in journal.interrupted)
         if journal.ending == "cancelled":
             return
         evidence.suspicions = Suspicions.judge(
@@ -438,8 +436,8 @@ class Grader:
             has_failed_cell=has_failed_cell
         )
         evidence.problem = self._own_failure(lab, notebook, journal, result, evidence.report)
-        result.quotes = _quotes(notebook, self.exercise)
-        result.notes += _redefinitions(notebook)
+        result.quotes = quoted_cells(notebook, self.exercise)
+        result.notes += redefinitions(notebook)
 
     def _own_failure(
         self,
@@ -453,7 +451,7 @@ class Grader:
 
         The self-check runs the solution first. A setup cell that fails there is meant to fail.
         """
-        outcomes = {_number(notebook, i): outcome for i, outcome in reversed(journal.outcomes)}
+        outcomes = {cell_number(notebook, i): outcome for i, outcome in reversed(journal.outcomes)}
         errors = {trouble["cell"]: trouble["error"] for trouble in result.troubles}
         failures = setup_failures(self.exercise, notebook, outcomes, errors)
         folder, is_own = self.exercise.folder, result.student == _OURSELVES
@@ -490,53 +488,19 @@ class Grader:
         self, session: ReplaySession, notebook: Notebook, seed: int, result: Result
     ) -> ExecutionJournal:
         """Run the cells with papermill, in the lab's shell."""
-        with warnings.catch_warnings():
-            warnings.simplefilter("ignore")
-            engine_name = session_engine()
-            from papermill import execute_notebook
-            from papermill.exceptions import PapermillExecutionError
-        # Suppress papermill's warning about a missing parameters cell.
-        logging.getLogger("papermill").setLevel(logging.ERROR)
-        journal = ExecutionJournal()
         target = self.executed / f"{slug(result.student)}.ipynb" if self.executed else None
         if target is not None:
             target = self.products.place(target) if self.products else target
             private_file(target)
-        # A cell's exception is recorded in the journal; only the checks determine the score.
-        with contextlib.suppress(PapermillExecutionError), contextlib.ExitStack() as stack:
+        with contextlib.ExitStack() as stack:
             if target is not None and self.products is not None:
                 # Also after an error, or the partial file would look like one edited by hand.
                 stack.callback(self.products.wrote, target)
-            execute_notebook(
-                _clean_document(notebook),
-                str(target) if target else None,
-                parameters={"seed": seed},
-                engine_name=engine_name,
-                kernel_name="python3",
-                language="python",
-                progress_bar=False,
-                request_save_on_cell_execute=False,
-                session=session,
-                journal=journal,
-                cell_s=self.limits.cell_s,
-            )
-        return journal
+            return execute_cells(session, notebook, seed, self.limits.cell_s, target)
 
 
 def _status_reason(result: Result) -> ReviewReason:
     return ReviewReason(ReasonKind.NO_MARK, f"{result.status}: {result.reason}")
-
-
-def _record_cells(journal: ExecutionJournal, notebook: Notebook, result: Result) -> None:
-    """Record the cells that failed, differed from their saved outputs, or printed too much."""
-    result.troubles = _failed_cells(journal, notebook)
-    # papermill's own cell has the number of the one above it, and comes second.
-    outputs = {_number(notebook, i): o.outputs for i, o in reversed(journal.outcomes)}
-    replayed = sorted((number, items) for number, items in outputs.items() if number)
-    result.evidence = first_difference(notebook, replayed)
-    for index, count in journal.dropped_bytes.items():
-        number = _number(notebook, index)
-        result.notes.append(f"cell {number} printed {count:,} bytes more than are kept")
 
 
 @contextlib.contextmanager
@@ -554,142 +518,3 @@ def open_grader(exercise: Exercise, kernel: str = "") -> Iterator[Grader]:
 def default_seed(notebook: Notebook) -> int:
     """Return the `seed` that the exercise's parameters cell sets, or 0."""
     return notebook_seed(notebook) or 0
-
-
-def _number(notebook: Notebook, index: int) -> int:
-    """Return the student's cell number (from 1) for papermill's cell `index`.
-
-    papermill inserts one cell: after the one tagged `parameters`, or at the top.
-    """
-    tagged = [n for n, cell in enumerate(notebook.cells) if "parameters" in cell.tags]
-    inserted = tagged[0] + 1 if tagged else 0
-    return index + (0 if index >= inserted else 1)
-
-
-def _clean_document(notebook: Notebook) -> Any:
-    """Return a new notebook with only the student's sources.
-
-    This keeps unusual metadata, old formats and stored outputs from affecting the run.
-    """
-    import nbformat.v4 as v4
-
-    cells = []
-    for number, cell in enumerate(notebook.cells):
-        metadata: dict[str, Any] = {"tags": [tag for tag in cell.tags if tag == "parameters"]}
-        make = v4.new_code_cell if cell.is_code else v4.new_markdown_cell
-        cells.append(make(cell.source, id=f"cell-{number}", metadata=metadata))
-    kernel = {"name": "python3", "language": "python", "display_name": "Python 3"}
-    return v4.new_notebook(cells=cells, metadata={"kernelspec": kernel})
-
-
-def _quotes(notebook: Notebook, exercise: Exercise) -> dict[str, str]:
-    """Return the student's cells that visible checks grade, by grade_id."""
-    # A stage's cell only explains it: the work is in a file.
-    grade_ids = {c.cell for c in exercise.checks if not c.hidden and c.stage is None}
-    cells = ((name, notebook.by_grade_id(name)) for name in sorted(grade_ids))
-    return {name: cell.source[:_MAX_QUOTE] for name, cell in cells if cell is not None}
-
-
-def _doubts(report: Report) -> list[str]:
-    """Return the reasons for review that the checks give."""
-    verdicts = (verdict for result in report.results for verdict in result.verdicts)
-    return list(dict.fromkeys(verdict.doubt for verdict in verdicts if verdict.doubt))
-
-
-def _missing_images(troubles: list[FailedCell]) -> list[str]:
-    """Return a reason for review for each cell whose pull may have worked for the student."""
-    return [
-        f"cell {trouble['cell']} needs an image that the grader lacks: if the name is right, add "
-        "it to `images` in exercise.toml"
-        for trouble in troubles
-        if re.search(
-            r"cannot pull |cannot build the \S+ stand-in|no stand-in for ", trouble["error"]
-        )
-    ]
-
-
-def _failed_cells(journal: ExecutionJournal, notebook: Notebook) -> list[FailedCell]:
-    errors, unrun = [], unrun_sources(notebook)
-    if unrun.issuperset(cell.source for cell in notebook.code):  # its outputs were cleared
-        unrun = set()
-    for index, outcome in journal.outcomes:
-        error = next((o for o in outcome.outputs if o["output_type"] == "error"), None)
-        codes = [code for output in outcome.outputs if (code := _exit_code(output))]
-        if error is not None:
-            text = f"{error['ename']}: {error['evalue']}"
-        elif outcome.is_interrupted:
-            text = "the cell ran longer than is allowed and was interrupted"
-        elif codes or outcome.exit_code:
-            text = f"a command failed with exit code {(codes or [outcome.exit_code])[-1]}"
-        else:
-            continue
-        tail = _output_tail(outcome.outputs)
-        text = _scrub(f"{text}\n{tail}" if tail else text)[:_MAX_TROUBLE]
-        number = _number(notebook, index)
-        source = first_code_line(_scrub(notebook.cells[number - 1].source)) if number else ""
-        errors.append(FailedCell(cell=number, error=text, source=source))
-        cell_source = notebook.cells[number - 1].source
-        if number and cell_source in unrun and not cell_source.startswith(HEADING):
-            errors[-1]["is_unrun"] = True
-    return errors[:20]
-
-
-def _exit_code(output: dict[str, Any]) -> int:
-    """Return the exit code that a magic displayed below a failed command, or 0."""
-    text = str((output.get("data") or {}).get("text/plain", ""))
-    match = re.fullmatch(r"exit code (\d+)", text.strip())
-    return int(match[1]) if match else 0
-
-
-def _output_tail(outputs: list[dict[str, Any]]) -> str:
-    """Return the end of a cell's stderr, or of its stdout if stderr is empty."""
-    texts: dict[str, str] = {"stderr": "", "stdout": ""}
-    for output in outputs:
-        if output["output_type"] == "stream":
-            texts[output["name"]] = texts.get(output["name"], "") + output["text"]
-    return (texts["stderr"].strip() or texts["stdout"].strip())[-_MAX_OUTPUT_TAIL:]
-
-
-def _scrub(text: str) -> str:
-    """Remove the grader's Python and labkit installation paths from `text`."""
-    import labkit
-
-    package = str(Path(labkit.__file__).resolve().parent.parent)
-    for place in sorted({sys.prefix, sys.base_prefix, package}, key=len, reverse=True):
-        if place not in ("/", "/usr"):
-            text = text.replace(place, "…")
-    return text
-
-
-def _redefinitions(notebook: Notebook) -> list[str]:
-    """Return notes on cells that redefine grading names, which has no effect."""
-    names: set[str] = set()
-    for cell in notebook.code:
-        try:
-            tree = ast.parse(cell.source)
-        except (SyntaxError, ValueError, RecursionError, MemoryError):
-            continue
-        for node in ast.walk(tree):
-            if isinstance(node, ast.FunctionDef | ast.ClassDef) and node.name in _OWN_NAMES:
-                names.add(node.name)
-            elif isinstance(node, ast.Attribute | ast.Name) and isinstance(node.ctx, ast.Store):
-                name = node.attr if isinstance(node, ast.Attribute) else node.id
-                if name in _OWN_NAMES:
-                    names.add(name)
-    return [
-        f"the notebook redefines {name}; checks run elsewhere, so this changes nothing"
-        for name in sorted(names)
-    ]
-
-
-def report_json(report: Report) -> GradedReport:
-    """Return a report as a Result stores it."""
-    table = report.to_json()
-    checks: list[GradedCheck] = []
-    for check, result in zip(table["checks"], report.results, strict=True):
-        for loss in check["losses"]:
-            for key in ("expected", "found", "look"):
-                loss[key] = _scrub(loss[key])
-        check["commands"] = _scrub(check["commands"])
-        checks.append({**check, "hidden": result.check.hidden, "cell": result.check.cell})
-    return cast(GradedReport, {**table, "checks": checks})

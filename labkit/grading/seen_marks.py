@@ -26,12 +26,18 @@ from dataclasses import dataclass
 
 from labkit.coursefiles.judged_by import JudgedBy
 from labkit.grading.replay.added_goals import explains_shortfall
-from labkit.grading.replay.corrections import compare_with_earlier_checks
-from labkit.grading.replay.receipts import compare_with_receipt, points_below
+from labkit.grading.replay.receipts import (
+    EPSILON,
+    compare_with_receipt,
+    points_below,
+    visible_score,
+)
 from labkit.grading.replay.saved_outputs import SavedCheck
 from labkit.grading.replay.second_run import compare_with_saved
 from labkit.grading.reports.result import Result
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.receipt import Receipt
+from labkit.judging.report import format_points
 
 
 class CorrectionNote(str):
@@ -89,7 +95,7 @@ def compare_with_seen(replayed: Result, seen: SeenMarks) -> Result:
         result.evidence = {}  # `list_added_goals` has listed it already
     elif seen.before_correction and not scores:
         result.evidence = {}
-        compare_with_earlier_checks(result, max(seen.before_correction))
+        _compare_with_earlier_checks(result, max(seen.before_correction))
         count = len(replayed.notes)
         result.notes[count:] = map(CorrectionNote, result.notes[count:])
     else:
@@ -100,3 +106,22 @@ def compare_with_seen(replayed: Result, seen: SeenMarks) -> Result:
             if seen.receipt.score is None or points_below(result, seen.receipt):
                 result.evidence = result.evidence or replayed.evidence
     return result
+
+
+def _compare_with_earlier_checks(result: Result, seen: float) -> None:
+    """Note a difference from the mark `seen` with earlier checks. List a lower mark for review.
+
+    Such a mark says nothing about the replay. If Hand in showed 3 with a check that was too strict,
+    and the corrected check gives 5, then no cell behaved differently and nobody forged a receipt.
+    """
+    score = visible_score(result)
+    if score is None or result.score is None or abs(score - seen) < EPSILON:
+        return
+    remark = (
+        f"the checks were corrected after this work was done: the visible ones gave "
+        f"{format_points(seen)} points then, and give {format_points(score)} now"
+    )
+    result.notes.append(remark)
+    if score < seen:
+        result.saved_score = min(round(result.score + seen - score, 6), result.max)
+        result.review.append(ReviewReason(ReasonKind.EARLIER_MARK, remark))

@@ -80,11 +80,6 @@ def evaluate_all(checks: Iterable[Check], world: object, *, stop: bool = False) 
     return Checklist(tuple(results))
 
 
-def result_text(result: CheckResult) -> str:
-    """Return one entry of a checklist: the requirement and, unless it is met, the evidence."""
-    return row_of(result).text
-
-
 def transcript(result: CheckResult) -> str:
     """Return the last commands of a check that is not met, with their output."""
     if result.outcome == "met":

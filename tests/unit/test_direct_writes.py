@@ -64,11 +64,12 @@ ALLOWED = {
     "the file is one of labkit's records": """
         supervised.start copy_seed.ensure_seed
         chapter.leave journal.write open_notebook.keep_deleted persistent_state._build
-        answers._write answers_directory._migrate grade_directory.save_policy
+        answers._write answers_directory._inherit grade_directory.save_policy
         grade_directory.save_progress grade_directory.save_roster grade_directory.save_settings
         grade_directory.save_statuses learner_copy.set_machine_notice origin.take_course
         origin.update_copy publish.publish_changes result.save result.write_atomically
         build.write run.keep_run
+        manifest.write_manifest upgrade_hint_counts.upgrade_hint_counts
     """,
     "it reads the file, and keeps what the user put there": """
         edition_archive.pack editions.label_handouts new_edition.begin_edition

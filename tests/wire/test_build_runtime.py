@@ -15,7 +15,7 @@ from labkit.base.polling import wait_until
 from labkit.checks import CheckResult, evaluate, load_checks
 from labkit.client import LabClient
 from labkit.coursefiles.notebook_file import read_notebook
-from labkit.judging.checklist import result_text
+from labkit.judging.checklist import row_of
 from labkit.judging.testbed import open_testbed
 from labkit.views.namespaces.picture import picture
 
@@ -216,7 +216,7 @@ def test_a_stage_needs_no_later_one_and_does_not_solve_the_next(
 ) -> None:
     source = without(range(stage + 1, 8))
     result = judge(lab, tmp_path, source, stage)
-    assert result.state == "passed", result_text(result)
+    assert result.state == "passed", row_of(result).text
     assert judge(lab, tmp_path, source, stage + 1).state == "failed"
 
 
@@ -225,7 +225,7 @@ def test_a_stage_needs_no_later_one_and_does_not_solve_the_next(
 @pytest.mark.parametrize("name", sorted(SOLUTIONS))
 def test_a_solution_passes(lab: Lab, tmp_path: Path, name: str, stage: int) -> None:
     result = judge(lab, tmp_path, SOLUTIONS[name], stage)
-    assert result.state == "passed", result_text(result)
+    assert result.state == "passed", row_of(result).text
 
 
 @pytest.mark.slow
@@ -233,5 +233,5 @@ def test_a_solution_passes(lab: Lab, tmp_path: Path, name: str, stage: int) -> N
 def test_a_mistake_fails_with_its_hint(lab: Lab, tmp_path: Path, name: str) -> None:
     stage, hint, replacements = MISTAKES[name]
     result = judge(lab, tmp_path, edited(MODEL, replacements), stage)
-    assert result.state == "failed", result_text(result)
-    assert hint in " ".join(result.hints), result_text(result)
+    assert result.state == "failed", row_of(result).text
+    assert hint in " ".join(result.hints), row_of(result).text

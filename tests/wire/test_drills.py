@@ -20,7 +20,7 @@ from labkit.base.polling import wait_until
 from labkit.coursefiles.course_directory import course_files
 from labkit.exam.cli import DOMAINS, choose_tasks
 from labkit.host.isolation.idmap import has_subordinate_ids
-from labkit.judging.checklist import result_text
+from labkit.judging.checklist import row_of
 from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
 from labkit.judging.state.world import World
 from labkit.kubeapi.programs import find_program
@@ -209,7 +209,7 @@ def assert_refuses(runner: Runner, answer: Wrong) -> set[str]:
         else:
             checklist = drill.evaluate(runner.world, drill.requirements)
         assert not checklist.first_not_judged, checklist.text
-        unmet = {r.check.title: result_text(r) for r in checklist.results if r.outcome == "unmet"}
+        unmet = {r.check.title: row_of(r).text for r in checklist.results if r.outcome == "unmet"}
         return all(reason in "".join(unmet.values()) for reason in reasons)
 
     attempt(runner, answer.repair)

@@ -34,6 +34,6 @@ in wrote. Then:
    itself.
 
 Two known causes are reported as such instead: the instructor has corrected the checks since
-(`corrections`), or a newer labkit has added a goal to the exercise's *incident*, the broken
+(`grading.seen_marks`), or a newer labkit has added a goal to the exercise's *incident*, the broken
 application that the student repairs (`added_goals`).
 """

@@ -9,13 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from labkit.grading.replay.receipts import visible_score
+from labkit.grading.replay.receipts import EPSILON, visible_score
 from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.upgrade import describe_release
 from labkit.judging.report import Report, format_points
-
-_EPSILON = 1e-4
 
 
 def list_added_goals(result: Result, report: Report, release: str) -> None:
@@ -42,4 +40,4 @@ def explains_shortfall(result: Result, seen: Iterable[float]) -> bool:
     if result.score is None or result.saved_score is None:
         return False
     earlier = (visible_score(result) or 0) + result.saved_score - result.score
-    return all(score <= earlier + _EPSILON for score in seen)
+    return all(score <= earlier + EPSILON for score in seen)

@@ -10,6 +10,9 @@ from labkit.grading.review_reason import ReasonKind
 from labkit.grading.submissions.receipt import Receipt
 from labkit.judging.report import format_points
 
+EPSILON = 1e-4
+"""Two marks that differ by less are equal."""
+
 
 def visible_score(result: Result) -> float | None:
     """Return the points of the visible checks, or None if there is no mark."""

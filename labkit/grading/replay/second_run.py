@@ -5,12 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from labkit.grading.replay.receipts import EPSILON
 from labkit.grading.replay.saved_outputs import SavedCheck
 from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind
 from labkit.judging.report import format_points
-
-_EPSILON = 1e-4
 
 
 def could_be_timing(result: Result, saved: Sequence[SavedCheck], *, was_active: bool) -> bool:
@@ -19,11 +18,11 @@ def could_be_timing(result: Result, saved: Sequence[SavedCheck], *, was_active: 
     `was_active`: its lab depended on time, and the machine was busy.
     A loss that the student's own `%check` showed too is not one of timing.
     """
-    if result.status == "forbidden" or (result.score or 0) >= result.max - _EPSILON:
+    if result.status == "forbidden" or (result.score or 0) >= result.max - EPSILON:
         return False
     if result.status in ("timeout", "not-gradable-here") or _shortfall(result, saved):
         return True
-    was_seen = any(abs(check.score - _visible_score(result)) < _EPSILON for check in saved)
+    was_seen = any(abs(check.score - _visible_score(result)) < EPSILON for check in saved)
     return was_active and (_has_hidden_loss(result) or not was_seen)
 
 
@@ -81,7 +80,7 @@ def _causes(result: Result, saved: SavedCheck) -> list[str]:
     causes, symptoms = [], []
     for entry in result.checks:
         seen = saved.scores.get(entry.get("name", ""), 0)
-        if seen > entry["score"] + _EPSILON:
+        if seen > entry["score"] + EPSILON:
             points = f"{format_points(entry['score'])}, not {format_points(seen)}"
             causes.append(f"“{entry['title']}” gives {points}")
             symptoms.append(entry["title"])
@@ -101,7 +100,7 @@ def _causes(result: Result, saved: SavedCheck) -> list[str]:
 
 
 def _shortfall(result: Result, saved: Sequence[SavedCheck]) -> bool:
-    return any(check.score > _visible_score(result) + _EPSILON for check in saved)
+    return any(check.score > _visible_score(result) + EPSILON for check in saved)
 
 
 def _visible_score(result: Result) -> float:

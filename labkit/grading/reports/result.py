@@ -26,7 +26,7 @@ from labkit.grading.reports.result_json import (
 )
 from labkit.grading.reports.status import NEVER_ZERO
 from labkit.grading.reports.upgrade import upgraded_result
-from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason, kind_of
+from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.written import WrittenAnswer
@@ -237,19 +237,19 @@ class ResultStore:
                 return stored_exercise
         return ""
 
-    def load(self, student: str, mark: str) -> Result | None:
-        """Return the result of an earlier run if its fingerprint is `mark`, otherwise None."""
+    def load(self, student: str, fingerprint: str) -> Result | None:
+        """Return the result of an earlier run if it has this fingerprint, otherwise None."""
         result = _read_result(self._folder / f"{slug(student)}.json")
-        return (
-            result if result and (result.student, result.fingerprint) == (student, mark) else None
-        )
+        if result and (result.student, result.fingerprint) == (student, fingerprint):
+            return result
+        return None
 
     def load_all(self) -> list[Result]:
         """Return every stored result that can be read."""
         return [result for path in self._folder.glob("*.json") if (result := _read_result(path))]
 
     def save(self, result: Result) -> None:
-        fields = {**asdict(result), "review_kinds": list(map(kind_of, result.review))}
+        fields = {**asdict(result), "review_kinds": [reason.kind for reason in result.review]}
         write_atomically(
             self._folder / f"{slug(result.student)}.json", json.dumps(fields, indent=1)
         )

@@ -14,7 +14,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.gradebook import grade_cli as cli
+from labkit.gradebook import grade_class, grading_run
 from labkit.gradebook.grade_directory import GradeDirectory
 from labkit.grading.reports.result import ResultStore
 from tests.system.grading import tiny
@@ -349,7 +349,7 @@ def test_a_result_that_cannot_be_reported_concerns_its_student_alone(classroom, 
 
 def test_a_long_run_shows_the_time_left_and_the_first_results(classroom, monkeypatch):
     minutes = itertools.count(step=60)
-    monkeypatch.setattr(cli, "time", SimpleNamespace(monotonic=minutes.__next__))
+    monkeypatch.setattr(grading_run, "time", SimpleNamespace(monotonic=minutes.__next__))
     classroom.hand_in("ada")
     written = "all(map(os.path.exists, ['grades/grades.csv', 'grades/reports/ada.html']))"
     wait = f"import os, labkit.base.polling as p; assert p.wait_until(lambda: {written}, 20)"
@@ -396,7 +396,7 @@ def test_a_scheduler_runs_the_notebooks_on_its_workers(classroom, monkeypatch):
         events.append((address, force))
         return SimpleNamespace(threads=8, start=start, close=lambda: events.append("closed"))
 
-    monkeypatch.setattr(cli, "DaskCluster", connect)
+    monkeypatch.setattr(grade_class, "DaskCluster", connect)
     classroom.hand_in("ada")
     paths = ("--submissions", "handed-in", "--out", "grades")
     assert classroom.labkit("grade", classroom.exercise, *paths, "--scheduler", "tcp://a:1") == 0

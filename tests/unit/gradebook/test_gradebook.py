@@ -13,6 +13,7 @@ from labkit.gradebook.tables import GRADES_COLUMNS, Gradebook
 from labkit.grading.reports.result import Result, ResultStore, slug
 from labkit.grading.reports.status import RunEvidence, Suspicions, decide
 from labkit.grading.reports.student_view import student_view
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.judging.exercise import Limits
 
 
@@ -73,7 +74,9 @@ def test_grades_have_their_columns_and_one_row_each(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("status", ["forbidden", "unreadable", "not-gradable-here"])
 def test_a_result_that_needs_review_is_never_a_zero(tmp_path: Path, status: str) -> None:
-    graded = result(status=status, score=0.0, review=[f"{status}: why"])
+    graded = result(
+        status=status, score=0.0, review=[ReviewReason(ReasonKind.OTHER, f"{status}: why")]
+    )
     Gradebook(tmp_path, "Walls").write_tables([graded])
     assert rows(tmp_path / "grades.csv")[0]["score"] == ""
     assert rows(tmp_path / "needs-review.csv")[0]["reason"] == f"{status}: why"

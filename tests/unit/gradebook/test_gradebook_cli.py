@@ -10,6 +10,7 @@ from labkit.base.errors import InvalidParameter
 from labkit.gradebook import cli as gradebook_cli
 from labkit.gradebook.grade_directory import GradeDirectory
 from labkit.gradebook.review_server import ReviewServer
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from tests.unit.gradebook.test_grade_sheets import ADAS, MOODLE, roster, submitted
 from tests.unit.gradebook.test_gradebook import result
 
@@ -41,7 +42,11 @@ def write(name, text):
 
 
 def test_mark_prints_the_new_mark_and_what_is_left(grades, gradebook):
-    grades.store.save(result(student="bo", status="unreadable", review=["damaged"]))
+    grades.store.save(
+        result(
+            student="bo", status="unreadable", review=[ReviewReason(ReasonKind.OTHER, "damaged")]
+        )
+    )
     assert gradebook("mark", "bo", "--comment", "Send it again.") == [
         "bo: no mark of 4 (unreadable)",
         "1 left to review",
@@ -68,7 +73,7 @@ def test_a_mark_from_before_the_submission_can_be_cleared_or_accepted(
 
 
 def test_policy_prints_each_adjusted_mark_and_the_open_cases(grades, gradebook):
-    grades.store.save(result(student="bo", review=["a reason"]))
+    grades.store.save(result(student="bo", review=[ReviewReason(ReasonKind.OTHER, "a reason")]))
     assert gradebook("policy", write("policy.toml", '[bonus]\n"Ada Quill_1" = 0.5')) == [
         "Ada Quill_1: 2 (earned: 1.5, bonus: +0.5)",
         "1 marks adjusted",
@@ -147,7 +152,7 @@ def test_review_prints_the_address_and_serves_until_ctrl_c(grades, gradebook, mo
         raise KeyboardInterrupt
 
     monkeypatch.setattr(ReviewServer, "serve_forever", serve_forever)
-    grades.store.save(result(student="bo", review=["a reason"]))
+    grades.store.save(result(student="bo", review=[ReviewReason(ReasonKind.OTHER, "a reason")]))
     summary, address = gradebook("review")
     assert summary.startswith("1 to review")
     assert addresses == [address]

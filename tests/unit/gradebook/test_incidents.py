@@ -12,7 +12,7 @@ import pytest
 from labkit.coursefiles.course_directory import builtin_course
 from labkit.coursefiles.incident_question import ANSWER_ID, incident_cells
 from labkit.coursefiles.judged_by import JudgedBy
-from labkit.gradebook import grade_cli
+from labkit.gradebook import grade_class
 from labkit.gradebook.grade_directory import GradeDirectory
 from labkit.gradebook.pages.marking_page import answer_groups
 from labkit.gradebook.pages.review_page import case_key
@@ -79,9 +79,9 @@ def course(classroom, monkeypatch):
     exercise = replace(whole, checks=checks, lab=False, images=(), needs=())
     classroom.exercise, classroom.shops = whole.folder, ShopLabs()
     classroom.notebook = replace(whole, question_points=2).notebook
-    monkeypatch.setattr(grade_cli, "Exercise", SimpleNamespace(load=lambda _: exercise))
-    monkeypatch.setattr(grade_cli, "open_grader", classroom.shops.open_grader)
-    monkeypatch.setattr(grade_cli, "_check_editions", lambda *_: True)
+    monkeypatch.setattr(grade_class, "Exercise", SimpleNamespace(load=lambda _: exercise))
+    monkeypatch.setattr(grade_class, "open_grader", classroom.shops.open_grader)
+    monkeypatch.setattr(grade_class, "_check_editions", lambda *_: True)
     monkeypatch.setattr(Grader, "_own_failure", lambda *_: "")
     goals = property(lambda drill: [drill.faults[0].breaks, OLD_GOAL, NEW_GOAL])
     monkeypatch.setattr(Drill, "requirements", goals)

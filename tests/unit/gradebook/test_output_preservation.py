@@ -88,7 +88,7 @@ def test_a_notebook_is_graded_with_the_seed_that_it_was_written_with(exercise):
 def test_limits_and_every_file_of_the_exercise_decide_whether_to_regrade(exercise):
     def mark(submission=Submission("ann", "", "", b"", None), **limits):  # noqa: B008
         loaded = Exercise.load(exercise.folder)
-        return Grader(loaded, None, replace(loaded.limits, **limits)).mark(submission)
+        return Grader(loaded, None, replace(loaded.limits, **limits)).fingerprint(submission)
 
     marks = [mark(), mark(total_s=9)]
     assert mark() == marks[0]

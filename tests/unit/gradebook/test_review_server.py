@@ -15,6 +15,7 @@ from labkit.gradebook.grade_directory import GradeDirectory
 from labkit.gradebook.pages.review_page import case_key
 from labkit.gradebook.review_server import ReviewServer
 from labkit.grading.replay.difference import first_difference
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from tests.unit.gradebook.test_gradebook import result
 
 MARKUP = '"><script>alert(1)</script>'
@@ -88,7 +89,9 @@ def test_decisions_are_taken_for_many_at_once_and_survive_a_regrade(server):
 
 
 def test_saved_marks_are_given_although_one_student_lost_nothing(server):
-    server.directory.store.save(result(student="bo", score=2.0, review=["handed in late"]))
+    server.directory.store.save(
+        result(student="bo", score=2.0, review=[ReviewReason(ReasonKind.OTHER, "handed in late")])
+    )
     assert decide(server, ["ada", "bo"], choice="saved") == 303
     assert marks(server) == {"ada": (3, False), "bo": (2, False), MARKUP: (1, True)}
 

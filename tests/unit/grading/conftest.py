@@ -3,7 +3,7 @@
 import pytest
 
 from labkit.authoring.exercise import cli as authoring_cli
-from labkit.gradebook import grade_cli as cli
+from labkit.gradebook import grade_class
 from labkit.judging import exercise
 from tests.unit.grading.classroom import Classroom
 
@@ -15,6 +15,6 @@ def classroom(tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
     monkeypatch.setattr(exercise, "course_files", lambda: tmp_path / "course")
     room = Classroom(capsys)
-    for module in (cli, authoring_cli):
+    for module in (grade_class, authoring_cli):
         monkeypatch.setattr(module, "open_grader", room.open_grader)
     return room

@@ -74,7 +74,9 @@ def test_a_worker_checks_itself_once_and_returns_results_and_notebooks(cluster, 
     script.touch(0o700)
     grade, work = cluster.start(grader), submission(SOLVED)
     results = [grade(work), grade(work)]
-    assert [(r.score, r.review, r.fingerprint) for r in results] == [(5, [], grader.mark(work))] * 2
+    assert [(r.score, r.review, r.fingerprint) for r in results] == [
+        (5, [], grader.fingerprint(work))
+    ] * 2
     assert (cluster.threads, len(scheduler.labs.opened), grader.factory.opened) == (4, 4, [])
     assert "record" in (grader.executed / "ada.ipynb").read_text()
     copy = scheduler.labs.graders[0].exercise.folder

@@ -12,7 +12,7 @@ import pytest
 from labkit.base.errors import NotFound, Unavailable
 from labkit.base.image_reference import parse
 from labkit.grading import downloads, self_check
-from labkit.grading.runner import _missing_images
+from labkit.grading.findings import missing_images
 from labkit.host.offline.catalog import Catalog
 from labkit.host.offline.pull import _not_available_error
 from tests.unit.commands.fake_daemon import FakeEngine
@@ -165,5 +165,5 @@ def test_a_stopped_labs_image_is_read_from_its_disk(own_lab, tmp_path, monkeypat
 def test_a_cell_whose_pull_failed_in_the_sandbox_goes_to_review(name):
     error = _not_available_error(parse(name), Catalog(), "no route")
     troubles = [{"cell": 2, "error": "exit code 1"}, {"cell": 3, "error": error.message}]
-    [reason] = _missing_images(troubles)
+    [reason] = missing_images(troubles)
     assert reason.startswith("cell 3 needs an image")

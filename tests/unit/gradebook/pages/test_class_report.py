@@ -8,6 +8,7 @@ import pytest
 
 from labkit.gradebook.pages.class_report import render_class_report
 from labkit.gradebook.term import GradedExercise, term_table
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.written import WrittenAnswer
 from tests.unit.gradebook.pages.pages import parse, table, text
@@ -82,7 +83,7 @@ def test_the_report_counts_decisions_and_not_accidents_of_the_replay():
     evidence = {"scores": {"端口": 1, LONG_TITLE: 0}}
     disputed = graded("ada", "accident", "empty", saved_score=2, evidence=evidence)
     grades = [
-        replace(disputed, review=["the saved %check shows more"]),
+        replace(disputed, review=[ReviewReason(ReasonKind.OTHER, "the saved %check shows more")]),
         replace(disputed, student="given the saved mark", status="marked", score=2),
         replace(disputed, student="given full marks", status="marked", score=3),
         replace(disputed, student="given other points", status="marked", score=2.5),

@@ -1,0 +1,221 @@
+"""Grading a class: finding its submissions, testing the exercise, and starting the run.
+
+Whatever can be refused is refused here, before the first submission is graded.
+"""
+
+from __future__ import annotations
+
+import signal
+import sys
+import threading
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import closing, nullcontext
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from shlex import quote
+from types import FrameType
+
+from labkit.base.errors import InvalidParameter
+from labkit.coursefiles.course_config import Course
+from labkit.coursefiles.schedule import course_of
+from labkit.exam.definition import Exam, is_exam
+from labkit.exam.grader import ExamGrader, with_exam_doubts
+from labkit.gradebook.grade_directory import GradeDirectory
+from labkit.gradebook.grade_options import Options
+from labkit.gradebook.grading_run import INTERRUPTED, GradingRun, check_disks, report_undated
+from labkit.gradebook.lms.matching import RosterIndex
+from labkit.gradebook.lms.roster import Roster, read_roster
+from labkit.gradebook.marks import read_marks
+from labkit.gradebook.progress_line import ProgressLine
+from labkit.gradebook.seeds import (
+    has_released_seeds,
+    with_public_seed_doubts,
+    with_seed_doubts,
+    with_undrawn_seed_doubts,
+)
+from labkit.gradebook.written_marks import WrittenMarks
+from labkit.grading.dask_cluster import DaskCluster
+from labkit.grading.replay.capacity import Capacity
+from labkit.grading.replay.exclusive import RunLock
+from labkit.grading.runner import Cancelled, Grader, open_grader
+from labkit.grading.self_check import run_self_check
+from labkit.grading.submissions.attempts import Submission
+from labkit.grading.submissions.discovery import find_submissions
+from labkit.judging.exercise import Exercise
+
+
+def _load_exam(options: Options) -> Exam | None:
+    if not is_exam(options.exercise):
+        return None
+    if options.scheduler or options.seeds_differ or options.seed is not None:
+        raise InvalidParameter(
+            "an exam cannot be graded with --seed or --scheduler",
+            hint="leave it out: it is graded on this machine, with the seed of each student's name",
+        )
+    return Exam.load(options.exercise)
+
+
+def grade_class(options: Options) -> int:
+    """Grade the submissions, and return the exit code. Raises LabkitError and OSError."""
+    exam = _load_exam(options)
+    exercise = exam.as_exercise() if exam else Exercise.load(options.exercise)
+    course = None if exam else course_of(exercise.folder)
+    exercise = exercise.in_course(course)
+    submissions_dir, out = options.submissions.resolve(), options.out.resolve()
+    if out == submissions_dir or out.is_relative_to(submissions_dir):
+        raise InvalidParameter(
+            "the results cannot be written among the submissions",
+            hint="give --out a separate directory",
+        )
+    if options.jobs < 1:
+        raise InvalidParameter("--jobs must be at least 1")
+    check_disks(out)
+    submissions = find_submissions(submissions_dir, exercise)
+    if exam:
+        submissions = with_exam_doubts(submissions, exam)
+    roster = _read_roster(options.roster, submissions) if options.roster else None
+    if options.due:
+        report_undated(submissions, "--due")
+    directory = GradeDirectory(out)
+    if not exam and options.seed is None:
+        listed = roster or directory.roster
+        submissions = _with_seed_doubts(submissions, exercise, course, listed, options)
+    if not directory.hide_from_git():
+        print(
+            f"warning: Git may pick up students' names and marks in {options.out}, which is a "
+            "course, a repository or has its own .gitignore; give --out a new directory",
+            file=sys.stderr,
+        )
+    read_marks(out)  # a damaged file is reported before the run, not after it
+    WrittenMarks(out)
+    if other := directory.store.other_exercise(exercise.name):
+        suggested_out = f"{options.out}-{exercise.name}"
+        raise InvalidParameter(
+            f"{options.out} holds the grades of {other}",
+            hint=f"give each exercise its own directory: --out {quote(suggested_out)}",
+        )
+    limits = exercise.limits
+    if seconds := options.timeout_s:
+        limits = replace(limits, total_s=seconds, cell_s=min(limits.cell_s, seconds))
+    cancel, address = threading.Event(), options.scheduler
+    with (
+        directory.locked() as products,
+        _signals(cancel),
+        closing(DaskCluster(address, force=options.force)) if address else nullcontext() as cluster,
+        open_grader(exercise, options.kernel) as grader,
+    ):
+        if cluster:
+            options = replace(options, jobs=cluster.threads)
+        elif grader.factory.in_own_kernel:
+            print("grading in User-Mode Linux, which runs one notebook at a time", flush=True)
+            options = replace(options, jobs=1, adapts_jobs=False)
+        grader = replace(
+            ExamGrader.of(grader) if exam else grader,
+            limits=limits,
+            seed=options.seed,
+            seeds_differ=options.seeds_differ,
+            private=(submissions_dir, out, exercise.folder, Path.home()),
+            cancelled=cancel.is_set,
+        )
+        try:
+            if not _check_editions(grader, options, submissions):
+                return 2
+            if options.adapts_jobs:
+                capacity = Capacity(limits.memory_bytes)
+                options = replace(options, jobs=capacity.max_jobs)
+                grader.lock = RunLock(capacity.has_room)
+            grader = replace(grader, executed=out / "notebooks", products=products)
+            if roster is not None:
+                directory.save_roster(roster)
+            return GradingRun(grader, directory, options, cancel, products, cluster).run(
+                submissions
+            )
+        except Cancelled:
+            print("interrupted before any submission was graded", file=sys.stderr)
+            return INTERRUPTED
+
+
+def _with_seed_doubts(
+    submissions: Sequence[Submission],
+    exercise: Exercise,
+    course: Course | None,
+    roster: Roster | None,
+    options: Options,
+) -> list[Submission]:
+    """Add a doubt to each submission whose student has chosen the seed."""
+    if roster is not None and has_released_seeds(submissions, exercise, roster):
+        submissions = with_seed_doubts(submissions, exercise, roster)
+    elif not options.seeds_differ:
+        return with_undrawn_seed_doubts(submissions, exercise, course)
+    return with_public_seed_doubts(submissions, exercise, but_default=options.seeds_differ)
+
+
+def _read_roster(path: Path, submissions: Sequence[Submission]) -> Roster:
+    roster = read_roster(path)
+    index = RosterIndex(roster)
+    if not any(index.match(s.student, s.origin).people for s in submissions):
+        raise InvalidParameter(
+            f"none of the {len(submissions)} submissions belongs to a student in {path.name}",
+            hint=f"is it the roster of this course? It has {roster.people[0].label!r}, "
+            f"and the submissions have {submissions[0].student!r}",
+        )
+    return roster
+
+
+def _check_editions(grader: Grader, options: Options, submissions: Sequence[Submission]) -> bool:
+    """Run the self-check of the exercise, and of each earlier edition that was handed in."""
+    exercise = grader.exercise
+    counts = Counter(exercise.for_notebook(s.notebook).edition for s in submissions)
+    if not _self_check(grader, options, counts.pop(exercise.edition, 0)):
+        return False
+    for edition, count in counts.items():
+        print(f"the earlier edition {edition}, for {count} of {len(submissions)} submissions:")
+        if not _self_check(grader.for_edition(exercise.earlier_editions[edition]), options, count):
+            return False
+    return True
+
+
+def _self_check(grader: Grader, options: Options, count: int) -> bool:
+    """Run the self-check, print its findings and return whether grading may start."""
+    progress = ProgressLine()
+    run = grader.self_check if isinstance(grader, ExamGrader) else partial(run_self_check, grader)
+    self_check = run(jobs=options.jobs, count=count, say=progress.show)
+    progress.clear()
+    for text in self_check.lines:
+        print(f"✔ {text}")
+    for text in self_check.problems:
+        print(f"✘ {text}", file=sys.stderr)
+    if self_check.problems:
+        check_disks(options.out)
+    grader.images = self_check.images
+    if self_check.unmet:
+        grader.unmet_needs = self_check.unmet
+        return True
+    if self_check.problems and not options.force:
+        print("nothing was graded; use --force to grade anyway", file=sys.stderr)
+        return False
+    return True
+
+
+class _signals:  # noqa: N801 - reads as a statement: with _signals(cancel)
+    """Make Ctrl-C and SIGTERM set the event; a second Ctrl-C raises KeyboardInterrupt."""
+
+    def __init__(self, cancel: threading.Event) -> None:
+        self._cancel = cancel
+        self._before: dict[int, object] = {}
+
+    def __enter__(self) -> None:
+        if threading.current_thread() is threading.main_thread():
+            for number in (signal.SIGINT, signal.SIGTERM):
+                self._before[number] = signal.signal(number, self._handle_signal)
+
+    def __exit__(self, *_: object) -> None:
+        for number, before in self._before.items():
+            signal.signal(number, before)  # type: ignore[arg-type]
+
+    def _handle_signal(self, _: int, __: FrameType | None) -> None:
+        if self._cancel.is_set():
+            raise KeyboardInterrupt
+        self._cancel.set()
