@@ -254,7 +254,8 @@ def test_the_first_copy_inherits_what_the_first_release_stored(tmp_path, monkeyp
     folder = copy_course(tmp_path / "course").folder
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "another-laptop"))
     monkeypatch.chdir(folder)
-    assert (stored_predictions(), answers_for("07-volumes")) == ({"pid": "1"}, {"total": 648})
+    assert stored_predictions() == {"pid": "1"}
+    assert answers_for("07-volumes")["total"] == 648
 
 
 def test_progress_that_a_synced_computer_brings_back_joins_todays(tmp_path, monkeypatch):

@@ -20,6 +20,7 @@ from labkit.gradebook.marks import Mark, read_marks
 from labkit.gradebook.merging import merge
 from labkit.gradebook.resemblance import similar_pairs
 from labkit.gradebook.term import GradedExercise, term_table
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.origin import Origin
 from tests.unit.gradebook.test_gradebook import result, rows
 
@@ -168,7 +169,12 @@ def test_a_deadline_makes_a_recorded_time_late():
 def directory(tmp_path):
     directory = GradeDirectory(tmp_path / "grades")
     directory.store.save(ADAS[0])
-    hostile = {"status": "unreadable", "review": ["<script>"], "code": "<script>", "work": "1"}
+    hostile = {
+        "status": "unreadable",
+        "review": [ReviewReason(ReasonKind.OTHER, "<script>")],
+        "code": "<script>",
+        "work": "1",
+    }
     directory.store.save(submitted("moodle", 2, "Ada Quill", **hostile))
     directory.save_roster(roster(MOODLE.format("", "", "")))
     return directory

@@ -24,7 +24,7 @@ MARKUP = '"><script>alert(1)</script>'
 def case(student, detail="cell 3 fails"):
     cell = {"cell": 3, "source": MARKUP, "saved": MARKUP, "replay": MARKUP, "is_failure": True}
     evidence = {"cells": [cell], "warnings": [MARKUP]}
-    review = [f"the saved %check shows more; {detail}"]
+    review = [ReviewReason(ReasonKind.OTHER, f"the saved %check shows more; {detail}")]
     return result(student=student, score=1.0, saved_score=3.0, review=review, evidence=evidence)
 
 

@@ -22,6 +22,7 @@ from labkit.grading.reports.result import (
     slug,
     submission_digest,
 )
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.attempts import Submission
 from tests.unit.gradebook.test_gradebook import result
 from tests.unit.grading.test_submissions import NAME, by_student, exercise, notebook, put
@@ -175,7 +176,9 @@ def test_a_name_or_an_error_that_is_no_text_can_be_reported(tmp_path, exercise):
     ],
 )
 def test_no_spreadsheet_finds_a_formula_in_a_name(tmp_path, name):
-    Gradebook(tmp_path, "Walls").write_tables([result(student=name, review=[name])])
+    Gradebook(tmp_path, "Walls").write_tables(
+        [result(student=name, review=[ReviewReason(ReasonKind.OTHER, name)])]
+    )
     for table in ("grades.csv", "needs-review.csv"):
         text = (tmp_path / table).read_text()
         for separator in ",;\t|":

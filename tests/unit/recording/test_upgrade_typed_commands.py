@@ -8,13 +8,13 @@ from types import SimpleNamespace
 import pytest
 from IPython.core.inputtransformer2 import TransformerManager
 
+from labkit import repeat
 from labkit.cli import main
 from labkit.client.ownership import record
 from labkit.coursefiles.upgrade_imports import upgrade_imports
 from labkit.exam.attempt import ExamAttempt
 from labkit.exam.definition import Exam
 from labkit.exam.replay import Replay
-from labkit.recording import repeat
 from labkit.recording.terminal_cells import TerminalWork
 from labkit.recording.unsaved_work import SavedNotebook
 from labkit.sandbox.plan import STUDENT_HOME

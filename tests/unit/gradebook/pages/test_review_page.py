@@ -9,12 +9,13 @@ from labkit.gradebook.merging import ABSENT
 from labkit.gradebook.pages.review_page import render_review
 from labkit.gradebook.resemblance import Pair
 from labkit.grading.reports.result import MARKED
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from tests.unit.gradebook.pages.pages import parse, table, text, texts
 from tests.unit.gradebook.test_gradebook import result
 
 
 def case(**changes):
-    return result(**{"review": ["a reason"], **changes})
+    return result(**{"review": [ReviewReason(ReasonKind.OTHER, "a reason")], **changes})
 
 
 def page(*grades, pairs=(), out=Path("/grades"), is_served=False):

@@ -7,6 +7,7 @@ import pytest
 from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
 from labkit.exam.left_state import compare_with_state, judge_state, pack_state
 from labkit.gradebook.pages.review_page import render_review
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.judging.checks import Check, Verdict
 from tests.system.grading import tiny
 from tests.unit.grading.fake_labs import SOLVED, submission, tiny_grader
@@ -55,7 +56,7 @@ def test_a_state_withholds_a_mark_and_earns_none(grader, tmp_path, passed):
     replayed = result.score
     compare_with_state(result, left(grader.exercise, verdicts(passed=passed)), "")
     assert (result.score, result.saved_score) == (None if passed else replayed, None)
-    result.review = [result.reason]
+    result.review = [ReviewReason(ReasonKind.OTHER, result.reason)]
     assert "As the student left it" in render_review("", tmp_path, [result], [])
 
 
@@ -70,7 +71,7 @@ def test_a_hostile_state_is_bounded_and_escaped(grader, tmp_path):
     forged = {"passed": [], "weight": 1, "expected": {}, "found": "<script>\ud800"}
     result = grader.grade(submission("pass"))
     compare_with_state(result, left(grader.exercise, pack_state({"verdicts": [forged] * 999})), "")
-    result.review = ["listed"]
+    result.review = [ReviewReason(ReasonKind.OTHER, "listed")]
     page = render_review("", tmp_path, [result], []).encode()
     assert (page.count(b"<script>"), page.count(b"&lt;script")) == (0, 50)
 
