@@ -10,9 +10,9 @@ from types import SimpleNamespace
 import pytest
 
 from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.incident_question import ANSWER_ID, RELEASED_QUESTION, incident_cells
+from labkit.coursefiles.incident_question import ANSWER_ID, incident_cells
 from labkit.coursefiles.judged_by import JudgedBy
-from labkit.gradebook import grade_cli
+from labkit.gradebook import grade_class
 from labkit.gradebook.grade_directory import GradeDirectory
 from labkit.gradebook.pages.marking_page import answer_groups
 from labkit.gradebook.pages.review_page import case_key
@@ -20,6 +20,7 @@ from labkit.gradebook.review_server import ReviewServer
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.runner import Grader
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
+from labkit.grading.submissions.upgrade import CAUSE_QUESTION
 from labkit.judging.checks import expect
 from labkit.judging.exercise import Exercise
 from labkit.lesson_labs.incident_records import VariantRecord
@@ -78,9 +79,9 @@ def course(classroom, monkeypatch):
     exercise = replace(whole, checks=checks, lab=False, images=(), needs=())
     classroom.exercise, classroom.shops = whole.folder, ShopLabs()
     classroom.notebook = replace(whole, question_points=2).notebook
-    monkeypatch.setattr(grade_cli, "Exercise", SimpleNamespace(load=lambda _: exercise))
-    monkeypatch.setattr(grade_cli, "open_grader", classroom.shops.open_grader)
-    monkeypatch.setattr(grade_cli, "_check_editions", lambda *_: True)
+    monkeypatch.setattr(grade_class, "Exercise", SimpleNamespace(load=lambda _: exercise))
+    monkeypatch.setattr(grade_class, "open_grader", classroom.shops.open_grader)
+    monkeypatch.setattr(grade_class, "_check_editions", lambda *_: True)
     monkeypatch.setattr(Grader, "_own_failure", lambda *_: "")
     goals = property(lambda drill: [drill.faults[0].breaks, OLD_GOAL, NEW_GOAL])
     monkeypatch.setattr(Drill, "requirements", goals)
@@ -107,7 +108,7 @@ def hand_in(room, student, seed, *, unmet=(), saved=None, receipt=None, answer="
     }
     if is_old:
         sources[f"{ANSWER_ID}-text"] = (
-            f"## Explain your incident\n\n{RELEASED_QUESTION} "
+            f"## Explain your incident\n\n{CAUSE_QUESTION} "
             "Your instructor marks this, for 2 points."
         )
     document = deepcopy(room.notebook.document)
@@ -365,7 +366,7 @@ def test_the_question_of_the_release_and_its_stored_mark_still_count(course):
     Path("grades/written-marks.json").write_text(json.dumps({ANSWER_ID: {"ada": entry}}))
     assert grades()["ada"].score == 5.5
     pages = marking_pages()
-    assert RELEASED_QUESTION in pages["ada"]
+    assert CAUSE_QUESTION in pages["ada"]
     assert "What to look for" not in pages["ada"]
     assert "What to look for" in pages["cy"]
 
