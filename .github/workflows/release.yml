@@ -56,7 +56,7 @@ jobs:
           name: dist
           path: dist
       - run: |
-          notes="Before you upgrade, read $GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/docs/upgrading.md"
+          notes="Before you upgrade, read $GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md"
           gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --title "labkit ${GITHUB_REF_NAME#v}" --notes "$notes"
         env:
           GH_REPO: ${{ github.repository }}

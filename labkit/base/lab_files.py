@@ -157,5 +157,6 @@ RUN = Layout(
     """,
     unmistakable=f"""
         bin/{_HEX * 8}/ compose/{_HEX * 16} open-exercise current-context typed-commands.key
+        kustomize-missing
     """,
 )

@@ -266,7 +266,7 @@ MORE = {
         operands="[docker|fast]",
     ),
     "begin": CommandEntry(
-        "Give an exercise's notebook a lab of its own",
+        "Name the exercise that this notebook belongs to",
         magic="exercise:run_begin",
         operands="EXERCISE",
     ),

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import json
 import os
 import tempfile
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,6 +15,7 @@ from labkit.base.errors import CommandError, Conflict, InvalidParameter, LabkitE
 from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
 from labkit.base.stored_file import locked, replace_file
+from labkit.base.text_files import read_text
 from labkit.base.written_files import WrittenFiles, content_hash
 from labkit.client.trash.displaced import trash_unrecorded
 from labkit.client.trash.files import FileTrash
@@ -75,10 +78,17 @@ def _exercise_digests(folder: Path) -> dict[str, str]:
             edition = edition_folder(checks.parent, folder / "exercises" / name / f"{name}.ipynb")
             for file, path in files_in(edition).items():
                 if not file.startswith(HANDOUT) and path.suffix != ".ipynb":
-                    content = upgrade_file(path.read_bytes())
-                    digest.update(os.fsencode(file) + content_hash(content).encode())
+                    digest.update(os.fsencode(file) + content_hash(_judging_content(path)).encode())
             digests[name] = digest.hexdigest()
     return digests
+
+
+def _judging_content(path: Path) -> bytes:
+    """Return a file's content. Settings that are only laid out differently give the same."""
+    if path.name == "exercise.toml":
+        with contextlib.suppress(tomllib.TOMLDecodeError):
+            return json.dumps(tomllib.loads(read_text(path)), sort_keys=True, default=str).encode()
+    return upgrade_file(path.read_bytes())
 
 
 def _remote_of_clone(source: str, surface: Surface) -> str:

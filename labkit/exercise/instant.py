@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, cast
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.paths import LabPaths
 from labkit.cells.execution import extension_of, has_extension
+from labkit.client import kustomize
 from labkit.coursefiles.answers import answers_for
 from labkit.coursefiles.editions import Editions, edition_folder
 from labkit.coursefiles.exercise_settings import read_exercise_settings
@@ -99,7 +100,11 @@ def check(
     report = with_kept_points(report)
     missing_images = sorted(set(failed_pulls) - image_ids(world, failed_pulls).keys())
     if missing_images and not report.passed:
-        report = _without_verdicts(report, missing_images)
+        names = ", ".join(f"`{name}`" for name in missing_images)
+        reason = f"the lab could not get {names}. Connect to a network, and `docker pull` it."
+        report = _without_verdicts(report, reason)
+    elif not report.passed and kustomize.is_missed_in(LabPaths.from_environment()):
+        report = _without_verdicts(report, f"a command needed {kustomize.REQUIREMENT}.")
     else:
         scores = {r.check.name: None if r.is_unavailable_stage else r.score for r in report.results}
         points = {definition.name: definition.points for definition in _visible_checks(folder)}
@@ -170,10 +175,8 @@ def _visible_checks(folder: Path, stage: int | None = None) -> list[Check]:
     return [definition for definition in checks if definition.stage == stage]
 
 
-def _without_verdicts(report: Report, missing_images: Sequence[str]) -> Report:
-    """Return the report with each unmet check marked as not judged, because of missing images."""
-    names = ", ".join(f"`{name}`" for name in missing_images)
-    reason = f"the lab could not get {names}. Connect to a network, and `docker pull` it."
+def _without_verdicts(report: Report, reason: str) -> Report:
+    """Return the report with each unmet check marked as not judged, for `reason`."""
     results = list(report.results)
     for index, result in enumerate(results):
         if result.outcome == "unmet":

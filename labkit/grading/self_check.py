@@ -243,8 +243,9 @@ def _reference(grader: Grader, self_check: SelfCheck) -> None:
     if result.status == "ok":
         self_check.lines.append(f"reference solution: {score} of {best}")
         return
+    outcome = "gets no mark" if result.score is None else f"reaches only {score} of {best}"
     self_check.problems.append(
-        f"the reference solution reaches only {score} of {best} ({result.status}: {result.reason})"
+        f"the reference solution {outcome} ({result.status}: {result.reason})"
     )
     self_check.problems += [f"  {line}" for line in describe_losses(result)]
 
@@ -263,6 +264,9 @@ def _untouched(result: Result, self_check: SelfCheck) -> None:
     score, best = format_points(result.score or 0), format_points(result.max)
     if result.score == 0:
         self_check.lines.append(f"untouched exercise: 0 of {best}")
+        return
+    if result.score is None:
+        self_check.problems.append(f"the untouched exercise gets no mark: {result.reason}")
         return
     gifts = [entry["title"] for entry in result.checks if entry["score"] > 0]
     why = "; ".join(gifts) or result.reason

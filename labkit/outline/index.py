@@ -9,6 +9,7 @@ from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.text_files import read_text
+from labkit.coursefiles.exercise_settings import read_exercise_settings
 from labkit.coursefiles.course_config import Course, load_course
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_document
@@ -60,8 +61,8 @@ def exercise_title(folder: Path) -> str:
 def exercise_minutes(folder: Path) -> int:
     """Return the minutes in an exercise's exercise.toml, or 30 if they cannot be read."""
     try:
-        return int(tomllib.loads(read_text(folder / "exercise.toml"))["minutes"])
-    except (OSError, InvalidParameter, KeyError, TypeError, ValueError, OverflowError):
+        return int(read_exercise_settings(folder)["minutes"])
+    except (InvalidParameter, KeyError, TypeError, ValueError, OverflowError):
         return 30
 
 

@@ -20,7 +20,7 @@ from labkit.cells.pipeline import CellRun, Slot, Stage, pipeline_of
 from labkit.client.ownership.actor import CHAPTER_VARIABLE, act_for
 from labkit.coursecopy.learner_copy import outdated_copy
 from labkit.coursefiles.files import chapter_document
-from labkit.progress.released import earlier_steps
+from labkit.progress.upgrade import earlier_steps
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.views.common.display import has_frontend
 from labkit.views.common.output import show

@@ -6,6 +6,7 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, InvalidParameter
+from labkit.client.kustomize import find_kubectl
 from labkit.kubeapi.programs import find_program, installed_programs
 
 if TYPE_CHECKING:
@@ -30,6 +31,7 @@ _NEEDS = {
     "macvlan": f"macvlan {_OWN_KERNEL}",
     "builtin-control-plane": "labkit's built-in control plane, and this cluster has another",
     "upstream": "the upstream Kubernetes programs; `%lab tools install kubernetes` gets them",
+    "kustomize": "the real kubectl, for its Kustomize; `%lab tools install kubectl` gets it",
 }
 _INFO_FIELDS = {
     "memory-limit": "MemoryLimit",
@@ -81,6 +83,8 @@ def _is_available(session: LabConnections, need: str) -> bool:
             return True
     if need == "overlayfs":
         return "overlay" in session.docker().json("GET", "/info")["Driver"]
+    if need == "kustomize":
+        return find_kubectl() is not None
     if need == "upstream":
         return bool(installed_programs())
     lab = session.lab()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, TypeVar
 
-from labkit.progress.released import chosen_among
+from labkit.progress.rewording import chosen_among
 from labkit.progress.store import expected_for, record_choice
 from labkit.tutor.cards import verdict_card
 from labkit.views.common.style import as_code

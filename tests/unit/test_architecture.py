@@ -204,7 +204,7 @@ DAEMON_ORDER = (
     ("docker_host",),
     ("kube", "swarm"),
     ("nodes",),
-    ("labkitd", "repair", "testbed"),
+    ("labkitd", "repair", "testbed", "upgrade"),
     ("__main__",),
 )
 

@@ -27,8 +27,8 @@ from labkit.coursefiles.image_lock import find_locked, lock_key
 from labkit.coursefiles.links import links_in, notebooks_of, replaced_notebooks, supporting_files
 from labkit.coursefiles.markup import source_of, without_marks
 from labkit.coursefiles.notebook_file import read_document, read_notebook
-from labkit.coursefiles.precedence import replacement_notices
 from labkit.coursefiles.private_content import check_private_marks, public_document
+from labkit.coursefiles.upgrade_clone import replacement_notices
 from labkit.grading.submissions.written import written_questions, written_solutions
 from labkit.judging.exercise import Exercise
 from labkit.outline.lesson import Lesson, Step, part_places

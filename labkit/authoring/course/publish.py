@@ -28,7 +28,7 @@ from labkit.base.written_files import WrittenFiles
 from labkit.coursecopy.cell_merge import digest
 from labkit.coursecopy.learner_copy import CopyResult, copy_course
 from labkit.coursecopy.origin import files_in, install_source
-from labkit.coursefiles.course_config import UPGRADE_NOTICE, Course, load_course
+from labkit.coursefiles.course_config import Course, load_course
 from labkit.coursefiles.course_copy import MARK, STATE
 from labkit.coursefiles.course_directory import COURSE_FILE, SOURCE, builtin_course
 from labkit.coursefiles.editions import EDITIONS_DIRECTORY, EDITIONS_FILE, HANDOUT
@@ -49,6 +49,7 @@ from labkit.coursefiles.private_content import (
     public_markdown,
 )
 from labkit.coursefiles.published_list import LIST_FILE, PUBLISHED_RECORD, list_text, written_hashes
+from labkit.coursefiles.upgrade_course import UPGRADE_NOTICE
 from labkit.judging.exercise import Exercise
 from labkit.judging.hidden_checks import without_checks
 

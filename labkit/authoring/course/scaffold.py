@@ -24,7 +24,7 @@ from labkit.coursefiles.editions import EDITIONS_DIRECTORY, EDITIONS_FILE
 from labkit.coursefiles.image_lock import LOCK_NAME
 from labkit.coursefiles.links import links_in, supporting_files
 from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
-from labkit.coursefiles.part_numbers import THIS_VERSION
+from labkit.coursefiles.upgrade_course import THIS_VERSION
 from labkit.judging.exercise import Exercise
 
 _AGENTS_FILE = "for-assistants.md"

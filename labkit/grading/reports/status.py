@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal
 
+from labkit.client import kustomize
 from labkit.coursefiles.editions import EDITIONS_FILE
 from labkit.judging.exercise import Limits
 from labkit.judging.report import Report
@@ -110,6 +111,8 @@ def decide(evidence: RunEvidence, limits: Limits) -> tuple[Status, str]:
         return "forbidden", "the notebook " + "; it ".join(evidence.suspicions.forbidden)
     if evidence.ending == "garbage":
         return "forbidden", "the notebook wrote into the channel between its shell and the grader"
+    if evidence.state.get("lacked_kustomize") and not (report and report.passed):
+        return "not-gradable-here", f"the notebook needs {kustomize.REQUIREMENT}"
     if evidence.problem:
         return "not-gradable-here", evidence.problem
     if evidence.state.get("daemon") is not None and not evidence.is_confirmed:

@@ -20,7 +20,7 @@ from labkit.coursefiles.course_directory import course_of
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_document
 from labkit.outline.lesson import Lesson, read_lesson
-from labkit.progress.released import chosen_among
+from labkit.progress.rewording import chosen_among
 from labkit.progress.store import store_judged_choice, store_prediction, stored_predictions
 from labkit.tutor.predictions import Question
 from labkit.tutor.questions import question_of

@@ -26,12 +26,8 @@ ENVIRONMENT = frozenset(
 )
 _WORDS_MAX = 2_000
 _CHARACTERS_MAX = 100_000
-_START = "import sys; sys.path.append({root!r}); "
-_CLIENTS = {
-    "docker": "from labkit.notebook.magics.shim import main; sys.exit(main())",
-    "kubectl": "from labkit.cli import main; sys.exit(main(['kubectl', *sys.argv[1:]]))",
-    "host": "from labkit.cli import main; sys.exit(main(['host', *sys.argv[1:]]))",
-}
+_START = "import sys; sys.path.append({root!r}); from labkit.cli import main; sys.exit(main())"
+_CLIENTS = ("docker", "kubectl", "host")
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,8 +49,7 @@ class TerminalRequest:
         """The command line of the client, run with the server's Python."""
         root = str(Path(__file__).resolve().parents[3])
         # -P: a docker.py or random.py in the notebook's directory must not be imported instead.
-        code = _START.format(root=root) + _CLIENTS[self.program]
-        return [sys.executable, "-P", "-c", code, *self.words]
+        return [sys.executable, "-P", "-c", _START.format(root=root), self.program, *self.words]
 
 
 def read_request(body: object) -> TerminalRequest:

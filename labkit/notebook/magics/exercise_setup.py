@@ -21,6 +21,7 @@ from labkit.cells.statuses import collect_advice
 from labkit.cells.unattended import is_attended, is_unattended
 from labkit.client import ownership
 from labkit.client.lesson_labs import select
+from labkit.coursefiles.exercise_settings import read_exercise_settings
 from labkit.coursefiles.course_location import exercise_files
 from labkit.coursefiles.editions import HANDOUT
 from labkit.coursefiles.exercise_mark import BEGIN_LINE, has_begin_line, is_exercise_notebook
@@ -89,9 +90,9 @@ class ExerciseSetup(Stage):
         self._number = folder.name.partition("-")[0]
         self._entry = entry_of(self._shell)
         try:
-            self._settings = tomllib.loads((folder / "exercise.toml").read_text("utf-8-sig"))
+            self._settings = read_exercise_settings(folder)
             cells = read_notebook(folder / f"{folder.name}.ipynb").cells
-        except (OSError, ValueError, LabkitError):
+        except LabkitError:
             return  # `%check` explains a damaged exercise
         for cell in cells:
             grade_id, source = cell.grade_id, cell.source.strip()

@@ -23,6 +23,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.base.text_files import read_text
 from labkit.client import Client, LabClient
+from labkit.client.kustomize import require_kubectl
 from labkit.client.ownership import record
 from labkit.client.ownership.actor import OWNER_VARIABLE, acting_for
 from labkit.commands import docker_cli, kubectl
@@ -42,6 +43,7 @@ from labkit.practice.drills.model import App, BuildTask, Fault, Need
 from labkit.practice.drills.relapse import RelapseRecord
 from labkit.practice.drills.scene import Variant
 from labkit.practice.drills.scripts import command_lines
+from labkit.recording.command_line import CommandLine
 from labkit.recording.incident_restarts import is_named_after
 
 _READY_S = 60.0
@@ -178,6 +180,8 @@ class Runner:
             if (helm := find_program("helm")) is None:
                 raise CommandError("helm is not installed", hint="labkit tools install helm")
             return _run_program([helm, *args], stdin)
+        if CommandLine([program, *args]).needs_kustomize:
+            require_kubectl(self._paths)  # its absence must not pass for the effect of a fault
         code = kubectl.main(
             args,
             surface=surface,

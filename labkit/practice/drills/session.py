@@ -35,6 +35,7 @@ from labkit.practice.drills.catalog.shop import PAGE
 from labkit.practice.drills.drill import Drill, topic_of_fault
 from labkit.practice.drills.incident_file import load_incidents
 from labkit.practice.drills.runner import Runner
+from labkit.practice.drills.upgrade import upgrade_relapse_record
 from labkit.progress.review import DRILL_KEY, ReviewCard, record_result
 from labkit.views.common.style import as_code, with_style
 
@@ -221,7 +222,7 @@ def is_gone(call: Call, runner: Runner) -> bool:
 def restore_faults(call: Call, runner: Runner, *, is_solved: bool) -> None:
     """Inject again the faults that a stop of the lab has removed, and tell the learner."""
     if not is_solved:
-        runner.relapses.adopt()
+        upgrade_relapse_record(runner.relapses)
         if sentence := runner.restore_faults():
             say(call, sentence, "")
 

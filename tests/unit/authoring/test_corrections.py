@@ -7,8 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from labkit.authoring.exercise import release
 from labkit.authoring.exercise.incident_mistakes import incident_mistakes
 from labkit.authoring.exercise.undefined_names import undefined_names
+from labkit.authoring.toml_text import toml_lines
 from labkit.coursefiles.course_location import exercise_files
 from labkit.coursefiles.judged_by import JudgedBy
 from labkit.coursefiles.notebook_file import notebook_cell, parse_notebook
@@ -155,6 +157,18 @@ def test_a_value_can_be_drawn_after_the_old_ones_or_in_a_new_edition(room, till)
     assert room.labkit("exercise", "edition", TILL, "spring") == 0
     change(till, "100_000)", "200_000)")
     assert publish(room) == 0, room.out
+
+
+def test_settings_in_another_layout_are_no_correction(room, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(release, "toml_lines", lambda **values: f"\n{toml_lines(**values)}")
+        publish(room)
+    update(room)
+    settings = Path("../copy/.course/exercises", tiny.NAME, "exercise.toml")
+    before = settings.read_text()
+    publish(room)
+    assert "corrected" not in update(room)
+    assert settings.read_text() != before
 
 
 def test_the_students_update_names_the_corrected_exercise_once(room):

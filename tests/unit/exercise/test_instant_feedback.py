@@ -6,7 +6,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.base.errors import InvalidParameter
+from labkit.base.errors import InvalidParameter, Unavailable
+from labkit.base.paths import LabPaths
+from labkit.client import kustomize
 from labkit.coursefiles.answers import record
 from labkit.exercise import instant
 from labkit.exercise.last_check import remember_check
@@ -41,6 +43,17 @@ def test_visible_checks_run_with_the_notebooks_seed_and_hidden_ones_are_counted(
     report = instant.check()
     assert (report.score, report.max_score, report.hidden_points) == (2, 4, 1)
     assert instant.check(seed=4).score == 0
+
+
+def test_what_is_unmet_is_not_judged_after_a_command_has_lacked_kustomize(monkeypatch):
+    monkeypatch.setattr(kustomize, "find_kubectl", lambda: None)
+    record("sum", 8)
+    assert {result.outcome for result in instant.check().results} == {"met", "unmet"}
+    with pytest.raises(Unavailable):
+        kustomize.require_kubectl(LabPaths.from_environment())
+    report = instant.check()
+    assert {result.outcome for result in report.results} == {"met", "not judged"}
+    assert "labkit tools install kubectl" in repr(report)
 
 
 SLOW_LEVELS = """

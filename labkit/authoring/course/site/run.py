@@ -14,7 +14,7 @@ from labkit.base.version import __version__
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_document
 
-_FORMAT = "2"
+_FORMAT = "3"
 """Runs of the first format have the names of the machine that made them."""
 
 
