@@ -11,7 +11,9 @@ import pytest
 
 from labkit.base.paths import LabPaths
 from labkit.cluster.control import Write
+from labkit.cluster.store.interface import Batch, Op
 from labkit.daemon.kube.apiserver.cluster import Cluster
+from labkit.daemon.kube.apiserver.upgrade import FORMAT_KEY
 from labkit.daemon.kube.controlplane.process import _open_local_store
 
 from .conftest import private_lab
@@ -81,6 +83,7 @@ async def rewrite_as_earlier_release(home):
         }
         await cluster.create("nodes", node)
         await cluster.close()
+        await store.write(Batch((Op(FORMAT_KEY, None),)))
 
 
 def files_naming(home):
@@ -124,7 +127,8 @@ def test_a_copy_has_its_own_claim_data_and_runs_despite_invalid_objects():
         kubectl(lab, "wait", "--for=condition=Ready", "pod/ports", "--timeout=90s")
         assert warning_events(lab) >= {
             ("Service", "InvalidEntry"),
-            ("Endpoints", "InvalidIPAddress"),
+            ("Service", "InvalidObject"),
+            ("Endpoints", "InvalidObject"),
             ("Pod", "InvalidHostPort"),
             ("Node", "FailedToCreateRoute"),
         }

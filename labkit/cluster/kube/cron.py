@@ -74,23 +74,18 @@ def zone(name: str | None) -> tzinfo:
         raise ValueError(f"unknown time zone {name}") from error
 
 
-def parse(text: str, *, is_stored: bool = False) -> Schedule:
-    """Parse a cron expression. Raises ValueError with the messages of Kubernetes' cron parser.
-
-    A stored schedule may use 7 for Sunday, which earlier releases accepted.
-    """
+def parse(text: str) -> Schedule:
+    """Parse a cron expression. Raises ValueError with the messages of Kubernetes' cron parser."""
     tokens = _NAMED.get(text.strip(), text).split()
     if len(tokens) != len(_FIELDS):
         raise ValueError(f"expected exactly 5 fields, found {len(tokens)}: [{' '.join(tokens)}]")
-    values = [
-        _parse_field(token, *field, is_stored) for token, field in zip(tokens, _FIELDS, strict=True)
-    ]
+    values = [_parse_field(token, *field) for token, field in zip(tokens, _FIELDS, strict=True)]
     any_day = any(tokens[index].startswith(("*", "?")) for index in (2, 4))
     return Schedule(values[0], values[1], values[2], values[3], values[4], any_day)
 
 
 def _parse_field(
-    text: str, field_name: str, low: int, high: int, names: Mapping[str, int], is_stored: bool
+    text: str, field_name: str, low: int, high: int, names: Mapping[str, int]
 ) -> frozenset[int]:
     values: set[int] = set()
     for part in text.split(","):
@@ -102,10 +97,6 @@ def _parse_field(
             begin, dash, end = span.partition("-")
             first = _number(begin, names)
             last = _number(end, names) if dash else (high if step_text else first)
-        if is_stored and high == 6 and last == 7:
-            last = 6 if first < last else 0
-            first = min(first, last)
-            values.add(0)
         if last > high:
             raise ValueError(f"end of range ({last}) above maximum ({high}): {part}")
         if first < low or first > last or step < 1:

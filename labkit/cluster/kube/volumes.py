@@ -34,7 +34,7 @@ _PROVISIONED_PATH = re.compile(r".*/volumes/(pvc-[\w-]+)")
 def provisioned_directory(volume: Json) -> str:
     """Return the directory name of a volume that the lab provisioned, or "" for any other volume.
 
-    Only the name counts: earlier releases stored a path inside the home, which may have moved.
+    The name is the same below VOLUME_ROOT on a node and in the lab's home.
     """
     annotations = volume["metadata"].get("annotations") or {}
     if annotations.get("pv.kubernetes.io/provisioned-by") != PROVISIONER:
@@ -133,8 +133,6 @@ def is_candidate(volume: Json, claim: Json) -> bool:
 def mismatch(volume: Json, claim: Json) -> str:
     """Return the PV controller's reason why a volume does not satisfy a claim, or "" if it does."""
     spec, claim_spec = volume["spec"], claim["spec"]
-    if "storage" not in spec["capacity"]:  # earlier releases stored such volumes
-        return "requested PV has no storage capacity"
     if amount(str(spec["capacity"]["storage"])) < amount(
         str(claim_spec["resources"]["requests"]["storage"])
     ):

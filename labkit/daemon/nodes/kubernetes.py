@@ -8,7 +8,6 @@ code is imported on first use, so that it costs a built-in cluster nothing.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import json
 import socket
 import time
@@ -35,6 +34,7 @@ from labkit.daemon.kube.proxy.port_publisher import PortPublisher
 from labkit.daemon.kube.upstream.binaries import Binaries, BinariesRequest, select_binaries
 from labkit.daemon.nodes.node import Node
 from labkit.daemon.nodes.registry import HOLLOW_MAX, REAL_MAX, Nodes
+from labkit.daemon.nodes.upgrade_kubernetes import RECORD_VERSION, upgrade_record
 from labkit.daemon.workloads.images import Images, SharedImageCache
 from labkit.host.isolation.node_root import NodeMount
 from labkit.kubeapi.temporary_node import TEMPORARY_LABEL
@@ -129,19 +129,18 @@ class KubernetesManager:
 
     def _read_record(self) -> JsonDict:
         try:
-            stored = json.loads(self._file.read_text())
+            stored = upgrade_record(json.loads(self._file.read_text()))
             return {
                 **({"upstream": Binaries(*stored["upstream"])} if "upstream" in stored else {}),
                 "nodes": [str(name) for name in stored["nodes"]],
-                # Earlier releases stored any count, even one that could never start.
-                "hollow": min(int(stored["hollow"]), HOLLOW_MAX),
-                "control_planes": int(stored.get("control_planes", 1)),
+                "hollow": int(stored["hollow"]),
+                "control_planes": int(stored["control_planes"]),
                 # The hollow nodes that took the place of real ones in a hollow lab.
                 **({"stand_ins": int(stored["stand_ins"])} if "stand_ins" in stored else {}),
             }
         except FileNotFoundError:
             return {"nodes": [], "hollow": 0, "control_planes": 0}
-        except (OSError, ValueError, KeyError, TypeError) as error:
+        except (OSError, ValueError, KeyError, TypeError, AttributeError) as error:
             raise Conflict(f"cannot read {self._file}: {error}") from None
 
     async def _attach(self) -> None:
@@ -392,7 +391,7 @@ class KubernetesManager:
         from labkit.daemon.controlplane.json_file import write_json
 
         self._file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        write_json(self._file, record)
+        write_json(self._file, {"version": RECORD_VERSION, **record})
 
     async def _wait_for_api_server(self) -> None:
         """Wait until an API server responds. Several servers need a quorum first."""
@@ -480,10 +479,8 @@ class KubernetesManager:
         try:
             async with asyncio.timeout(_HEALTH_TIMEOUT_S):
                 status = await self._status()
-                with contextlib.suppress(NotFound):  # a control process of an earlier release
-                    problems += (await self._control().ask("kubelets", "GET", "/health"))[
-                        "problems"
-                    ]
+                health = await self._control().ask("kubelets", "GET", "/health")
+                problems += health["problems"]
         except (LabkitError, TimeoutError) as error:
             problems.append(str(error) or "it does not respond")
             status = {"state": "running", "nodes": [], "kubeconfig": "", "entrances": []}

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from labkit.cluster.control import View, Write
+from labkit.cluster.control import Write
 from labkit.cluster.kube.apiserver.admission.services import SERVICE_CIDR
-from labkit.cluster.kube.apiserver.rbac.bootstrap_policy import aggregation_upgrade, standard_roles
+from labkit.cluster.kube.apiserver.rbac.bootstrap_policy import standard_roles
 from labkit.cluster.kube.ingress.routes import INGRESS_CLASS
 from labkit.cluster.kube.system_pods import CLUSTER_DNS_IP, COREFILE, COREFILE_KEY, DNS_LABELS
 from labkit.cluster.kube.volumes import PROVISIONER
 
-_DNS_SERVICE = "services/kube-system/kube-dns"
+DNS_SERVICE = "services/kube-system/kube-dns"
 NAMESPACES = ("default", "kube-node-lease", "kube-public", "kube-system")
 PRIORITY_CLASSES = {
     "system-cluster-critical": (2000000000, "must run in the cluster"),
@@ -37,7 +37,7 @@ def bootstrap_objects() -> Iterator[Write]:
         {"name": name, "port": 53, "protocol": protocol, "targetPort": 53}
         for name, protocol in (("dns", "UDP"), ("dns-tcp", "TCP"))
     ]
-    yield _service(_DNS_SERVICE, CLUSTER_DNS_IP, labels, ports, selector=DNS_LABELS)
+    yield _service(DNS_SERVICE, CLUSTER_DNS_IP, labels, ports, selector=DNS_LABELS)
     yield _create(COREFILE_KEY, {"data": {"Corefile": COREFILE}})
     yield _create(
         "storageclasses.storage.k8s.io/standard",
@@ -76,13 +76,6 @@ def maintained_objects() -> Iterator[Write]:
     https = {"name": "https", "port": 443, "protocol": "TCP", "targetPort": 6443}
     labels = {"component": "apiserver", "provider": "kubernetes"}
     yield _service("services/default/kubernetes", "10.96.0.1", labels, [https])
-
-
-def upgrade_writes(view: View) -> Iterator[Write]:
-    """Yield the writes that bring the initial objects of an earlier release up to date."""
-    yield from aggregation_upgrade(view)
-    if view.get(_DNS_SERVICE) is not None and view.get(COREFILE_KEY) is None:
-        yield Write(_DNS_SERVICE, {"spec": {"selector": DNS_LABELS}})
 
 
 def _service(

@@ -102,7 +102,7 @@ def _deprecation_warning(spec: Json, version: Json) -> str:
 def resource_fields_of_crd(definition: Json) -> dict[str, Any] | None:
     """Return the fields of the Resource that a CRD defines, or None if it serves nothing.
 
-    Earlier releases stored definitions without validation, so any field may be missing.
+    An invalid definition stays stored until it is repaired or deleted, so any field may be missing.
     """
     spec = definition.get("spec") or {}
     names, declared = spec.get("names") or {}, spec.get("versions") or ()

@@ -96,7 +96,7 @@ def _formats() -> Any:
 
 
 def _json_schema(schema: Any) -> JsonDict:
-    """Translate an OpenAPI schema. Earlier releases stored schemas that are not objects."""
+    """Translate an OpenAPI schema. `additionalProperties` may be a boolean instead of one."""
     if not isinstance(schema, Mapping):
         return {}
     result = {keyword: schema[keyword] for keyword in _COPIED_KEYWORDS if keyword in schema}

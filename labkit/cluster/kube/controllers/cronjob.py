@@ -51,7 +51,7 @@ class CronJobController:
         writes = _delete_jobs(key, _surplus_history(spec, finished), now)
         events = _completion_events(cron_job, finished)
         try:
-            schedule = parse(spec["schedule"], is_stored=True)
+            schedule = parse(spec["schedule"])
             timezone = zone(spec.get("timeZone"))
         except ValueError as error:
             message = f"unparseable schedule: {spec['schedule']!r} : {error}"

@@ -6,14 +6,13 @@ slices that carry its own `managed-by` label.
 
 from __future__ import annotations
 
-import ipaddress
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import ClassVar, NamedTuple
 
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Object, Outcome, Update, View, Write
-from labkit.cluster.control.controller import NEW, Event
+from labkit.cluster.control.controller import NEW
 from labkit.cluster.control.view import IndexOf, kind_of
 from labkit.cluster.kube.apiserver.endpoint_reconciler import SKIP_MIRROR_LABEL
 from labkit.cluster.kube.controllers.owners import child_names, controller_reference
@@ -29,12 +28,11 @@ from labkit.cluster.kube.service_pods import (
     slice_objects_of,
 )
 from labkit.kubeapi.endpoint_slices import SERVICE_NAME_LABEL, SLICES, service_of
+from labkit.kubeapi.metadata import labels_of
 
-_MANAGED_BY = "endpointslice.kubernetes.io/managed-by"
-_CONTROLLER = "endpointslice-controller.k8s.io"
+MANAGED_BY_LABEL = "endpointslice.kubernetes.io/managed-by"
+SLICE_CONTROLLER = "endpointslice-controller.k8s.io"
 _MIRROR = "endpointslicemirroring-controller.k8s.io"
-_RELEASED_MANAGERS = {"endpointslice-controller": _CONTROLLER}
-"""The label of earlier releases, whose slices are replaced because they lack generated names."""
 _ENDPOINTS_MAX = 100
 _PREFIX_MAX = 58
 """The length to which the API server cuts `generateName`."""
@@ -64,7 +62,7 @@ class EndpointSliceController:
             return Outcome()  # the garbage collector deletes the slices of a deleted Service
         entries = [_pod_entry(service.value, pod) for pod in selected_pods(view, service.value)]
         labels = endpoint_labels(service.value)
-        return Outcome(slice_writes(view, service, _CONTROLLER, labels, entries))
+        return Outcome(slice_writes(view, service, SLICE_CONTROLLER, labels, entries))
 
 
 class EndpointSliceMirroringController:
@@ -82,16 +80,13 @@ class EndpointSliceMirroringController:
             return Outcome()
         name = key.partition("/")[2]
         service, endpoints = view.value(key), view.get(f"endpoints/{name}")
-        events = []
         if service is not None and not service["spec"].get("selector") and endpoints is not None:
             labels = endpoints.value["metadata"].get("labels") or {}
-            entries, invalid = _mirrored_entries(endpoints.value)
-            events = _skipped(endpoints, invalid)
+            entries = _mirrored_entries(endpoints.value)
             if entries and labels.get(SKIP_MIRROR_LABEL) != "true":
-                writes = slice_writes(view, endpoints, _MIRROR, labels, entries)
-                return Outcome(writes, None, events)
+                return Outcome(slice_writes(view, endpoints, _MIRROR, labels, entries))
         stale = _managed_slices(view, name, _MIRROR)
-        return Outcome([Write(obj.key, None, obj.revision) for obj in stale], None, events)
+        return Outcome([Write(obj.key, None, obj.revision) for obj in stale])
 
 
 def _services_of_slice(update: Update) -> list[str]:
@@ -114,42 +109,27 @@ def _pod_entry(service: Json, pod: Json) -> SliceEntry:
     return SliceEntry(endpoint, list(endpoint_ports(service, pod)))
 
 
-def _mirrored_entries(endpoints: Json) -> tuple[list[SliceEntry], list[str]]:
-    """Return the entries of an Endpoints object, and what earlier releases stored as addresses."""
-    entries, invalid = [], []
+def _mirrored_entries(endpoints: Json) -> list[SliceEntry]:
+    entries = []
     for subset in endpoints.get("subsets") or ():
         ports = [{"name": "", "protocol": "TCP", **port} for port in subset.get("ports") or ()]
         for field in ("addresses", "notReadyAddresses"):
             for address in subset.get(field) or ():
-                text = str(address.get("ip"))
-                try:
-                    ipaddress.ip_address(text)
-                except ValueError:
-                    invalid.append(text)
-                    continue
-                endpoint = {"addresses": [text], "conditions": {"ready": field == "addresses"}}
+                conditions = {"ready": field == "addresses"}
+                endpoint = {"addresses": [address["ip"]], "conditions": conditions}
                 copied = {
                     k: address[k] for k in ("hostname", "nodeName", "targetRef") if k in address
                 }
                 entries.append(SliceEntry(endpoint | copied, ports))
-    return entries, invalid
-
-
-def _skipped(endpoints: Object, invalid: Sequence[str]) -> list[Event]:
-    message = f"Skipped {len(invalid)} invalid IP addresses when mirroring to EndpointSlices"
-    event = Event(endpoints.key, "InvalidIPAddress", f"{message}: {', '.join(invalid[:3])}", True)
-    return [event] if invalid else []
+    return entries
 
 
 def _managed_slices(view: View, service: str, manager: str) -> list[Object]:
-    def manager_of(obj: Object) -> str:
-        label = obj.value["metadata"]["labels"].get(_MANAGED_BY, "")
-        return str(_RELEASED_MANAGERS.get(label, label))
-
     return [
         obj
         for obj in slice_objects_of(view, service)
-        if manager_of(obj) == manager and "deletionTimestamp" not in obj.value["metadata"]
+        if labels_of(obj.value).get(MANAGED_BY_LABEL) == manager
+        and "deletionTimestamp" not in obj.value["metadata"]
     ]
 
 
@@ -166,7 +146,7 @@ def slice_writes(
     metadata = {
         "namespace": namespace,
         "generateName": f"{name}-",
-        "labels": {**labels, SERVICE_NAME_LABEL: name, _MANAGED_BY: manager},
+        "labels": {**labels, SERVICE_NAME_LABEL: name, MANAGED_BY_LABEL: manager},
         "ownerReferences": [controller_reference(owner.value)],
     }
     existing = _managed_slices(view, service, manager)
@@ -174,7 +154,6 @@ def slice_writes(
         obj
         for obj in existing
         if obj.value["metadata"].get("ownerReferences") == metadata["ownerReferences"]
-        and obj.value["metadata"].get("generateName")
     ]
     names = child_names(owner, existing, f"{name}-"[:_PREFIX_MAX])
     new_keys = (key for name in names if view.get(key := f"{SLICES}/{namespace}/{name}") is None)

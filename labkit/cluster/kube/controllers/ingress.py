@@ -96,7 +96,7 @@ class IngressController:
         if namespace is None:
             return Outcome(missing[:1])  # create the namespace first
         hosts = hosts_of((obj.value for obj in ingresses), view.value, partial(slices_of, view))
-        missing += _upgrade_deployment(view.get(DEPLOYMENT))
+        missing += _sync_deployment(view.get(DEPLOYMENT))
         files, warnings = self._files(view, hosts, servers)
         data = {name: base64.b64encode(text.encode()).decode() for name, text in files.items()}
         writes, events = [], []
@@ -154,10 +154,10 @@ def _marked(service: Json, *, is_unused: bool) -> JsonDict:
     return {**service, "metadata": {**service["metadata"], "annotations": annotations}}
 
 
-def _upgrade_deployment(current: Object | None) -> list[Write]:
-    """Update an nginx Deployment that another labkit version created.
+def _sync_deployment(current: Object | None) -> list[Write]:
+    """Update nginx's Deployment if it was not made from the desired template.
 
-    User edits last until such an upgrade. The replica count is always kept.
+    User edits last until that template changes. The replica count is always kept.
     """
     desired = nginx_objects()[DEPLOYMENT]
     if current is None or template_of(current.value) == template_of(desired):

@@ -78,17 +78,8 @@ class PersistentVolumeController:
                 return Outcome() if is_in_use else Outcome(_remove_finalizer(obj, PVC_PROTECTION))
             return self._sync_claim(view, obj)
         if key.startswith(f"{VOLUMES}/"):
-            return self._migrate(obj) or _sync_volume(view, obj, now)
+            return _sync_volume(view, obj, now)
         return Outcome()
-
-    def _migrate(self, volume: Object) -> Outcome | None:
-        """Replace the path inside the lab's home that earlier releases stored."""
-        directory = provisioned_directory(volume.value)
-        path = f"{self._volume_root}/{directory}"
-        if not directory or provisioned_path(volume.value) == path:
-            return None
-        value = merged(volume.value, {"spec": {"hostPath": {"path": path}}})
-        return Outcome([Write(volume.key, value, volume.revision)])
 
     def _sync_claim(self, view: View, claim: Object) -> Outcome:
         volume_name = claim.value["spec"].get("volumeName")

@@ -29,6 +29,7 @@ from labkit.cluster.kube.controllers.owners import (
 )
 from labkit.cluster.kube.controllers.replicaset import next_available, pod_from
 from labkit.cluster.kube.pods import has_ended, is_active, is_available, is_ready, is_terminating
+from labkit.kubeapi.metadata import labels_of
 
 
 def claim_key(owner: Object, template: Json, number: int) -> str:
@@ -201,9 +202,11 @@ class _StatefulSetSync:
         metadata = self.owner.value["metadata"]
         name = f"{metadata['name']}-{ordinal}"
         revision, owner = self._revision_for(view, ordinal)
-        # A label has at most 63 characters, and the hash is at the end.
-        label = revision[-63:].lstrip("-")
-        labels = {REVISION_HASH_LABEL: label, _POD_NAME: name, _INDEX: str(ordinal)}
+        labels = {
+            REVISION_HASH_LABEL: revision_label(revision),
+            _POD_NAME: name,
+            _INDEX: str(ordinal),
+        }
         pod = pod_from(owner, name, labels=labels)
         claims = self.spec.get("volumeClaimTemplates") or ()
         volumes = [
@@ -272,7 +275,10 @@ class _StatefulSetSync:
         }
 
 
+def revision_label(revision: str) -> str:
+    """Return the label for a revision's pods: its last 63 characters, which hold the hash."""
+    return revision[-63:].lstrip("-")
+
+
 def _is_at_revision(pod: Json, revision: str) -> bool:
-    """Compare the hashes, because earlier releases labelled a pod with the hash alone."""
-    label = str(pod["metadata"]["labels"].get(REVISION_HASH_LABEL))
-    return label.rpartition("-")[2] == revision.rpartition("-")[2]
+    return labels_of(pod).get(REVISION_HASH_LABEL) == revision_label(revision)

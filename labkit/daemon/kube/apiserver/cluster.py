@@ -21,17 +21,19 @@ from typing import Any
 
 from labkit.cluster.control import Update, View, Write
 from labkit.cluster.control.controller import Event
-from labkit.cluster.kube.apiserver.bootstrap import bootstrap_objects, upgrade_writes
+from labkit.cluster.kube.apiserver.bootstrap import bootstrap_objects
 from labkit.cluster.kube.apiserver.name_generator import suffix
 from labkit.cluster.kube.apiserver.registry import PendingWrite, Registry, metadata
 from labkit.cluster.kube.apiserver.registry.event_recorder import EventRecorder
 from labkit.cluster.kube.apiserver.registry.verbs import RequestResult
 from labkit.cluster.kube.apiserver.registry.watch_history import UNKNOWN, ChangeOrigin
 from labkit.cluster.kube.apiserver.resources import Resource
+from labkit.cluster.kube.apiserver.upgrade import problem_of
 from labkit.cluster.kube.controllers.replicaset import creation_failed
 from labkit.cluster.store.interface import Store
 from labkit.daemon.kube.apiserver.history_loader import load_history
 from labkit.daemon.kube.apiserver.store_sync import StoreSync
+from labkit.daemon.kube.apiserver.upgrade import upgrade_store
 from labkit.kubeapi import errors
 from labkit.world.interfaces import Rng
 
@@ -57,6 +59,7 @@ class Cluster:
         self._changes: set[asyncio.Task[int | None]] = set()
         self._shared = shared
         self._has_loaded_history = False
+        self._invalid_keys: list[str] = []
 
     @classmethod
     async def open(
@@ -67,12 +70,11 @@ class Cluster:
         *,
         shared: bool = False,
     ) -> Cluster:
-        """Load the store's contents, and create the initial objects if they are missing."""
+        """Upgrade and load the store's contents, and create the initial objects that it lacks."""
         cluster = cls(store, rng, clock, shared=shared)
+        cluster._invalid_keys = await upgrade_store(store, shared=shared)
         await cluster._sync.open()
         try:
-            if upgrade := list(upgrade_writes(cluster.view)):
-                await cluster.commit(upgrade)
             for write in bootstrap_objects():
                 if cluster.view.get(write.key) is None:
                     try:
@@ -83,6 +85,8 @@ class Cluster:
                         errors.StatusError
                     ) as error:  # a quota is exceeded, or the address is in use
                         _LOG.warning("%s was not created: %s", write.key, error.message)
+            for key, problem in cluster.invalid_objects().items():
+                cluster.record("apiserver", Event(key, "InvalidObject", problem, warning=True))
         except BaseException:
             await cluster.close()
             raise
@@ -92,6 +96,14 @@ class Cluster:
     def view(self) -> View:
         """All objects as of the last confirmed revision. Never change them in place."""
         return self.registry.view
+
+    def invalid_objects(self, prefix: str = "") -> dict[str, str]:
+        """Return what is wrong with each stored object that awaits its repair, by key."""
+        problems = {}
+        for key in self._invalid_keys:
+            if key.startswith(prefix):
+                problems[key] = problem_of(self.registry.catalog, key, self.view.value(key))
+        return {key: problem for key, problem in problems.items() if problem}
 
     def subscribe(self, tell: Callable[[Update], None]) -> Callable[[], None]:
         """Register a callback for every change of the view. Returns a function that

@@ -49,6 +49,8 @@ from labkit.kubeapi.errors import ConcurrentUpdateError, StatusError
 _BODY_BYTES_MAX = 4 << 20
 _WHOLE_OBJECT = ("", "approval", "ephemeralcontainers", "finalize", "resize", "status")
 """The subresources that are read and written as the object itself."""
+_INVALID_WARNINGS_MAX = 10
+"""Clients limit the number of a response's headers."""
 
 
 def kube_app(handle: FallbackHandler, further: Iterable[Route] = ()) -> web.Application:
@@ -115,7 +117,18 @@ class KubeApi:
         if deprecation and not response.prepared:
             # client-go shows only warnings with the code 299.
             response.headers.add("Warning", f'299 - "{deprecation}"')
+        if action.verb in ("get", "list") and not info.part:
+            self._warn_of_invalid_objects(info, action.name, response)
         return response
+
+    def _warn_of_invalid_objects(
+        self, info: RequestInfo, name: str, response: web.StreamResponse
+    ) -> None:
+        """Add a warning, which kubectl prints, for each invalid object that a request may read."""
+        problems = self.cluster.invalid_objects(info.prefix or f"{info.resource.name}/")
+        warnings = [text for key, text in problems.items() if name in ("", key.rpartition("/")[2])]
+        for warning in warnings[:_INVALID_WARNINGS_MAX]:
+            response.headers.add("Warning", f'299 - "{_quoted(warning)}"')
 
     async def _serve_resource(
         self, request: web.Request, info: RequestInfo, verb: str, user: User

@@ -62,7 +62,7 @@ def _check_subject(signer: str, subject: Subject) -> None:
             raise InvalidParameter("subject organization is not system:nodes")
         if not subject.common_name.startswith("system:node:"):
             raise InvalidParameter("subject common name does not begin with system:node:")
-    elif MASTERS in subject.organizations:  # earlier releases stored such requests
+    elif MASTERS in subject.organizations:  # it would bypass RBAC, so admission is not relied on
         raise InvalidParameter(f"use of {signer} signer with {MASTERS} group is not allowed")
 
 

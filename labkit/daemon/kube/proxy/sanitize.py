@@ -1,7 +1,9 @@
 """Removal of what a node cannot use from Services and EndpointSlices.
 
-Stores of earlier releases hold objects that validation refuses today. The service proxy and the
-cluster DNS work on all objects at once, so each object is cleaned before they see it.
+Validation lets through some entries that nftables or DNS cannot express: any port number in a
+slice, a label of over 63 characters in an externalName, and, in kube-apiserver, an IP address with
+leading zeros. The service proxy and the cluster DNS work on all objects at once, so each object is
+cleaned before they see it.
 """
 
 from __future__ import annotations

@@ -122,7 +122,7 @@ class Addons:
                 raise
             await self._client.create(write.key, write.value)
         else:
-            # Nodes of an earlier release watched other resources.
+            # Like kube-apiserver's own roles, it is restored: kubelets stop without these rules.
             if write.key == _NODE_ROLE and current.get("rules") != write.value["rules"]:
                 await self._client.request("PATCH", path_of(write.key), write.value)
 

@@ -16,7 +16,7 @@ from labkit.daemon.kube.kubelet.container_config import PAUSE
 
 API_PORT = 6443
 NODE_DIR = "/var/lib/docker/kubernetes"
-"""The node's counterpart of /etc/kubernetes; it is private on nodes of earlier releases too."""
+"""The node's counterpart of /etc/kubernetes, in a directory that only this node sees."""
 COMPONENTS: Mapping[str, tuple[str, ...]] = {
     "etcd": ("etcd", "etcdctl", "etcdutl"),
     "kube-apiserver": ("kube-apiserver",),

@@ -6,12 +6,9 @@ from unittest.mock import Mock
 import pytest
 
 from labkit.base.errors import Unsupported
-from labkit.cluster.control import Write
-from labkit.daemon.controlplane.memory_store import MemoryStore
-from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.kubelet.mounts import PodMounts
 from labkit.daemon.kube.kubelet.volumes import Volumes
-from tests.unit.cluster.kube.control_plane import CONTAINERS, MERGE, ControlPlane, template
+from tests.unit.cluster.kube.control_plane import CONTAINERS, MERGE, template
 
 ROLES = "clusterroles.rbac.authorization.k8s.io"
 BOOKS = {"apiGroups": ["a.test"], "resources": ["books"], "verbs": ["get"]}
@@ -55,20 +52,6 @@ async def test_a_role_for_view_reaches_edit_and_admin_until_it_is_deleted(plane)
     assert holders() == {"books", "view", "edit", "admin"}
     await plane.delete(f"{ROLES}/books")
     assert not holders()
-
-
-async def test_the_roles_of_an_earlier_release_become_aggregated_and_keep_their_rules():
-    store = MemoryStore()
-    earlier = await Cluster.open(store)
-    await earlier.commit(
-        [
-            Write(f"{ROLES}/system:aggregate-to-view", None),
-            Write(f"{ROLES}/view", {"aggregationRule": None, "rules": [BOOKS]}),
-        ]
-    )
-    async with ControlPlane.open(store) as plane:
-        view = plane.view.value(f"{ROLES}/view")
-        assert (view["rules"], "aggregationRule" in view) == ([BOOKS], True)
 
 
 async def test_a_token_secret_authenticates_until_it_or_its_account_is_deleted(plane):

@@ -37,7 +37,9 @@ def _labels_of(obj: Json | None) -> Json:
 
 
 def _policy_of(labels: Json, mode: str) -> _Policy:
-    """Return the policy of a mode. An invalid label, which earlier releases stored, fails safe."""
+    """Return the policy of a mode. A request's labels are read before they are checked, so an
+    invalid one fails safe.
+    """
     level = labels.get(_PREFIX + mode, "privileged")
     version = labels.get(f"{_PREFIX}{mode}-version", "latest")
     return _Policy(

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from labkit.base.types import JsonDict
-from labkit.cluster.control import View, Write
 from labkit.cluster.kube.apiserver.resources import BUILT_IN, Resource
 
 _GROUP = "rbac.authorization.k8s.io"
@@ -95,20 +94,6 @@ def _user_facing_roles() -> Iterator[tuple[str, JsonDict]]:
             f"clusterroles.{_GROUP}/{name}",
             {"metadata": {"labels": labels}, "aggregationRule": rule, "rules": rules},
         )
-
-
-def aggregation_upgrade(view: View) -> Iterator[Write]:
-    """Yield the writes that turn an earlier release's `view`, `edit` and `admin` into aggregated
-    roles. Their rules, which a user may have edited, move to the roles that they aggregate.
-    """
-    roles = dict(_user_facing_roles())
-    for key, role in roles.items():
-        stored, part_key = view.value(key), key.replace("/", "/system:aggregate-to-")
-        if part_key in roles and stored is not None and view.get(part_key) is None:
-            if stored.get("aggregationRule"):
-                continue
-            yield Write(part_key, {**roles[part_key], "rules": stored.get("rules") or []}, 0)
-            yield Write(key, {field: role[field] for field in ("metadata", "aggregationRule")})
 
 
 def standard_roles() -> Iterator[tuple[str, JsonDict]]:

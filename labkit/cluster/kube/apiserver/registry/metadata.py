@@ -90,8 +90,6 @@ def is_ready_for_removal(resource: Resource, value: Mapping[str, Any]) -> bool:
 def check_deletable(resource: Resource, value: Mapping[str, Any]) -> None:
     """Raise Forbidden for a system namespace or a system PriorityClass."""
     name = value["metadata"].get("name")
-    if "deletionTimestamp" in value["metadata"]:  # an earlier release began to delete it
-        return
     if resource.name == "namespaces" and name in NAMESPACES:
         raise forbidden(resource.name, name, "this namespace may not be deleted")
     if resource.name == "priorityclasses.scheduling.k8s.io" and name in PRIORITY_CLASSES:

@@ -391,7 +391,7 @@ class Registry:
 
     def _update_catalog(self, name: str, definition: Mapping[str, Any] | None) -> None:
         """Update the catalog after a CustomResourceDefinition has changed."""
-        # Earlier releases stored definitions under any name, also that of a built-in resource.
+        # An invalid definition may have the name of a built-in resource, and must not replace it.
         for resource in self.catalog:
             is_defined_here = resource.custom is not None and resource.custom.name == name
             if is_defined_here and resource.name not in BUILT_IN_NAMES:

@@ -348,10 +348,10 @@ class Requests:
             before = {**current, "spec": after["spec"]}
         causes = validate(resource, after, before)
         if causes:
-            # An earlier release may have stored errors. They must not block a repair, or the
-            # removal of a finalizer (Kubernetes calls this validation ratcheting).
+            # The errors of the stored object must not block its repair, or the removal of a
+            # finalizer (Kubernetes calls this validation ratcheting).
             tolerated = validate(resource, current)
-            # Its defaults may differ too, which is no change of an immutable field.
+            # A default that it lacks is no change of an immutable field.
             with contextlib.suppress(DecodeError):
                 causes = validate(resource, after, with_defaults(resource, before))
             causes = [cause for cause in causes if cause not in tolerated]

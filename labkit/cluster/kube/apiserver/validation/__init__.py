@@ -87,7 +87,7 @@ _CHECKS: Mapping[str, Validator] = {
     "endpoints": _ignoring_old(endpoints.check_endpoints),
     "endpointslices.discovery.k8s.io": _ignoring_old(endpoints.check_endpoint_slice),
     "networkpolicies.networking.k8s.io": _ignoring_old(network_policy.check_network_policy),
-    HTTP_ROUTES: http_routes.check_http_route,
+    HTTP_ROUTES: _ignoring_old(http_routes.check_http_route),
     "nodes": scheduling.check_node,
     "priorityclasses.scheduling.k8s.io": scheduling.check_priority_class,
     "leases.coordination.k8s.io": _lease,

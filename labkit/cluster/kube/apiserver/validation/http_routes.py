@@ -10,10 +10,8 @@ from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.kubeapi.gateway_api import NEEDS_PORT, REDIRECT_WITH_BACKEND
 
 
-def check_http_route(errors: FieldErrors, route: Json, before: Json | None) -> None:
-    """Check a new or changed spec, so that a route stored earlier can still be labelled."""
-    if before is not None and before.get("spec") == route.get("spec"):
-        return
+def check_http_route(errors: FieldErrors, route: Json) -> None:
+    """Validate the rules of an HTTPRoute."""
     for rule_errors, rule in _objects(errors.at("spec"), "rules", route.get("spec")):
         for backend_errors, backend in _objects(rule_errors, "backendRefs", rule):
             is_service = not backend.get("group") and backend.get("kind", "Service") == "Service"

@@ -20,8 +20,10 @@ from labkit.cluster.kube.apiserver.resources import BUILT_IN_NAMES, Catalog
 from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
 from labkit.cluster.kube.controller_manager import UNWATCHED_RESOURCES, controllers
 from labkit.cluster.kube.kubelet.hollow import hollow_node
+from labkit.cluster.store.interface import Batch, Op
 from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
+from labkit.daemon.kube.apiserver.upgrade import FORMAT_KEY
 from labkit.daemon.kube.controlplane.node_updates import NodeSet
 from labkit.daemon.kube.proxy.services import host_ports, published_ports, services_of
 from labkit.kubeapi.errors import StatusError
@@ -105,6 +107,12 @@ class ControlPlane:
 
     async def restart(self):
         await self.cluster.close()
+        return await ControlPlane().start(self.store, self.now)
+
+    async def upgrade(self):
+        """Restart on the store as if an earlier release had written it."""
+        await self.cluster.close()
+        await self.store.write(Batch((Op(FORMAT_KEY, None),)))
         return await ControlPlane().start(self.store, self.now)
 
     async def submit(self, resource, manifest):
@@ -271,7 +279,7 @@ async def test_a_store_with_an_invalid_definition_opens(path, value):
     plane = await ControlPlane().start(MemoryStore())
     crd = with_field(manifest_of("CustomResourceDefinition"), path, value)
     await plane.cluster.create(CRDS, crd)  # without validation, as earlier releases did
-    plane = await plane.restart()
+    plane = await plane.upgrade()
     await plane.assert_pod_starts("plain")
     key = f"{CRDS}/{crd['metadata']['name']}"
     label = {"metadata": {"labels": {"state": "broken"}}}
@@ -289,6 +297,7 @@ async def test_a_stored_volume_without_a_size_does_not_block_claims():
     plane = await ControlPlane().start(MemoryStore())
     volume = with_field(manifest_of("PersistentVolume"), "spec.capacity", {"size": "1Gi"})
     await plane.cluster.create("persistentvolumes", volume)
+    plane = await plane.upgrade()
     await plane.cluster.create("persistentvolumeclaims", manifest_of("PersistentVolumeClaim"))
     await plane.reconcile()
     claim = plane.cluster.view.value("persistentvolumeclaims/default/web")
@@ -301,7 +310,7 @@ async def test_a_store_whose_default_namespace_is_terminating_opens():
     namespace["metadata"]["deletionTimestamp"] = "2027-01-15T08:00:00Z"
     await plane.cluster.wait_committed(plane.cluster.registry.put("namespaces/default", namespace))
     await plane.cluster.delete("services/default/kubernetes")
-    plane = await plane.restart()
+    plane = await plane.upgrade()
     await plane.assert_pod_starts("plain")
     plane = await plane.restart()
     assert plane.cluster.view.get("services/default/kubernetes") is not None

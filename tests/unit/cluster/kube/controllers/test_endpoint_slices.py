@@ -4,8 +4,9 @@ import re
 
 import pytest
 
-from labkit.cluster.control import Write
+from labkit.cluster.control import View, Write
 from labkit.cluster.control.simulation import simulate
+from labkit.cluster.kube.apiserver.upgrade import upgrade_objects
 from labkit.cluster.kube.controllers.endpoint_slices import EndpointSliceController
 from labkit.cluster.kube.controllers.owners import controller_reference
 from labkit.cluster.kube.service_pods import slice_objects_of, slices_of
@@ -115,7 +116,7 @@ async def test_endpoints_written_before_their_service_stay_and_are_mirrored(plan
 
 
 @pytest.mark.parametrize("is_mirrored", [False, True])
-async def test_the_slice_of_an_earlier_release_is_replaced_without_a_gap(plane, is_mirrored):
+async def test_the_slice_of_an_earlier_release_is_taken_over_without_a_gap(plane, is_mirrored):
     await plane.create(
         ENDPOINTS, "subsets: [{addresses: [{ip: 10.244.0.2}], ports: [{port: 8080}]}]"
     )
@@ -129,9 +130,14 @@ async def test_the_slice_of_an_earlier_release_is_replaced_without_a_gap(plane, 
     seen = []
     plane.cluster.subscribe(lambda _: seen.append(backends(plane)))
     [generated] = slice_objects_of(plane.view, "default/web")
-    await commit(plane, Write(f"{SLICES}/default/web", stored, 0), Write(generated.key, None))
-    [replacement] = slices_of(plane.view, "default/web")
-    assert replacement["metadata"]["name"].startswith("web-")
+    old_view, key = View(), f"{SLICES}/default/web"
+    old_view.put(key, stored, 1)
+    for changed in upgrade_objects(old_view):
+        stored = changed[key]
+    await commit(plane, Write(key, stored, 0), Write(generated.key, None))
+    [current] = slices_of(plane.view, "default/web")
+    assert current["metadata"]["generateName"] == "web-"
+    assert current["metadata"]["labels"] == generated.value["metadata"]["labels"]
     assert {tuple(addresses) for addresses in seen} == {("10.244.0.2:8080",)}
 
 

@@ -26,10 +26,9 @@ def test_a_schedule_gives_its_next_run_time(schedule, after, due):
     assert parse(schedule).after(at(after)) == at(due)
 
 
-def test_weekday_7_is_refused_but_a_stored_schedule_keeps_running():
+def test_weekday_7_is_refused():
     with pytest.raises(ValueError, match=r"end of range \(7\) above maximum \(6\): 7"):
         parse("0 12 * * 7")
-    assert parse("0 12 * * 7", is_stored=True) == parse("0 12 * * 0")
 
 
 def test_a_schedule_is_evaluated_in_its_time_zone():
