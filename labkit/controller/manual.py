@@ -14,10 +14,10 @@ from labkit.cluster.control import Object, View
 from labkit.cluster.kube.controllers.owners import key_of
 from labkit.cluster.kube.manual_control import DURATION_S, LEASE
 from labkit.cluster.kube.manual_moves import indexed_view, judge_bind, judge_create
-from labkit.cluster.kube.pods import is_active, node_of
 from labkit.cluster.kube.volumes import CLAIMS, CLASSES, VOLUMES
 from labkit.controller.api import MERGE_PATCH, collection_path
 from labkit.kubeapi.label_selector import matches
+from labkit.kubeapi.pods import is_active, node_of
 from labkit.kubeapi.timestamps import micro_stamp
 
 _RESOURCE, _NAMESPACE, _NAME = LEASE.split("/")

@@ -65,3 +65,14 @@ def controller_of(obj: Json) -> OwnerReference | None:
         if owner.get("controller"):
             return owner
     return None
+
+
+def controller_uid_of(obj: Json) -> str:
+    """Return the uid of the owner that manages an object, or ""."""
+    controller = controller_of(obj)
+    return "" if controller is None else controller.get("uid", "")
+
+
+def is_owned_by(obj: Json, owner: Json) -> bool:
+    """Return whether one of an object's ownerReferences names `owner`."""
+    return any(reference.get("uid") == owner["metadata"]["uid"] for reference in owners_of(obj))

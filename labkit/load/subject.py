@@ -10,8 +10,11 @@ from typing import Any, NamedTuple, Protocol
 
 from labkit.base.errors import Conflict, NotFound
 from labkit.base.types import JsonDict
+from labkit.kubeapi.conditions import conditions_of
 from labkit.kubeapi.crash_loop import is_crash_looping
 from labkit.kubeapi.label_selector import matches
+from labkit.kubeapi.metadata import labels_of, owners_of
+from labkit.kubeapi.pods import is_ready_for_traffic
 from labkit.load.exchange import Target
 from labkit.load.names import SubjectName
 from labkit.load.record import Replica
@@ -278,7 +281,7 @@ class DeploymentSubject(LoadSubject):
             node=spec.get("nodeName", ""),
             address=status.get("podIP", ""),
             version=self._versions.name(image, metadata["labels"]["pod-template-hash"]),
-            is_ready=_is_ready(pod),
+            is_ready=is_ready_for_traffic(pod),
             is_stopping=is_stopping,
             is_gone=status.get("phase") in ("Failed", "Succeeded"),
             crashes=crashes,
@@ -311,18 +314,10 @@ def _selects(service: JsonDict, deployment: JsonDict) -> bool:
 
 def _belongs_to(pod: JsonDict, deployment: JsonDict) -> bool:
     """Return whether a Deployment controls a Pod. Its selector may match a canary's Pods too."""
-    labels = pod["metadata"].get("labels") or {}
+    labels = labels_of(pod)
     replica_set = f"{deployment['metadata']['name']}-{labels.get('pod-template-hash')}"
-    owners = [owner["name"] for owner in pod["metadata"].get("ownerReferences") or ()]
+    owners = [owner["name"] for owner in owners_of(pod)]
     return replica_set in owners and matches(deployment["spec"]["selector"], labels)
-
-
-def _is_ready(pod: JsonDict) -> bool:
-    conditions = (pod.get("status") or {}).get("conditions") or ()
-    is_ready = any(
-        condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions
-    )
-    return is_ready and "deletionTimestamp" not in pod["metadata"]
 
 
 def _phase(deployment: JsonDict) -> str:
@@ -332,6 +327,6 @@ def _phase(deployment: JsonDict) -> str:
     is_observed = status.get("observedGeneration") == deployment["metadata"].get("generation")
     if is_observed and current == (desired, desired, desired):
         return ""
-    reasons = [condition.get("reason") for condition in status.get("conditions") or ()]
+    reasons = [condition.get("reason") for condition in conditions_of(status)]
     is_rolled_out = "NewReplicaSetAvailable" in reasons and current[0] == current[1]
     return "replicas unavailable" if is_observed and is_rolled_out else "rolling out"

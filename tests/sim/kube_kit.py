@@ -6,7 +6,7 @@ from typing import ClassVar
 
 from labkit.cluster.control import Outcome, Write, merged
 from labkit.cluster.control.controller import NEW
-from labkit.cluster.kube import pods
+from labkit.kubeapi import pods
 from labkit.kubeapi.timestamps import seconds_of, stamp
 
 

@@ -6,12 +6,12 @@ import pytest
 
 from labkit.cluster.control import Write
 from labkit.cluster.control.simulation import simulate
-from labkit.cluster.kube import pods
 from labkit.cluster.kube.apiserver.resources import Catalog
-from labkit.cluster.kube.conditions import is_condition_true
 from labkit.cluster.kube.controller_manager import controllers
 from labkit.cluster.kube.kubelet.hollow import hollow_node
 from labkit.cluster.kube.simulation import admitted
+from labkit.kubeapi import pods
+from labkit.kubeapi.conditions import is_condition_true
 from labkit.kubeapi.version import VERSION
 from tests.sim.kube_kit import change, create, deployment, labelled, template
 

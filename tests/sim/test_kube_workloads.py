@@ -6,9 +6,7 @@ import pytest
 
 from labkit.cluster.control import Write
 from labkit.cluster.control.simulation import simulate
-from labkit.cluster.kube import pods
 from labkit.cluster.kube.apiserver.resources import Catalog
-from labkit.cluster.kube.conditions import is_condition_true
 from labkit.cluster.kube.controllers.daemonset import DaemonSetController
 from labkit.cluster.kube.controllers.deployment import DeploymentController
 from labkit.cluster.kube.controllers.garbage_collector import GarbageCollector
@@ -18,6 +16,8 @@ from labkit.cluster.kube.controllers.owners import delete_gracefully
 from labkit.cluster.kube.controllers.replicaset import ReplicaSetController
 from labkit.cluster.kube.controllers.statefulset import StatefulSetController
 from labkit.cluster.kube.simulation import admitted
+from labkit.kubeapi import pods
+from labkit.kubeapi.conditions import is_condition_true
 from tests.sim.kube_kit import Wellbeing, change, create, deployment, labelled, template
 
 

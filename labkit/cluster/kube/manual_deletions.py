@@ -11,7 +11,7 @@ from labkit.cluster.kube.apiserver.registry.watch_history import WatchHistory
 from labkit.cluster.kube.controllers.owners import controller_key
 from labkit.cluster.kube.manual_control import LEASE
 from labkit.cluster.kube.manual_moves import Judgement, indexed_view, judge_delete
-from labkit.cluster.kube.pods import is_terminating
+from labkit.kubeapi.pods import is_terminating
 
 _REPLICA_SETS = "replicasets.apps"
 

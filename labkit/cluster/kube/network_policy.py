@@ -15,9 +15,10 @@ from labkit.base.types import Json
 from labkit.cluster.control import Object, Update, View
 from labkit.cluster.control.controller import Event
 from labkit.cluster.control.view import kind_of
-from labkit.cluster.kube.pods import has_ended, node_of
 from labkit.cluster.kube.system_pods import CLUSTER_DNS_IP
 from labkit.kubeapi.label_selector import matches
+from labkit.kubeapi.metadata import labels_of
+from labkit.kubeapi.pods import has_ended, node_of
 
 KIND = "networkpolicies.networking.k8s.io"
 _DNS_PEER = ("kube-system", {"k8s-app": "kube-dns"}, CLUSTER_DNS_IP)
@@ -274,8 +275,7 @@ class _Peers:
 
     def __init__(self, view: View) -> None:
         self._labels = {
-            obj.value["metadata"]["name"]: obj.value["metadata"].get("labels") or {}
-            for obj in view.every("namespaces")
+            obj.value["metadata"]["name"]: labels_of(obj.value) for obj in view.every("namespaces")
         }
         self._all: list[tuple[str, Any, str, Json]] = [
             (obj.value["metadata"]["namespace"], obj.value["metadata"].get("labels"), address,

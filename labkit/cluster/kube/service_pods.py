@@ -7,8 +7,9 @@ from typing import Any
 
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Object, Update, View
-from labkit.cluster.kube.pods import has_ended, is_ready, is_terminating
 from labkit.kubeapi.endpoint_slices import SLICES, service_of
+from labkit.kubeapi.metadata import labels_of
+from labkit.kubeapi.pods import has_ended, is_ready, is_ready_for_traffic, is_terminating
 
 _HEADLESS_LABEL = "service.kubernetes.io/headless"
 
@@ -49,7 +50,7 @@ def _endpoint_inputs(pod: Json) -> Any:
 
 def _selects(service: Json, pod: Json) -> bool:
     selector = service["spec"].get("selector") or {}
-    return bool(selector) and selector.items() <= (pod["metadata"].get("labels") or {}).items()
+    return bool(selector) and selector.items() <= labels_of(pod).items()
 
 
 def selected_pods(view: View, service: Json) -> list[Json]:
@@ -67,12 +68,12 @@ def is_ready_endpoint(service: Json, pod: Json) -> bool:
     """Return whether a Service sends new connections to a pod."""
     if service["spec"].get("publishNotReadyAddresses"):
         return True
-    return is_ready(pod) and not is_terminating(pod)
+    return is_ready_for_traffic(pod)
 
 
 def endpoint_labels(service: Json) -> dict[str, str]:
     """Return the labels that Endpoints and EndpointSlices inherit from their Service."""
-    labels = dict(service["metadata"].get("labels") or {})
+    labels = dict(labels_of(service))
     labels.pop(_HEADLESS_LABEL, None)
     return {**labels, _HEADLESS_LABEL: ""} if service["spec"].get("clusterIP") == "None" else labels
 

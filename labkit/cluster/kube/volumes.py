@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from labkit.base.types import Json
 from labkit.cluster.control import View
 from labkit.kubeapi.label_selector import matches
+from labkit.kubeapi.metadata import annotations_of, is_owned_by
 from labkit.kubeapi.quantity import amount
 
 CLAIMS, VOLUMES = "persistentvolumeclaims", "persistentvolumes"
@@ -36,7 +37,7 @@ def provisioned_directory(volume: Json) -> str:
 
     The name is the same below VOLUME_ROOT on a node and in the lab's home.
     """
-    annotations = volume["metadata"].get("annotations") or {}
+    annotations = annotations_of(volume)
     if annotations.get("pv.kubernetes.io/provisioned-by") != PROVISIONER:
         return ""
     match = _PROVISIONED_PATH.fullmatch((volume["spec"].get("hostPath") or {}).get("path") or "")
@@ -65,8 +66,7 @@ def foreign_claim_error(pod: Json, claim: Json) -> str:
         "ephemeral" in volume and claim_name_of(pod, volume) == name
         for volume in pod["spec"].get("volumes") or ()
     )
-    owners = claim["metadata"].get("ownerReferences") or ()
-    if not is_ephemeral or any(owner.get("uid") == metadata["uid"] for owner in owners):
+    if not is_ephemeral or is_owned_by(claim, pod):
         return ""
     namespace = metadata["namespace"]
     return (
@@ -77,7 +77,7 @@ def foreign_claim_error(pod: Json, claim: Json) -> str:
 
 def class_of(value: Json) -> str | None:
     """Return the storage class name of a claim or volume, or None if the default may apply."""
-    old = (value["metadata"].get("annotations") or {}).get(_OLD_CLASS)
+    old = annotations_of(value).get(_OLD_CLASS)
     name = value["spec"].get("storageClassName") if old is None else old
     return None if name is None else str(name)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
 from labkit.commands.kubectl.call import Call
+from labkit.kubeapi.pods import is_ready_for_traffic
 
 _DEFAULT_CONTAINER_ANNOTATION = "kubectl.kubernetes.io/default-container"
 
@@ -41,14 +42,7 @@ def pods_of(call: Call, owner: JsonDict) -> list[JsonDict]:
     text = ",".join(f"{name}={value}" for name, value in labels.items())
     path = f"/api/v1/namespaces/{owner['metadata']['namespace']}/pods"
     pods: list[JsonDict] = call.client.get(path, labelSelector=text)["items"] if text else []
-    return sorted(pods, key=lambda pod: not _is_ready(pod))
-
-
-def _is_ready(pod: JsonDict) -> bool:
-    conditions = (pod.get("status") or {}).get("conditions") or ()
-    return any(
-        condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions
-    )
+    return sorted(pods, key=lambda pod: not is_ready_for_traffic(pod))
 
 
 def select_container(call: Call, pod: JsonDict) -> str:

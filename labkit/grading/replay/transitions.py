@@ -14,7 +14,9 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from labkit.base.types import JsonDict
+from labkit.kubeapi.conditions import condition
 from labkit.kubeapi.crash_loop import is_crash_looping
+from labkit.kubeapi.pods import has_ended, is_ready, is_terminating
 
 ELECTION_S = 25.0
 _CONVERGE_S = 30.0
@@ -76,18 +78,20 @@ def swarm_transitions(
     """Yield the membership changes and the services that are converging."""
     for node in nodes:
         name = node.get("Description", {}).get("Hostname", node["ID"])
-        is_ready = node["Status"]["State"] == "ready"
+        is_node_ready = node["Status"]["State"] == "ready"
         status = activity["nodes"].get(name)
-        if node["Status"]["State"] == "unknown" or (is_ready and status not in (None, "running")):
+        if node["Status"]["State"] == "unknown" or (
+            is_node_ready and status not in (None, "running")
+        ):
             yield Transition(f"the swarm learns the state of {name}", _CONVERGE_S)
-        elif not is_ready and status == "running":  # or it has left, or is partitioned
+        elif not is_node_ready and status == "running":  # or it has left, or is partitioned
             yield Transition(f"node {name} may come back", 10.0, is_certain=False)
         manager = node.get("ManagerStatus") or {}
         if node["Spec"]["Role"] == "manager":
             is_changing = manager.get("Reachability") != "reachable"
         else:
             is_changing = bool(manager)
-        if is_ready and is_changing:
+        if is_node_ready and is_changing:
             yield Transition(f"node {name} becomes a {node['Spec']['Role']}", _CONVERGE_S)
     ready = {node["ID"] for node in nodes if node["Status"]["State"] == "ready"}
     live = {container["id"] for container in activity["containers"]}
@@ -177,7 +181,7 @@ def kubernetes_transitions(
         transitions = list(_pod_transitions(pod, now, stretch)) if is_startable else []
         yield from transitions
         is_moving = any(transition.is_certain for transition in transitions)
-        if not (is_moving or _is_ready(pod) or "deletionTimestamp" in pod["metadata"]):
+        if not (is_moving or is_ready(pod) or is_terminating(pod)):
             stuck.append(pod["metadata"])
     for resource, objects in workloads.items():
         for workload in objects:
@@ -187,7 +191,7 @@ def kubernetes_transitions(
             labels = (spec["selector"].get("matchLabels") or {}).items()
             is_blocked = (
                 spec.get("paused")
-                or any(c["type"] == "ReplicaFailure" for c in status.get("conditions") or [])
+                or condition(status, "ReplicaFailure") is not None
                 or any(
                     pod["namespace"] == metadata["namespace"]
                     and labels <= (pod.get("labels") or {}).items()
@@ -226,21 +230,16 @@ def _is_rolled_out(spec: JsonDict, status: JsonDict) -> bool:
     return is_updated and all(status.get(name, 0) == desired for name in counts)
 
 
-def _is_ready(pod: JsonDict) -> bool:
-    conditions = (pod.get("status") or {}).get("conditions") or []
-    return any((c["type"], c["status"]) == ("Ready", "True") for c in conditions)
-
-
 def _pod_transitions(pod: JsonDict, now: float, stretch: float) -> Iterator[Transition]:
     metadata, spec, status = pod["metadata"], pod["spec"], pod.get("status") or {}
     name = f"pod {metadata['name']} ({metadata['uid']})"
     if "deletionTimestamp" in metadata:
         yield Transition(f"{name} terminates", _CONVERGE_S + 5, is_certain=False)
         return
-    if status.get("phase") in ("Succeeded", "Failed"):
+    if has_ended(pod):
         return
     if not spec.get("nodeName"):
-        if not any(c["type"] == "PodScheduled" for c in status.get("conditions") or []):
+        if condition(status, "PodScheduled") is None:
             # Another scheduler than the default one may not be running.
             is_certain = spec.get("schedulerName") in (None, "default-scheduler")
             outcome = "is scheduled" if is_certain else "may be scheduled"

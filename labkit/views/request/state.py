@@ -13,6 +13,8 @@ from typing import Any, NamedTuple
 
 from labkit.base.types import Json, JsonDict
 from labkit.kubeapi.endpoint_slices import endpoints_in, group_by_service
+from labkit.kubeapi.metadata import labels_of
+from labkit.kubeapi.pods import is_ready_for_traffic
 from labkit.views.common.packet_ends import ends, reply_ends
 
 _REQUEST = re.compile(r"(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) (/|\*|http)")
@@ -341,11 +343,11 @@ def missing_link(
         return None
     selector = spec.get("selector") or {}
     here = [pod for pod in pods if pod["metadata"]["namespace"] == namespace]
-    selected = [pod for pod in here if selector and selector.items() <= _labels(pod).items()]
+    selected = [pod for pod in here if selector and selector.items() <= labels_of(pod).items()]
     selector_text = ",".join(f"{key}={value}" for key, value in selector.items())
     if not selector:
         reason = "It has no selector, and no EndpointSlice lists an address for it."
-    elif any(map(_is_ready, selected)):
+    elif any(map(is_ready_for_traffic, selected)):
         reason = f"Ready pods have {selector_text}, but none is listed for its targetPort."
     elif selected:
         reason = f"{len(selected)} pods have {selector_text}, and none of them is ready."
@@ -355,7 +357,7 @@ def missing_link(
         {
             f"{key}={value}"
             for pod in here
-            for key, value in _labels(pod).items()
+            for key, value in labels_of(pod).items()
             if key in selector and not selected
         }
     )
@@ -367,13 +369,3 @@ def missing_link(
         "pods": names,
         "chosen": bool(selected),
     }
-
-
-def _is_ready(pod: Json) -> bool:
-    conditions = pod.get("status", {}).get("conditions") or ()
-    is_ready = any((row["type"], row["status"]) == ("Ready", "True") for row in conditions)
-    return is_ready and "deletionTimestamp" not in pod["metadata"]
-
-
-def _labels(pod: Json) -> Mapping[str, str]:
-    return pod["metadata"].get("labels") or {}

@@ -12,6 +12,7 @@ from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.kubeapi.errors import bad_request
 from labkit.kubeapi.label_selector import matches_expressions, parse_label_selector
+from labkit.kubeapi.metadata import labels_of
 
 ObjectFilter: TypeAlias = Callable[[Json], bool]
 
@@ -101,6 +102,6 @@ def selector_filter(resource: Resource, labels: str, fields: str) -> ObjectFilte
     def is_selected(value: Json) -> bool:
         return all(
             (_field_value(value, path) == text) is equal for path, equal, text in field_terms
-        ) and matches_expressions(expressions, value["metadata"].get("labels") or {})
+        ) and matches_expressions(expressions, labels_of(value))
 
     return is_selected

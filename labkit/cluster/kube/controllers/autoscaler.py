@@ -17,11 +17,12 @@ from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import Event
 from labkit.cluster.control.view import IndexOf, kind_of
-from labkit.cluster.kube.conditions import condition, with_condition
 from labkit.cluster.kube.controllers.owners import RESOURCES
-from labkit.cluster.kube.pods import has_ended, is_ready, is_terminating, phase
 from labkit.cluster.kube.selectors import selector_of
+from labkit.kubeapi.conditions import condition, conditions_of, with_condition
 from labkit.kubeapi.label_selector import matches
+from labkit.kubeapi.metadata import annotations_of
+from labkit.kubeapi.pods import has_ended, is_ready, is_terminating, phase
 from labkit.kubeapi.quantity import amount, canonical, exact
 from labkit.kubeapi.timestamps import seconds_of, stamp
 
@@ -444,7 +445,7 @@ class _AutoscalerSync:
         self._set_condition("AbleToScale", True, "SucceededRescale", message)
 
     def _set_condition(self, type_: str, is_true: bool, reason: str, message: str) -> None:
-        conditions: Sequence[Json] = self.status.get("conditions") or ()
+        conditions: Sequence[Json] = conditions_of(self.status)
         self.status["conditions"] = with_condition(
             conditions, type_, str(is_true), self.now, reason=reason, message=message
         )
@@ -471,7 +472,7 @@ def _window(rules: Json) -> float:
 
 
 def _load_history(scaler: Json) -> _ScaleHistory:
-    text = (scaler["metadata"].get("annotations") or {}).get(_HISTORY_ANNOTATION)
+    text = annotations_of(scaler).get(_HISTORY_ANNOTATION)
     try:
         recommended, now, scaled = json.loads(text or "[[], null, []]")
         return _ScaleHistory([(at, n) for at, n in recommended], now, [(at, n) for at, n in scaled])

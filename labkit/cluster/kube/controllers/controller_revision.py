@@ -7,6 +7,7 @@ import json
 from labkit.cluster.control import Object, View, Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.kube.controllers.owners import claim_children, controller_reference, text_hash
+from labkit.kubeapi.metadata import labels_of
 
 REVISION_HASH_LABEL = "controller-revision-hash"
 _RESOURCE = "controllerrevisions.apps"
@@ -38,7 +39,7 @@ def current_revision(view: View, owner: Object) -> tuple[str, list[Write]]:
         value = {
             "metadata": {
                 "labels": {
-                    **(template["metadata"].get("labels") or {}),
+                    **labels_of(template),
                     REVISION_HASH_LABEL: hashed,
                 },
                 "ownerReferences": [controller_reference(owner.value)],

@@ -9,7 +9,7 @@ from labkit.cluster.control import Update, View, Write
 from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.apiserver.crd import CRD_CLEANUP_FINALIZER, resource_fields_of_crd
 from labkit.cluster.kube.apiserver.resources import BUILT_IN_NAMES
-from labkit.cluster.kube.conditions import with_condition
+from labkit.kubeapi.conditions import conditions_of, with_condition
 
 _KIND = "customresourcedefinitions.apiextensions.k8s.io"
 
@@ -54,7 +54,7 @@ class CustomResourceDefinitionController:
         if status.get("acceptedNames") == spec["names"] and status.get("storedVersions") == stored:
             return []
         conditions = with_condition(
-            status.get("conditions") or (),
+            conditions_of(status),
             "NamesAccepted",
             "True",
             now,

@@ -9,7 +9,6 @@ from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.controller import NEW, Event
 from labkit.cluster.control.view import IndexOf
-from labkit.cluster.kube.conditions import condition, is_condition_true
 from labkit.cluster.kube.controllers.owners import (
     affected_owners,
     controller_reference,
@@ -18,6 +17,7 @@ from labkit.cluster.kube.controllers.owners import (
     status_write,
 )
 from labkit.cluster.kube.cron import parse, zone
+from labkit.kubeapi.conditions import condition, is_condition_true
 from labkit.kubeapi.timestamps import seconds_of, stamp
 
 _RESOURCE = "cronjobs.batch"

@@ -23,9 +23,10 @@ from labkit.cluster.kube.controllers.owners import (
     text_hash,
 )
 from labkit.cluster.kube.controllers.replicaset import next_available, pod_from
-from labkit.cluster.kube.pods import has_ended, is_active, is_available, is_ready, is_terminating
 from labkit.cluster.kube.selectors import matches_node_terms
 from labkit.cluster.kube.taints import tolerates
+from labkit.kubeapi.metadata import labels_of
+from labkit.kubeapi.pods import has_ended, is_active, is_available, is_ready, is_terminating
 
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _RESOURCE = "daemonsets.apps"
@@ -177,7 +178,7 @@ def _should_run_on(
     spec = owner["spec"]["template"]["spec"]
     if spec.get("nodeName") not in (None, "", node["metadata"]["name"]):
         return False
-    labels = node["metadata"].get("labels") or {}
+    labels = labels_of(node)
     if any(labels.get(name) != text for name, text in (spec.get("nodeSelector") or {}).items()):
         return False
     affinity = ((spec.get("affinity") or {}).get("nodeAffinity") or {}).get(_REQUIRED)

@@ -14,7 +14,6 @@ from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.controller import NEW, Event
 from labkit.cluster.control.view import IndexOf
-from labkit.cluster.kube.conditions import condition, with_condition, without_condition
 from labkit.cluster.kube.controllers.owners import (
     affected_owners,
     claim_children,
@@ -26,7 +25,9 @@ from labkit.cluster.kube.controllers.owners import (
     status_write,
     text_hash,
 )
-from labkit.cluster.kube.pods import has_ended, is_active, is_available
+from labkit.kubeapi.conditions import condition, conditions_of, with_condition, without_condition
+from labkit.kubeapi.metadata import annotations_of
+from labkit.kubeapi.pods import has_ended, is_active, is_available
 from labkit.kubeapi.timestamps import seconds_of, stamp
 
 
@@ -180,13 +181,13 @@ def current_set(deployment: Json, sets: Sequence[Object]) -> Object | None:
 
 def revision_of(replica_set: Json) -> int:
     """Return a ReplicaSet's revision number, or 0 if it has none yet."""
-    text = (replica_set["metadata"].get("annotations") or {}).get(REVISION, "")
+    text = annotations_of(replica_set).get(REVISION, "")
     return int(text) if text.isdecimal() else 0
 
 
 def sizes(replica_set: Json) -> tuple[int | None, int]:
     """Return the Deployment's replicas, without and with surge, when this set was last scaled."""
-    annotations = replica_set["metadata"].get("annotations") or {}
+    annotations = annotations_of(replica_set)
     desired, maximum = annotations.get(_DESIRED, ""), annotations.get(_MAX_REPLICAS, "")
     return int(desired) if desired.isdecimal() else None, int(maximum) if maximum.isdecimal() else 0
 
@@ -196,7 +197,7 @@ def annotations_for(
 ) -> dict[str, str]:
     """Return a ReplicaSet's annotations: the Deployment's, plus the revision and replica counts."""
     before = dict((known or {}).get("metadata", {}).get("annotations") or {})
-    inherited = deployment["metadata"].get("annotations") or {}
+    inherited = annotations_of(deployment)
     result = before | {
         name: text for name, text in inherited.items() if name not in _ANNOTATIONS_TO_SKIP
     }
@@ -324,7 +325,7 @@ def deployment_status(
         "unavailableReplicas": max(0, desired - available) or None,
         "collisionCount": collisions or old_status.get("collisionCount"),
     }
-    conditions: Sequence[Json] = old_status.get("conditions") or ()
+    conditions: Sequence[Json] = conditions_of(old_status)
     enough = available >= limit.replicas - limit.unavailable
     conditions = with_condition(
         conditions,

@@ -9,10 +9,10 @@ from labkit.base.types import Json
 from labkit.cluster.control import Update, View, Write
 from labkit.cluster.control.controller import Event
 from labkit.cluster.control.view import IndexOf, kind_of
-from labkit.cluster.kube.conditions import with_condition
 from labkit.cluster.kube.controllers.owners import controller_key, owned_by
-from labkit.cluster.kube.pods import is_active, is_ready
+from labkit.kubeapi.conditions import conditions_of, with_condition
 from labkit.kubeapi.label_selector import matches
+from labkit.kubeapi.pods import is_active, is_ready
 
 _KIND = "poddisruptionbudgets.policy"
 _CONDITION = "DisruptionAllowed"
@@ -91,7 +91,7 @@ def _conditions(before: Json, counts: Mapping[str, int], now: float) -> list[Jso
     is_allowed = counts["disruptionsAllowed"] > 0
     reason = "SufficientPods" if is_allowed else "InsufficientPods"
     conditions = with_condition(
-        before.get("conditions") or (), _CONDITION, str(is_allowed), now, reason=reason
+        conditions_of(before), _CONDITION, str(is_allowed), now, reason=reason
     )
     # The schema requires `message`, and Python's client refuses a condition without it.
     fields = {"message": "", "observedGeneration": counts["observedGeneration"]}

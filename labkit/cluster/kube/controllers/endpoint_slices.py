@@ -16,7 +16,6 @@ from labkit.cluster.control.controller import NEW
 from labkit.cluster.control.view import IndexOf, kind_of
 from labkit.cluster.kube.apiserver.endpoint_reconciler import SKIP_MIRROR_LABEL
 from labkit.cluster.kube.controllers.owners import child_names, controller_reference
-from labkit.cluster.kube.pods import is_ready, is_terminating
 from labkit.cluster.kube.service_pods import (
     endpoint_identity,
     endpoint_labels,
@@ -29,6 +28,7 @@ from labkit.cluster.kube.service_pods import (
 )
 from labkit.kubeapi.endpoint_slices import SERVICE_NAME_LABEL, SLICES, service_of
 from labkit.kubeapi.metadata import labels_of
+from labkit.kubeapi.pods import is_ready, is_terminating
 
 MANAGED_BY_LABEL = "endpointslice.kubernetes.io/managed-by"
 SLICE_CONTROLLER = "endpointslice-controller.k8s.io"
@@ -81,7 +81,7 @@ class EndpointSliceMirroringController:
         name = key.partition("/")[2]
         service, endpoints = view.value(key), view.get(f"endpoints/{name}")
         if service is not None and not service["spec"].get("selector") and endpoints is not None:
-            labels = endpoints.value["metadata"].get("labels") or {}
+            labels = labels_of(endpoints.value)
             entries = _mirrored_entries(endpoints.value)
             if entries and labels.get(SKIP_MIRROR_LABEL) != "true":
                 return Outcome(slice_writes(view, endpoints, _MIRROR, labels, entries))

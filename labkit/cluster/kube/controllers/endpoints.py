@@ -12,7 +12,6 @@ from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Outcome, Update, View, Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.control.view import IndexOf
-from labkit.cluster.kube.pods import is_terminating
 from labkit.cluster.kube.service_pods import (
     endpoint_identity,
     endpoint_labels,
@@ -22,6 +21,7 @@ from labkit.cluster.kube.service_pods import (
     selected_pods,
     services_affected_by,
 )
+from labkit.kubeapi.pods import is_terminating
 
 _MANAGED = {"endpoints.kubernetes.io/managed-by": "endpoint-controller"}
 

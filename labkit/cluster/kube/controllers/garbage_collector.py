@@ -14,6 +14,7 @@ from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.view import IndexOf, kind_of
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.controllers.owners import delete_gracefully
+from labkit.kubeapi.metadata import owners_of
 
 _BURST = 500
 _BURST_DELAY_S = 0.05
@@ -21,13 +22,9 @@ _WAIT_S = 0.2
 _ORPHAN, _FOREGROUND = "orphan", "foregroundDeletion"
 
 
-def _references(value: Any) -> Sequence[Json]:
-    return (value.get("metadata") or {}).get("ownerReferences") or ()
-
-
 def _owners(value: Any) -> Iterable[str]:
     """Return the UIDs of an object's owners, for the index."""
-    return [str(ref.get("uid")) for ref in _references(value)]
+    return [str(ref.get("uid")) for ref in owners_of(value)]
 
 
 class GarbageCollector:
@@ -69,8 +66,9 @@ class GarbageCollector:
                 return self._orphan_dependents(view, obj)
             if _FOREGROUND in finalizers:
                 return self._delete_in_foreground(view, obj, now)
-        if _references(obj.value) and not any(self._owner_exists(view, obj, ref)
-                                                for ref in _references(obj.value)):  # fmt: skip
+        if owners_of(obj.value) and not any(
+            self._owner_exists(view, obj, ref) for ref in owners_of(obj.value)
+        ):
             return Outcome(delete_gracefully(obj, now))
         return Outcome()
 
@@ -95,7 +93,7 @@ class GarbageCollector:
     def _collect_dependents(self, view: View, uid: str, now: float) -> Outcome:
         writes: list[Write] = []
         for child in self._dependents(view, uid):
-            others = [ref for ref in _references(child.value) if ref.get("uid") != uid]
+            others = [ref for ref in owners_of(child.value) if ref.get("uid") != uid]
             if any(self._owner_exists(view, child, ref) for ref in others):
                 writes.append(_set_owner_references(child, others))
             else:
@@ -111,7 +109,7 @@ class GarbageCollector:
         uid = _uid(owner)
         writes = [
             _set_owner_references(
-                child, [ref for ref in _references(child.value) if ref.get("uid") != uid]
+                child, [ref for ref in owners_of(child.value) if ref.get("uid") != uid]
             )
             for child in self._dependents(view, uid)
         ]
@@ -123,8 +121,8 @@ class GarbageCollector:
         """
         uid, writes, is_blocked = _uid(owner), [], False
         for child in self._dependents(view, uid):
-            owner_ref = next(ref for ref in _references(child.value) if ref.get("uid") == uid)
-            others = [ref for ref in _references(child.value) if ref is not owner_ref]
+            owner_ref = next(ref for ref in owners_of(child.value) if ref.get("uid") == uid)
+            others = [ref for ref in owners_of(child.value) if ref is not owner_ref]
             if any(self._owner_exists(view, child, ref) for ref in others):
                 writes.append(_set_owner_references(child, others))
                 continue
@@ -153,8 +151,8 @@ def _uid(obj: Object) -> str:
 
 def _is_new_child(update: Update) -> bool:
     assert update.now is not None
-    owners = _references(update.now.value)
-    return bool(owners) and (update.before is None or _references(update.before.value) != owners)
+    owners = owners_of(update.now.value)
+    return bool(owners) and (update.before is None or owners_of(update.before.value) != owners)
 
 
 def _set_owner_references(child: Object, references: Sequence[Json]) -> Write:

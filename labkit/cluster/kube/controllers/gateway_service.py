@@ -16,6 +16,7 @@ from labkit.cluster.kube.gateway.listeners import Gateway
 from labkit.cluster.kube.ingress.manifests import SERVICE
 from labkit.cluster.kube.service_pods import slices_of
 from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL
+from labkit.kubeapi.metadata import is_owned_by
 
 _MANAGER = "gateway-controller.labkit.io"
 
@@ -26,12 +27,6 @@ def service_key(gateway: Json) -> str:
     if not re.fullmatch(r"[a-z][-a-z0-9]{0,56}", name):
         name = f"gateway-{text_hash(name)}"
     return f"services/{gateway['metadata']['namespace']}/{name}-nginx"
-
-
-def is_owned_by(service: Json, gateway: Json) -> bool:
-    """Return whether the controller created a Service for this Gateway."""
-    owners = service["metadata"].get("ownerReferences") or ()
-    return any(owner.get("uid") == gateway["metadata"]["uid"] for owner in owners)
 
 
 def nginx_endpoints(view: View) -> list[Json]:

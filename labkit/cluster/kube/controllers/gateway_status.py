@@ -6,8 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Object, View, Write
-from labkit.cluster.kube.conditions import condition
-from labkit.cluster.kube.controllers.gateway_service import is_owned_by, service_key
+from labkit.cluster.kube.controllers.gateway_service import service_key
 from labkit.cluster.kube.controllers.load_balancer import LOAD_BALANCER_POOL, load_balancer_ip
 from labkit.cluster.kube.gateway.attachment import Attachments, Route, Server
 from labkit.cluster.kube.gateway.listeners import (
@@ -19,8 +18,10 @@ from labkit.cluster.kube.gateway.listeners import (
 from labkit.cluster.kube.gateway.references import Problem
 from labkit.cluster.kube.ingress.manifests import NAMESPACE
 from labkit.cluster.kube.service_pods import slices_of
+from labkit.kubeapi.conditions import condition
 from labkit.kubeapi.endpoint_slices import endpoints_in
 from labkit.kubeapi.gateway_api import CONTROLLER_NAME, GATEWAY_GROUP
+from labkit.kubeapi.metadata import is_owned_by
 from labkit.kubeapi.timestamps import stamp
 
 _MESSAGE_MAX = 2000

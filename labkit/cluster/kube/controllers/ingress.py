@@ -40,6 +40,7 @@ from labkit.cluster.kube.ingress.routes import (
 from labkit.cluster.kube.service_pods import slices_of
 from labkit.kubeapi.endpoint_slices import SLICES
 from labkit.kubeapi.gateway_api import GATEWAY_CLASSES, GATEWAY_RESOURCES, GATEWAYS
+from labkit.kubeapi.metadata import annotations_of
 
 _KIND = "ingresses.networking.k8s.io"
 _WATCHED_RESOURCES = (_KIND, "services", SLICES, "secrets", "namespaces", "deployments.apps")
@@ -148,7 +149,7 @@ class IngressController:
 
 def _marked(service: Json, *, is_unused: bool) -> JsonDict:
     """Return nginx's Service with or without the annotation UNUSED."""
-    annotations = {**(service["metadata"].get("annotations") or {}), **ADDON, UNUSED: "true"}
+    annotations = {**annotations_of(service), **ADDON, UNUSED: "true"}
     if not is_unused:
         del annotations[UNUSED]
     return {**service, "metadata": {**service["metadata"], "annotations": annotations}}

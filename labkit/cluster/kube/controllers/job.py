@@ -14,7 +14,6 @@ from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import NEW, Event
 from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.apiserver.admission.replica_limit import max_replicas
-from labkit.cluster.kube.conditions import condition, is_condition_true, with_condition
 from labkit.cluster.kube.controllers.job_policies import failure_action, success_message
 from labkit.cluster.kube.controllers.owners import (
     affected_owners,
@@ -27,7 +26,9 @@ from labkit.cluster.kube.controllers.owners import (
 )
 from labkit.cluster.kube.controllers.replicaset import pod_from
 from labkit.cluster.kube.index_set import IndexSet
-from labkit.cluster.kube.pods import has_ended, is_active, is_ready, is_terminating, phase
+from labkit.kubeapi.conditions import condition, conditions_of, is_condition_true, with_condition
+from labkit.kubeapi.metadata import annotations_of
+from labkit.kubeapi.pods import has_ended, is_active, is_ready, is_terminating, phase
 from labkit.kubeapi.timestamps import seconds_of, stamp
 
 JOB_TRACKING_FINALIZER = "batch.kubernetes.io/job-tracking"
@@ -178,7 +179,7 @@ class _JobSync:
 
     def _manage_job(self) -> None:
         active = [pod for pod in self.pods if is_active(pod.value)]
-        conditions = list(self.status.get("conditions") or ())
+        conditions = list(conditions_of(self.status))
         if is_condition_true(self.status, "Suspended") and not self.spec.get("suspend"):
             conditions = with_condition(
                 conditions, "Suspended", "False", self.now,
@@ -439,7 +440,7 @@ def _index_of(pod: Json) -> int | None:
 
 
 def _number_in(pod: Json, annotation: str) -> int | None:
-    text = (pod["metadata"].get("annotations") or {}).get(annotation, "")
+    text = annotations_of(pod).get(annotation, "")
     return int(text) if text.isdecimal() else None
 
 

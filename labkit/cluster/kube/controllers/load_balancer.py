@@ -14,10 +14,11 @@ from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.controller import Event
 from labkit.cluster.control.view import IndexOf
-from labkit.cluster.kube.conditions import is_condition_true
 from labkit.cluster.kube.kubelet.hollow import HOLLOW_LABEL
 from labkit.cluster.kube.service_pods import slices_of
+from labkit.kubeapi.conditions import is_condition_true
 from labkit.kubeapi.endpoint_slices import endpoints_in
+from labkit.kubeapi.metadata import labels_of
 
 LOAD_BALANCER_POOL = LOAD_BALANCERS
 """The last part of the node network, which no node uses (see the underlay network)."""
@@ -126,7 +127,7 @@ def announcing_nodes(view: View) -> dict[str, str]:
         str(node.value["metadata"]["name"])
         for node in view.every("nodes")
         if is_condition_true(node.value.get("status"), "Ready")
-        and HOLLOW_LABEL not in (node.value["metadata"].get("labels") or {})
+        and HOLLOW_LABEL not in labels_of(node.value)
     ]
     node_by_address = {}
     for address, service in balanced:

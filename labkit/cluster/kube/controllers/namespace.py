@@ -13,8 +13,8 @@ from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.control.view import IndexOf
-from labkit.cluster.kube.conditions import with_condition
 from labkit.cluster.kube.controllers.owners import delete_gracefully, namespace_of, status_write
+from labkit.kubeapi.conditions import with_condition
 
 _REQUEUE_S = 0.2
 _ROOT_CA_CONFIGMAP = "kube-root-ca.crt"

@@ -12,11 +12,12 @@ from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import Event
 from labkit.cluster.control.view import IndexOf
-from labkit.cluster.kube.conditions import condition, is_condition_true, with_condition
 from labkit.cluster.kube.controllers.owners import delete_gracefully, disrupted
 from labkit.cluster.kube.kubelet.hollow import HOLLOW_LABEL, on_node
-from labkit.cluster.kube.pods import is_terminating
 from labkit.cluster.kube.taints import tolerates
+from labkit.kubeapi.conditions import condition, conditions_of, is_condition_true, with_condition
+from labkit.kubeapi.metadata import labels_of
+from labkit.kubeapi.pods import is_terminating
 from labkit.kubeapi.timestamps import seconds_of, stamp
 
 GRACE_S = 40.0
@@ -41,7 +42,7 @@ class NodeLifecycleController:
 
     def reconcile(self, view: View, key: str, now: float) -> Outcome:
         node = view.get(key)
-        if node is None or HOLLOW_LABEL in (node.value["metadata"].get("labels") or {}):
+        if node is None or HOLLOW_LABEL in labels_of(node.value):
             return Outcome()
         name = key.partition("/")[2]
         is_lost = view.silence.get(name, 0.0) > GRACE_S
@@ -59,7 +60,7 @@ class NodeLifecycleController:
 
 
 def _unknown_conditions(node: Json, now: float) -> list[Json]:
-    conditions: list[Json] = list(node["status"].get("conditions") or ())
+    conditions: list[Json] = list(conditions_of(node["status"]))
     message = "Kubelet stopped posting node status."
     for type_ in _TYPES:
         conditions = with_condition(

@@ -9,9 +9,10 @@ from typing import Any
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Update, View, Write, merged
 from labkit.cluster.kube.apiserver.crd import with_cleanup_finalizer
-from labkit.cluster.kube.pods import grace_s, has_ended, node_of, with_disruption
 from labkit.cluster.kube.selectors import selector_of
 from labkit.kubeapi.label_selector import matches
+from labkit.kubeapi.metadata import OwnerReference, controller_of
+from labkit.kubeapi.pods import grace_s, has_ended, node_of, with_disruption
 from labkit.kubeapi.timestamps import stamp
 
 _LETTERS = "bcdfghjklmnpqrstvwxz2456789"
@@ -43,15 +44,7 @@ def key_of(resource: str, value: Json) -> str:
     return f"{resource}/{middle}{metadata['name']}"
 
 
-def _controller_ref(value: Json) -> Json | None:
-    for ref in (value.get("metadata") or {}).get("ownerReferences") or ():
-        if ref.get("controller"):
-            controller_ref: Json = ref
-            return controller_ref
-    return None
-
-
-def controller_reference(owner: Json) -> dict[str, Any]:
+def controller_reference(owner: Json) -> OwnerReference:
     """Return the ownerReference that makes `owner` the controller of a child."""
     metadata = owner["metadata"]
     return {
@@ -66,7 +59,7 @@ def controller_reference(owner: Json) -> dict[str, Any]:
 
 def controller_key(value: Json) -> str:
     """Return the store key of an object's controller, or ""."""
-    ref = _controller_ref(value)
+    ref = controller_of(value)
     if ref is None or ref.get("kind") not in RESOURCES:
         return ""
     namespace = value["metadata"].get("namespace")
@@ -79,13 +72,13 @@ def controller_key(value: Json) -> str:
 
 def owned_by(value: Json) -> Iterable[str]:
     """Return the UID of an object's controller, for an index."""
-    ref = _controller_ref(value)
+    ref = controller_of(value)
     return () if ref is None else (str(ref.get("uid")),)
 
 
 def orphan_in(value: Json) -> Iterable[str]:
     """Return the namespace of an object that has no controller, for an index."""
-    return () if _controller_ref(value) else (str(value["metadata"].get("namespace", "")),)
+    return () if controller_of(value) else (str(value["metadata"].get("namespace", "")),)
 
 
 def affected_owners(view: View, update: Update, resource: str) -> Iterator[str]:

@@ -14,7 +14,6 @@ from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import NEW, Event
 from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.controllers.owners import delete_gracefully, namespace_of
-from labkit.cluster.kube.pods import node_of
 from labkit.cluster.kube.selectors import matches_node_terms
 from labkit.cluster.kube.volumes import (
     CLAIMS,
@@ -35,6 +34,7 @@ from labkit.cluster.kube.volumes import (
     storage_class,
     waits_for_first_consumer,
 )
+from labkit.kubeapi.pods import node_of
 from labkit.kubeapi.quantity import amount
 
 _PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"

@@ -7,7 +7,7 @@ from typing import ClassVar
 
 from labkit.cluster.control import Outcome, Update, View, Write
 from labkit.cluster.control.view import IndexOf
-from labkit.cluster.kube.pods import has_ended, is_terminating, node_of
+from labkit.kubeapi.pods import has_ended, is_terminating, node_of
 from labkit.kubeapi.timestamps import seconds_of
 
 _SYNC_PERIOD_S = 60.0

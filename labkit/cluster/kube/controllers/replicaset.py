@@ -11,7 +11,6 @@ from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.controller import NEW, Event
 from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.apiserver.admission.replica_limit import max_replicas
-from labkit.cluster.kube.conditions import condition, with_condition, without_condition
 from labkit.cluster.kube.controllers.owners import (
     affected_owners,
     child_names,
@@ -22,7 +21,9 @@ from labkit.cluster.kube.controllers.owners import (
     owned_by,
     status_write,
 )
-from labkit.cluster.kube.pods import (
+from labkit.kubeapi.conditions import condition, conditions_of, with_condition, without_condition
+from labkit.kubeapi.metadata import annotations_of, labels_of
+from labkit.kubeapi.pods import (
     available_at,
     is_active,
     is_available,
@@ -78,7 +79,7 @@ class ReplicaSetController:
                 events.append(_event(replica_set, "SuccessfulDelete", "Deleted", surplus.value))
         status = _status(replica_set.value, active, now)
         if len(active) >= int(replica_set.value["spec"].get("replicas", 1)):
-            conditions = (replica_set.value.get("status") or {}).get("conditions") or ()
+            conditions = conditions_of(replica_set.value.get("status"))
             status["conditions"] = without_condition(conditions, FAILURE) or None
         writes += status_write(replica_set, status)
         return Outcome(writes, next_available(replica_set.value, active, now), events)
@@ -89,8 +90,8 @@ def creation_failed(owner: Json, why: str, now: float) -> list[Json]:
 
     The first failure is kept until all pods exist.
     """
-    conditions = (owner.get("status") or {}).get("conditions") or ()
-    if condition({"conditions": conditions}, FAILURE) is not None:
+    conditions = conditions_of(owner.get("status"))
+    if condition(owner.get("status"), FAILURE) is not None:
         return list(conditions)
     return with_condition(conditions, FAILURE, "True", now, reason="FailedCreate", message=why)
 
@@ -147,7 +148,7 @@ def sort_for_scale_down(pods: Sequence[Object], now: float) -> list[Object]:
     def deletion_rank(pod: Object) -> tuple[Any, ...]:
         value = pod.value
         ready_since = available_at(value, 0)
-        annotations = value["metadata"].get("annotations") or {}
+        annotations = annotations_of(value)
         cost = annotations.get("controller.kubernetes.io/pod-deletion-cost", "0")
         return (
             bool(node_of(value)),  # first those without a node: False sorts before True
@@ -167,9 +168,7 @@ def _status(owner: Json, pods: Sequence[Object], now: float) -> dict[str, Any]:
     min_ready_s = int(owner["spec"].get("minReadySeconds") or 0)
     labels = (owner["spec"]["template"].get("metadata") or {}).get("labels") or {}
     ready = [pod for pod in pods if is_ready(pod.value)]
-    fully_labeled = [
-        pod for pod in pods if labels.items() <= (pod.value["metadata"].get("labels") or {}).items()
-    ]
+    fully_labeled = [pod for pod in pods if labels.items() <= labels_of(pod.value).items()]
     return {
         "replicas": len(pods),
         "fullyLabeledReplicas": len(fully_labeled) or None,

@@ -28,8 +28,8 @@ from labkit.cluster.kube.controllers.owners import (
     status_write,
 )
 from labkit.cluster.kube.controllers.replicaset import next_available, pod_from
-from labkit.cluster.kube.pods import has_ended, is_active, is_available, is_ready, is_terminating
 from labkit.kubeapi.metadata import labels_of
+from labkit.kubeapi.pods import has_ended, is_active, is_available, is_ready, is_ready_for_traffic
 
 
 def claim_key(owner: Object, template: Json, number: int) -> str:
@@ -223,7 +223,7 @@ class _StatefulSetSync:
                 labels = (self.spec["selector"].get("matchLabels")) or {}
                 claim_metadata: dict[str, Any] = {
                     "namespace": metadata["namespace"],
-                    "labels": {**(template["metadata"].get("labels") or {}), **labels},
+                    "labels": {**labels_of(template), **labels},
                 }
                 if annotations := template["metadata"].get("annotations"):
                     claim_metadata["annotations"] = annotations
@@ -258,7 +258,7 @@ class _StatefulSetSync:
         old_status = self.owner.value.get("status") or {}
         name = self.revision
         is_done = len(updated) == len(pods) == len(self.ordinals) and all(
-            is_ready(pod) and not is_terminating(pod) for pod in pods
+            map(is_ready_for_traffic, pods)
         )
         current = name if is_done else old_status.get("currentRevision") or name
         available = sum(is_available(pod, self.min_ready_s, self.now) for pod in pods)

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
 from labkit.base.types import Json
+from labkit.kubeapi.metadata import annotations_of
 
 ANNOTATION_PREFIX = "nginx.ingress.kubernetes.io/"
 _URL = r"https?://(?:[\w.:/~%?&=#+-]|\$request_uri$)+"
@@ -71,7 +72,7 @@ class CanaryRule(NamedTuple):
 
 def annotation_of(ingress: Json, name: str) -> str:
     """Return an ingress-nginx annotation, or "". Raises ValueError if its value is invalid."""
-    value = str((ingress["metadata"].get("annotations") or {}).get(ANNOTATION_PREFIX + name) or "")
+    value = str(annotations_of(ingress).get(ANNOTATION_PREFIX + name) or "")
     if value and name in _FORMATS and not re.fullmatch(_FORMATS[name], value, re.ASCII):
         raise ValueError(
             f"annotation {ANNOTATION_PREFIX}{name} has the unsupported value {value!r}"

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from labkit.cluster.kube.ingress.nginx import CONFIG_DIR, STATUS_PORT
+from labkit.kubeapi.metadata import annotations_of
 
 IMAGE = "nginx"
 """The kubelet provides it at the version of the image lock."""
@@ -49,7 +50,7 @@ exec nginx -c {CONFIG_DIR}/nginx.conf -g 'daemon off;'
 
 def template_of(deployment: Mapping[str, Any]) -> str:
     """Return the template hash that the nginx Deployment was created from, or "" if it has none."""
-    annotations = deployment["metadata"].get("annotations") or {}
+    annotations = annotations_of(deployment)
     return str(annotations.get(_MADE_FROM) or "")
 
 

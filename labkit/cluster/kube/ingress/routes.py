@@ -17,6 +17,7 @@ from labkit.cluster.kube.ingress.annotations import (
     location_options_of,
 )
 from labkit.kubeapi.endpoint_slices import endpoints_at_port
+from labkit.kubeapi.metadata import annotations_of
 
 Lookup: TypeAlias = Callable[[str], Any]
 SlicesOf: TypeAlias = Callable[[str], Iterable[Json]]
@@ -84,7 +85,7 @@ def backends_of(hosts: Iterable[IngressHost]) -> Iterator[IngressBackend]:
 def is_managed_ingress(ingress: Json) -> bool:
     """Return whether this controller handles an Ingress. It handles those without a class too."""
     class_name = (ingress.get("spec") or {}).get("ingressClassName")
-    old = (ingress["metadata"].get("annotations") or {}).get(_OLD_CLASS)
+    old = annotations_of(ingress).get(_OLD_CLASS)
     return (class_name or old or INGRESS_CLASS) == INGRESS_CLASS
 
 
@@ -149,9 +150,7 @@ def _age(ingress: Json) -> tuple[str, str, str]:
 
 
 def _is_canary(ingress: Json) -> bool:
-    return (ingress["metadata"].get("annotations") or {}).get(
-        f"{ANNOTATION_PREFIX}canary"
-    ) == "true"
+    return annotations_of(ingress).get(f"{ANNOTATION_PREFIX}canary") == "true"
 
 
 def _add_canary(

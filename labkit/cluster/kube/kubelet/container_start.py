@@ -34,7 +34,7 @@ from labkit.cluster.kube.kubelet.container_state import (
     started,
 )
 from labkit.cluster.kube.kubelet.pod_state import PodSync
-from labkit.cluster.kube.pods import grace_s
+from labkit.kubeapi.pods import grace_s
 
 _PULL_ERROR_SHOWN_S = 2.0
 """How long the status shows ErrImagePull after a failed pull, before ImagePullBackOff."""

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from labkit.base.types import Json
-from labkit.cluster.kube.pods import is_active
+from labkit.kubeapi.pods import is_active
 from labkit.kubeapi.quantity import InvalidQuantity, amount, exact
 
 ANNOTATION = "labkit.io/eviction-hard"

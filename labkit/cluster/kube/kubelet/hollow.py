@@ -15,7 +15,6 @@ from labkit.base.address_ranges import HOLLOW_PODS
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.view import IndexOf
-from labkit.cluster.kube.conditions import condition
 from labkit.cluster.kube.kubelet.actions import ContainerExit, SandboxStatus
 from labkit.cluster.kube.kubelet.allocation import desired_allocation
 from labkit.cluster.kube.kubelet.container_state import (
@@ -26,7 +25,9 @@ from labkit.cluster.kube.kubelet.container_state import (
 )
 from labkit.cluster.kube.kubelet.pod_state import PodState
 from labkit.cluster.kube.kubelet.status import status_of, with_times
-from labkit.cluster.kube.pods import has_ended, is_built_in, is_terminating, node_of, phase
+from labkit.kubeapi.conditions import condition, conditions_of
+from labkit.kubeapi.metadata import labels_of
+from labkit.kubeapi.pods import has_ended, is_built_in, is_terminating, node_of, phase
 from labkit.kubeapi.timestamps import seconds_of
 
 HOLLOW_LABEL = "labkit.io/hollow"
@@ -140,7 +141,7 @@ class HollowKubelets:
         It is cached, because thousands of pods start at once and differ only in addresses and IDs.
         """
         pod = obj.value
-        spec, conditions = pod["spec"], (pod.get("status") or {}).get("conditions") or ()
+        spec, conditions = pod["spec"], conditions_of(pod.get("status"))
         is_uncacheable = any(spec.get(field) for field in _UNCACHEABLE_FIELDS)
         is_uncacheable = is_uncacheable or pod["metadata"].get("generation") != 1
         if is_uncacheable or any(entry["type"] != "PodScheduled" for entry in conditions):
@@ -183,7 +184,7 @@ def _container_id(pod: Json, name: str) -> str:
 
 
 def _is_hollow(node: Json) -> bool:
-    return HOLLOW_LABEL in (node["metadata"].get("labels") or {})
+    return HOLLOW_LABEL in labels_of(node)
 
 
 def _status(obj: Object, run: PodState, now: float) -> Write:

@@ -14,7 +14,7 @@ from labkit.cluster.kube.kubelet.container_state import (
     ContainerStage,
     ContainerState,
 )
-from labkit.cluster.kube.pods import is_terminating
+from labkit.kubeapi.pods import is_terminating
 
 REJECTED = "Pod was rejected: "
 """The start of a rejected pod's status message."""

@@ -60,7 +60,7 @@ from labkit.cluster.kube.kubelet.container_state import (
 from labkit.cluster.kube.kubelet.pod_state import REJECTED, PodState, PodSync
 from labkit.cluster.kube.kubelet.resize import handle_resize_result, start_resize
 from labkit.cluster.kube.kubelet.status import status_of
-from labkit.cluster.kube.pods import grace_s, has_ended, is_terminating
+from labkit.kubeapi.pods import grace_s, has_ended, is_terminating
 from labkit.kubeapi.timestamps import seconds_of
 
 _RETRY_DELAY_S = 2.0

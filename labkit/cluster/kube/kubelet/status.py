@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 from labkit.base.types import Json
-from labkit.cluster.kube.conditions import condition
 from labkit.cluster.kube.kubelet.allocation import POD_LEVEL, desired_allocation
 from labkit.cluster.kube.kubelet.container_state import (
     STARTING_STAGES,
@@ -14,6 +13,7 @@ from labkit.cluster.kube.kubelet.container_state import (
 )
 from labkit.cluster.kube.kubelet.pod_state import PodState
 from labkit.cluster.kube.kubelet.qos import qos_class
+from labkit.kubeapi.conditions import condition, conditions_of
 from labkit.kubeapi.timestamps import stamp
 
 _KUBELET_CONDITIONS = (
@@ -96,7 +96,7 @@ def with_times(status: Json, known: Json | None, now: float) -> dict[str, Any]:
     """Add timestamps to the status's conditions, and keep those that other components own."""
     before = (known or {}).get("conditions") or ()
     conditions = []
-    for entry in status.get("conditions") or ():
+    for entry in conditions_of(status):
         old = condition(known, entry["type"])
         same = old is not None and old.get("status") == entry["status"]
         transition_time = (old or {}).get("lastTransitionTime") if same else None

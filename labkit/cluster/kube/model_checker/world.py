@@ -16,8 +16,9 @@ from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.apiserver.schema.decoder import DecodeError
 from labkit.cluster.kube.apiserver.schema.objects import read
 from labkit.cluster.kube.apiserver.validation import validate
-from labkit.cluster.kube.pods import has_ended, is_active, is_terminating, node_of
 from labkit.cluster.kube.simulation import admitted
+from labkit.kubeapi.metadata import owners_of
+from labkit.kubeapi.pods import has_ended, is_active, is_terminating, node_of
 from labkit.kubeapi.timestamps import stamp
 
 Objects: TypeAlias = Mapping[str, Object]
@@ -162,7 +163,7 @@ class World(NamedTuple):
             if not _is_pod(key) or key == _UNRELATED_POD:
                 continue
             value = pod.value
-            owners = value["metadata"].get("ownerReferences") or ()
+            owners = owners_of(value)
             if owners and not any(ref.get("uid") in uids for ref in owners):
                 world = world._put(key, None)
             elif is_terminating(value):

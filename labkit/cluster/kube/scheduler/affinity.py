@@ -11,11 +11,11 @@ from functools import partial
 from typing import NamedTuple
 
 from labkit.base.types import Json
-from labkit.cluster.kube.pods import is_active
 from labkit.cluster.kube.scheduler.node_info import NodeInfo
 from labkit.cluster.kube.selectors import matches_node_terms
 from labkit.cluster.kube.taints import tolerates
 from labkit.kubeapi.label_selector import matches
+from labkit.kubeapi.pods import is_active
 
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"

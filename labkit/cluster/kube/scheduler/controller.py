@@ -10,10 +10,8 @@ from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import Event
 from labkit.cluster.control.view import IndexOf, kind_of
-from labkit.cluster.kube.conditions import with_condition
 from labkit.cluster.kube.controllers.owners import delete_gracefully, disrupted
 from labkit.cluster.kube.kubelet.hollow import on_node
-from labkit.cluster.kube.pods import has_ended, is_terminating, node_of
 from labkit.cluster.kube.scheduler.affinity import (
     affinity_state_of,
     anti_affinity_index,
@@ -21,7 +19,6 @@ from labkit.cluster.kube.scheduler.affinity import (
 )
 from labkit.cluster.kube.scheduler.node_info import (
     NodeInfo,
-    controller_uid_of,
     node_info_of,
     with_bound_pod,
 )
@@ -31,6 +28,9 @@ from labkit.cluster.kube.scheduler.scores import POLICY, SCORES
 from labkit.cluster.kube.scheduler.volumes import claims_pending_reason, volume_constraints_of
 from labkit.cluster.kube.volumes import CLAIMS, CLASSES, VOLUMES, claim_names_of
 from labkit.cluster.scheduler import FitError, evaluate_nodes, place
+from labkit.kubeapi.conditions import conditions_of, with_condition
+from labkit.kubeapi.metadata import controller_uid_of, labels_of
+from labkit.kubeapi.pods import has_ended, is_terminating, node_of
 
 SCHEDULER_NAME = "default-scheduler"
 _BATCH_MAX = 500
@@ -224,7 +224,7 @@ class _SchedulingPass:
         if not has_pod_affinity(pod) and not repelling:
             return None
         namespaces = {
-            namespace.key.partition("/")[2]: namespace.value["metadata"].get("labels") or {}
+            namespace.key.partition("/")[2]: labels_of(namespace.value)
             for namespace in self.view.every("namespaces")
         }
         if not has_pod_affinity(pod):
@@ -240,7 +240,7 @@ class _SchedulingPass:
 
     def _bind(self, pod: Object, node: str) -> None:
         """Write the node's name into the pod. That node's kubelet sees it, and starts the pod."""
-        old_conditions = (pod.value.get("status") or {}).get("conditions") or ()
+        old_conditions = conditions_of(pod.value.get("status"))
         conditions = with_condition(old_conditions, "PodScheduled", "True", self.now)
         fields = {
             "spec": {"nodeName": node},
@@ -285,7 +285,7 @@ class _SchedulingPass:
     def _mark_unschedulable(self, pod: Object, message: str, **status: str) -> None:
         old_status = pod.value.get("status") or {}
         conditions = with_condition(
-            old_status.get("conditions") or (),
+            conditions_of(old_status),
             "PodScheduled",
             "False",
             self.now,
@@ -293,7 +293,7 @@ class _SchedulingPass:
             message=message,
         )
         has_changed = any(old_status.get(name) != value for name, value in status.items())
-        if has_changed or conditions != list(old_status.get("conditions") or ()):
+        if has_changed or conditions != list(conditions_of(old_status)):
             self.writes.append(Write(pod.key, {"status": {"conditions": conditions, **status}}))
             self.events.append(Event(pod.key, "FailedScheduling", message, True))
 

@@ -14,6 +14,7 @@ from labkit.cluster.kube.scheduler.filters import FILTERS
 from labkit.cluster.kube.scheduler.node_info import NodeInfo, node_info_of, with_bound_pod
 from labkit.cluster.kube.scheduler.requirements import requirements_of
 from labkit.cluster.kube.taints import tolerates
+from labkit.kubeapi.metadata import labels_of
 
 _CRITICAL_PRIORITY = 2_000_000_000
 _STANDARD_RESOURCES = ("pods", "cpu", "memory", "ephemeral-storage")
@@ -66,7 +67,7 @@ def _unsupported(pod: Json) -> ActionFailure | None:
         if spec.get(field):
             message = f'forbidden sysctl: "{name}" not allowed with host {namespace} enabled'
             return ActionFailure("SysctlForbidden", message)
-    if (pod["metadata"].get("labels") or {}).get("kubernetes.io/os", "linux") != "linux":
+    if labels_of(pod).get("kubernetes.io/os", "linux") != "linux":
         message = "Failed to admit pod as the `kubernetes.io/os` label doesn't match node label"
         return ActionFailure("PodOSSelectorNodeLabelDoesNotMatch", message)
     if (spec.get("os") or {}).get("name", "linux") != "linux":

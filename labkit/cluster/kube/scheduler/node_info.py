@@ -7,7 +7,8 @@ from dataclasses import dataclass, field
 from typing import TypeAlias
 
 from labkit.base.types import Json
-from labkit.cluster.kube.pods import has_ended
+from labkit.kubeapi.metadata import controller_uid_of
+from labkit.kubeapi.pods import has_ended
 from labkit.kubeapi.quantity import millis
 
 Amounts: TypeAlias = Mapping[str, int]
@@ -108,12 +109,6 @@ def host_ports(spec: Json) -> frozenset[Port]:
         for port in container.get("ports") or ()
         if port.get("hostPort")
     )
-
-
-def controller_uid_of(pod: Json) -> str:
-    """Return the UID of a pod's controller, or ""."""
-    references = pod["metadata"].get("ownerReferences") or ()
-    return next((str(ref.get("uid")) for ref in references if ref.get("controller")), "")
 
 
 def node_info_of(node: Json, pods: Iterable[Json]) -> NodeInfo:

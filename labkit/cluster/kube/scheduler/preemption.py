@@ -7,10 +7,10 @@ from typing import NamedTuple
 
 from labkit.base.types import Json
 from labkit.cluster.control import Object
-from labkit.cluster.kube.pods import is_active, is_terminating
 from labkit.cluster.kube.scheduler.filters import FILTERS, RESOLVABLE
 from labkit.cluster.kube.scheduler.node_info import NodeInfo, node_info_of
 from labkit.cluster.kube.scheduler.requirements import PodRequirements
+from labkit.kubeapi.pods import is_active, is_terminating
 
 
 class PreemptionCandidate(NamedTuple):

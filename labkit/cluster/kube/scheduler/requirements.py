@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from labkit.base.types import Json
 from labkit.cluster.kube.scheduler.affinity import AffinityState
 from labkit.cluster.kube.scheduler.node_info import (
-    controller_uid_of,
     host_ports,
     non_zero_requests,
     pod_requests,
 )
 from labkit.cluster.kube.scheduler.volumes import VolumeConstraint
+from labkit.kubeapi.metadata import controller_uid_of
 
 
 @dataclass(frozen=True, slots=True)

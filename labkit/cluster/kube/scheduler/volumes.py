@@ -7,7 +7,6 @@ from typing import NamedTuple
 
 from labkit.base.types import Json
 from labkit.cluster.control import View
-from labkit.cluster.kube.pods import has_ended, node_of
 from labkit.cluster.kube.volumes import (
     CLAIMS,
     NO_PROVISIONER,
@@ -20,6 +19,7 @@ from labkit.cluster.kube.volumes import (
     storage_class,
     waits_for_first_consumer,
 )
+from labkit.kubeapi.pods import has_ended, node_of
 
 
 class VolumeConstraint(NamedTuple):

@@ -35,6 +35,7 @@ from labkit.daemon.kube.apiserver.history_loader import load_history
 from labkit.daemon.kube.apiserver.store_sync import StoreSync
 from labkit.daemon.kube.apiserver.upgrade import upgrade_store
 from labkit.kubeapi import errors
+from labkit.kubeapi.metadata import owners_of
 from labkit.world.interfaces import Rng
 
 _LOG = logging.getLogger("labkit.kube")
@@ -196,7 +197,7 @@ class Cluster:
         """
         if not write.key.startswith("pods/"):
             return
-        for owner in write.value["metadata"].get("ownerReferences") or ():
+        for owner in owners_of(write.value):
             kind = self.registry.catalog.of_kind(owner["apiVersion"], owner["kind"])
             if kind is None or not owner.get("controller"):
                 continue

@@ -19,7 +19,6 @@ from labkit.cluster.kube.apiserver.registry.verbs import Requests
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.apiserver.schema.decoder import DecodeError, ObjectDecoder
 from labkit.cluster.kube.controllers.disruption import allows_eviction, budget_status
-from labkit.cluster.kube.pods import is_active, is_built_in, phase, with_disruption
 from labkit.cluster.kube.selectors import selector_of
 from labkit.daemon.kube.apiserver.authentication import STREAMS
 from labkit.daemon.kube.apiserver.cluster import Cluster
@@ -41,6 +40,7 @@ from labkit.daemon.kube.apiserver.streams.remote_command import serve_remote_com
 from labkit.daemon.kube.apiserver.tokens import Tokens
 from labkit.kubeapi import errors, json_patch
 from labkit.kubeapi.label_selector import matches
+from labkit.kubeapi.pods import is_active, is_built_in, phase, with_disruption
 from labkit.kubeapi.schema_types import type_of
 
 _SCALE_PATHS = {

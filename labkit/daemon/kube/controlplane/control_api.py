@@ -22,17 +22,18 @@ from labkit.cluster.control import Object, View, Write
 from labkit.cluster.kube.apiserver.registry.timeline import newest_workload, past_of
 from labkit.cluster.kube.apiserver.registry.watch_history import WatchHistory
 from labkit.cluster.kube.apiserver.resources import Catalog
-from labkit.cluster.kube.conditions import is_condition_true
 from labkit.cluster.kube.kubelet.hollow import HOLLOW_LABEL, hollow_node
 from labkit.cluster.kube.manual_deletions import add_judgements
-from labkit.cluster.kube.pods import is_built_in
 from labkit.cluster.kube.scheduler.controller import explain_scheduling
 from labkit.daemon.http.call import Call
 from labkit.daemon.http.routing import build_app, get, post
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.controlplane.kubelet_endpoints import json_handler
 from labkit.daemon.kube.controlplane.node_updates import address_of
+from labkit.kubeapi.conditions import is_condition_true
 from labkit.kubeapi.errors import StoreTimeoutError
+from labkit.kubeapi.metadata import labels_of
+from labkit.kubeapi.pods import is_built_in
 from labkit.kubeapi.timestamps import stamp
 from labkit.kubeapi.version import VERSION
 
@@ -113,7 +114,7 @@ def cluster_status(view: View) -> Json:
     """Return the real nodes with their state, and the numbers of hollow nodes and of pods."""
     nodes, hollow = [], 0
     for node in view.every("nodes"):
-        if HOLLOW_LABEL in (node.value["metadata"].get("labels") or {}):
+        if HOLLOW_LABEL in labels_of(node.value):
             hollow += 1
             continue
         name = node.value["metadata"]["name"]

@@ -12,10 +12,10 @@ from typing import Any
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.cluster.control import Update, Write
 from labkit.cluster.kube.apiserver.rbac.users import MASTERS
-from labkit.cluster.kube.conditions import is_condition_true, with_condition
 from labkit.daemon.http.certificates import Authority, read_request
 from labkit.daemon.http.tls import Subject
 from labkit.daemon.kube.apiserver.cluster import Cluster
+from labkit.kubeapi.conditions import conditions_of, is_condition_true, with_condition
 
 _LOG = logging.getLogger("labkit.kube")
 _KIND = "certificatesigningrequests.certificates.k8s.io/"
@@ -90,7 +90,7 @@ def _signed_status(
         )
     except (LabkitError, binascii.Error, KeyError) as error:
         _LOG.warning("%s cannot be signed: %s", value["metadata"]["name"], error)
-        conditions = (value.get("status") or {}).get("conditions") or ()
+        conditions = conditions_of(value.get("status"))
         failed = with_condition(
             conditions, "Failed", "True", now, reason="SignerValidationFailure", message=str(error)
         )

@@ -31,12 +31,10 @@ from labkit.base.types import Json
 from labkit.cluster.control import Update, Write
 from labkit.cluster.control.controller import Event
 from labkit.cluster.kube.apiserver.metrics import Usage
-from labkit.cluster.kube.conditions import condition, is_condition_true
 from labkit.cluster.kube.controllers.node_lifecycle import GRACE_S
 from labkit.cluster.kube.kubelet.eviction import ANNOTATION
 from labkit.cluster.kube.kubelet.hollow import on_node
 from labkit.cluster.kube.kubelet.status import with_times
-from labkit.cluster.kube.pods import is_terminating
 from labkit.daemon.http.call import Call
 from labkit.daemon.http.routing import Handler, Route, get, post
 from labkit.daemon.kube.apiserver.cluster import Cluster
@@ -50,7 +48,10 @@ from labkit.daemon.kube.kubelet.static_pods import (
     mirrored_uid,
     pod_key,
 )
+from labkit.kubeapi.conditions import condition, conditions_of, is_condition_true
 from labkit.kubeapi.errors import StatusError, StoreTimeoutError
+from labkit.kubeapi.metadata import annotations_of
+from labkit.kubeapi.pods import is_terminating
 from labkit.kubeapi.temporary_node import initial_node_spec
 from labkit.kubeapi.timestamps import micro_stamp
 
@@ -200,7 +201,7 @@ class KubeletEndpoints:
             writes.append(Write(key, {"metadata": {"name": name}, "spec": spec}, 0))
         else:
             writes.append(Write(key, {"spec": spec}))
-        before = node["status"].get("conditions") or ()
+        before = conditions_of(node["status"])
         if not is_condition_true(node["status"], "Ready") or body.get("status"):
             status = {**(body.get("status") or {}), "conditions": conditions(now, before)}
             writes.append(Write(f"nodes/{name}", {"status": status}))
@@ -240,7 +241,7 @@ class KubeletEndpoints:
         node = self._cluster.registry.get_latest(key)
         if node is None:
             return None
-        before = (node.get("status") or {}).get("conditions") or ()
+        before = conditions_of(node.get("status"))
         if pressures(before) != pressures(
             new_conditions := conditions(self._cluster.now(), before, lacking)
         ):
@@ -248,7 +249,7 @@ class KubeletEndpoints:
             for resource in lacking:
                 message = f"Attempting to reclaim {resource}"
                 self._event(name, key, "EvictionThresholdMet", message, is_warning=True)
-        annotations = node["metadata"].get("annotations") or {}
+        annotations = annotations_of(node)
         return annotations.get(ANNOTATION)
 
     # -- updates sent to a node --------------------------------------------------------------------

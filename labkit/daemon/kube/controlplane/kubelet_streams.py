@@ -36,6 +36,7 @@ from labkit.daemon.http.tls import Subject, tls_context
 from labkit.daemon.kube.apiserver.credentials import Credentials
 from labkit.daemon.kube.apiserver.streams.connector import PodConnector, PodStream
 from labkit.daemon.kube.kubelet.api_client import with_keepalive
+from labkit.kubeapi.metadata import labels_of
 
 _PORT = 10250
 _CLIENT = "kube-apiserver-kubelet-client"
@@ -97,7 +98,7 @@ class KubeletConnector:
         node = self._view.value(f"nodes/{name}")
         if node is None:
             raise NotFound(f'nodes "{name}" not found')
-        if HOLLOW_LABEL in (node["metadata"].get("labels") or {}):
+        if HOLLOW_LABEL in labels_of(node):
             raise Unavailable(f"node {name} is hollow, so its pods have no processes")
         for address in (node.get("status") or {}).get("addresses") or ():
             if address["type"] == "InternalIP":

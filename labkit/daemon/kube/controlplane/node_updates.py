@@ -20,6 +20,7 @@ from labkit.cluster.kube.network_policy import (
 )
 from labkit.cluster.kube.system_pods import COREFILE_KEY
 from labkit.kubeapi.endpoint_slices import SLICES
+from labkit.kubeapi.metadata import labels_of
 
 _BROADCAST_RESOURCES = ("services", SLICES, "persistentvolumes")
 """Resources sent to every node: each one proxies every Service and may mount any volume."""
@@ -41,7 +42,7 @@ def routes(view: View, node: str) -> dict[str, str]:
         if other.key != f"nodes/{node}"
         and address_of(other.value)
         and (other.value.get("spec") or {}).get("podCIDR")
-        and HOLLOW_LABEL not in (other.value["metadata"].get("labels") or {})
+        and HOLLOW_LABEL not in labels_of(other.value)
     }
 
 

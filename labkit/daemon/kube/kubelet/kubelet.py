@@ -28,7 +28,6 @@ from labkit.cluster.kube.kubelet.pod_worker import PodLifecycle
 from labkit.cluster.kube.kubelet.status import phase_of
 from labkit.cluster.kube.kubelet.volume_files import referenced_objects, shows_changed_metadata
 from labkit.cluster.kube.network_policy import PodPolicyGroup, from_json
-from labkit.cluster.kube.pods import has_ended, is_terminating
 from labkit.cluster.kube.scheduler.node_admission import rejections
 from labkit.cluster.kube.system_pods import CLUSTER_DNS_IP, COREFILE_KEY
 from labkit.daemon.kube.kubelet.eviction import NodePressure
@@ -50,6 +49,7 @@ from labkit.host.image.confined_fs import ConfinedRoot
 from labkit.host.isolation.spec import HostNamespaces
 from labkit.host.network.dns.server import Forwarder
 from labkit.kubeapi.endpoint_slices import SLICES
+from labkit.kubeapi.pods import has_ended, is_terminating
 from labkit.kubeapi.version import VERSION
 
 if TYPE_CHECKING:

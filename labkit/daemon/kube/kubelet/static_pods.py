@@ -17,6 +17,7 @@ from labkit.cluster.kube.apiserver.schema.decoder import DecodeError
 from labkit.cluster.kube.apiserver.schema.objects import with_defaults
 from labkit.cluster.kube.apiserver.validation import validate
 from labkit.cluster.kube.kubelet.volume_files import referenced_objects
+from labkit.kubeapi.metadata import annotations_of
 
 _LOG = logging.getLogger("labkit.kubelet")
 _MIRROR = "kubernetes.io/config.mirror"
@@ -89,7 +90,7 @@ def mirror_pod(pod: Json, node: Json) -> JsonDict:
 
 def mirrored_uid(pod: Json) -> str:
     """Return the uid of the static pod that a pod mirrors, or "" for an ordinary pod."""
-    return str((pod["metadata"].get("annotations") or {}).get(_MIRROR, ""))
+    return str(annotations_of(pod).get(_MIRROR, ""))
 
 
 def kubelet_uid(pod: Json) -> str:

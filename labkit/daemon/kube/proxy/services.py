@@ -18,6 +18,7 @@ from labkit.kubeapi.endpoint_slices import (
     endpoints_in,
     group_by_service,
 )
+from labkit.kubeapi.metadata import labels_of
 
 _KUBE_DNS = "services/kube-system/kube-dns"
 """The kube-dns Service, which is not proxied: every node runs its own DNS server."""
@@ -80,7 +81,7 @@ def has_endpoints_for(objects: Mapping[str, Json], pods: Sequence[Json]) -> bool
         endpoints = endpoints_in(slices.get(f"{namespace}/{name}", ()))
         ready = {endpoint.address for endpoint in endpoints if endpoint.is_ready}
         for pod in pods:
-            labels = pod["metadata"].get("labels") or {}
+            labels = labels_of(pod)
             is_selected = (
                 pod["metadata"]["namespace"] == namespace and selector.items() <= labels.items()
             )
@@ -92,7 +93,7 @@ def has_endpoints_for(objects: Mapping[str, Json], pods: Sequence[Json]) -> bool
 def _proxied_services(objects: Mapping[str, Json]) -> Iterator[tuple[str, Json]]:
     for key, service in sorted(objects.items()):
         if key.startswith("services/") and key != _KUBE_DNS:
-            labels = (service.get("metadata") or {}).get("labels") or {}
+            labels = labels_of(service)
             if _OTHER_PROXY_LABEL not in labels:
                 yield key, service
 

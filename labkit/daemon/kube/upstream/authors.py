@@ -5,7 +5,7 @@ from __future__ import annotations
 from labkit.base.types import Json
 from labkit.cluster.control import Update
 from labkit.cluster.kube.apiserver.registry.watch_history import ChangeOrigin
-from labkit.cluster.kube.pods import is_terminating, node_of
+from labkit.kubeapi.pods import is_terminating, node_of
 
 _CONTROLLER_MANAGER = "kube-controller-manager"
 

@@ -44,6 +44,7 @@ from labkit.daemon.kube.upstream.node_registration import NodeRegistration
 from labkit.daemon.kube.upstream.pod_status import StatusManager
 from labkit.daemon.kube.upstream.rest import RestClient, path_of
 from labkit.kubeapi.errors import StatusError, not_found
+from labkit.kubeapi.metadata import annotations_of
 
 NODE_RESOURCES = (
     "endpointslices.discovery.k8s.io",
@@ -212,7 +213,7 @@ class UpstreamKubeletClient:
             self._registration.shortages = body["lacking"]
             self._registration.changed.set()
         node = self._view.value(f"nodes/{self._node}") or {"metadata": {}}
-        return {"eviction": (node["metadata"].get("annotations") or {}).get(ANNOTATION)}
+        return {"eviction": annotations_of(node).get(ANNOTATION)}
 
     # -- updates for the kubelet -------------------------------------------------------------------
 

@@ -9,9 +9,9 @@ from collections.abc import Callable, Sequence
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Update
 from labkit.cluster.control.controller import Event
-from labkit.cluster.kube.conditions import is_condition_true
 from labkit.daemon.kube.kubelet.node_status import conditions, pressures
 from labkit.daemon.kube.upstream.rest import RestClient, path_of
+from labkit.kubeapi.conditions import conditions_of, is_condition_true
 from labkit.kubeapi.errors import StatusError
 from labkit.kubeapi.temporary_node import initial_node_spec
 from labkit.kubeapi.timestamps import micro_stamp
@@ -61,7 +61,7 @@ class NodeRegistration:
                 raise
             node = await self._client.create(self._key, await self._new_node(now))
         await self._renew_lease(node, now)
-        before = node["status"].get("conditions") or ()
+        before = conditions_of(node["status"])
         current = conditions(now, before, self.shortages)
         becomes_ready = not self.is_registered or not is_condition_true(node["status"], "Ready")
         if not becomes_ready and pressures(before) == pressures(current):

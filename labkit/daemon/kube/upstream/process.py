@@ -24,7 +24,6 @@ from labkit.base.usage import USAGE
 from labkit.cluster.control import Update
 from labkit.cluster.kube.apiserver.registry.related import KINDS
 from labkit.cluster.kube.apiserver.registry.watch_history import WatchHistory
-from labkit.cluster.kube.conditions import is_condition_true
 from labkit.cluster.kube.scheduler.controller import Scheduler
 from labkit.cluster.kube.volumes import CLASSES, VOLUMES
 from labkit.daemon.common.request_usage import report_usage
@@ -50,6 +49,7 @@ from labkit.daemon.kube.upstream.manifests import API_PORT
 from labkit.daemon.kube.upstream.metrics_server import metrics_app, scrape_forever
 from labkit.daemon.kube.upstream.rest import CATALOG, RestClient, path_of
 from labkit.host.network.proxy import relay
+from labkit.kubeapi.conditions import is_condition_true
 from labkit.kubeapi.errors import StatusError
 from labkit.kubeapi.gateway_api import GATEWAY_RESOURCES
 from labkit.kubeapi.workloads import WORKLOADS

@@ -23,6 +23,7 @@ from labkit.cluster.kube.apiserver.admission.volumes import (
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.kubelet.allocation import desired_allocation
 from labkit.cluster.kube.volumes import default_class
+from labkit.kubeapi.metadata import annotations_of, labels_of
 from labkit.world.interfaces import Rng
 
 __all__ = ["AdmissionContext", "admit", "drop_stale_node_ports"]
@@ -95,7 +96,7 @@ def _count_template_generation(
     """Annotate a DaemonSet with the number of templates that it has had."""
     generation = 1
     if before is not None:
-        text = (before["metadata"].get("annotations") or {}).get(_TEMPLATE_GENERATION, "")
+        text = annotations_of(before).get(_TEMPLATE_GENERATION, "")
         has_changed = before["spec"].get("template") != value["spec"].get("template")
         generation = (int(text) if text.isdecimal() and len(text) < 10 else 1) + has_changed
     annotations = {
@@ -107,7 +108,7 @@ def _count_template_generation(
 
 def _set_default_ingress_class(context: AdmissionContext, value: dict[str, Any]) -> dict[str, Any]:
     """Give an Ingress without a class the default IngressClass."""
-    spec, annotations = value.get("spec") or {}, value["metadata"].get("annotations") or {}
+    spec, annotations = value.get("spec") or {}, annotations_of(value)
     if spec.get("ingressClassName") or "kubernetes.io/ingress.class" in annotations:
         return value
     classes = context.every("ingressclasses.networking.k8s.io")
@@ -131,7 +132,7 @@ def _generate_job_selector(value: dict[str, Any]) -> dict[str, Any]:
         "job-name": name,
     }
     template = spec.get("template") or {}
-    labels = {**((template.get("metadata") or {}).get("labels") or {}), **job_labels}
+    labels = {**labels_of(template), **job_labels}
     template = {**template, "metadata": {**(template.get("metadata") or {}), "labels": labels}}
     selector = {"matchLabels": {_BATCH + "controller-uid": uid}}
     return {

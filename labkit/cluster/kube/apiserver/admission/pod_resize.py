@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from labkit.base.types import Json
-from labkit.cluster.kube.pods import node_of
 from labkit.kubeapi.errors import forbidden
 from labkit.kubeapi.pod_resources import pod_totals
+from labkit.kubeapi.pods import node_of
 from labkit.kubeapi.quantity import exact
 
 

@@ -11,6 +11,7 @@ from labkit.cluster.kube.apiserver.admission.pod_security_standards import Viola
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.apiserver.validation.warnings import POD_SPEC_PATHS
 from labkit.kubeapi import errors
+from labkit.kubeapi.metadata import labels_of
 from labkit.kubeapi.version import MINOR
 
 GetLatest: TypeAlias = Callable[[str], Json | None]
@@ -30,10 +31,6 @@ class _Policy(NamedTuple):
     def violations(self, pod: Json) -> list[Violation]:
         minor = self.version.partition(".")[2]
         return violations_of(pod, self.level, int(minor) if minor else MINOR)
-
-
-def _labels_of(obj: Json | None) -> Json:
-    return ((obj or {}).get("metadata") or {}).get("labels") or {}
 
 
 def _policy_of(labels: Json, mode: str) -> _Policy:
@@ -60,7 +57,8 @@ def _is_significant(pod: Json, before: Json | None) -> bool:
 def enforce_pod_security(get_latest: GetLatest, pod: Json, before: Json | None) -> None:
     """Raise Forbidden if a pod violates the level that its namespace enforces."""
     metadata = pod["metadata"]
-    policy = _policy_of(_labels_of(get_latest(f"namespaces/{metadata['namespace']}")), "enforce")
+    namespace = get_latest(f"namespaces/{metadata['namespace']}") or {}
+    policy = _policy_of(labels_of(namespace), "enforce")
     if _is_significant(pod, before) and (violations := policy.violations(pod)):
         reason = f"violates PodSecurity {policy}: {', '.join(map(str, violations))}"
         raise errors.forbidden("pods", metadata["name"], reason)
@@ -68,14 +66,15 @@ def enforce_pod_security(get_latest: GetLatest, pod: Json, before: Json | None) 
 
 def check_security_labels(namespace: Json, before: Json | None) -> None:
     """Raise Invalid if a namespace gets a Pod Security label with an unknown level or version."""
-    field_errors, labels = FieldErrors("metadata"), _labels_of(namespace)
+    field_errors, labels = FieldErrors("metadata"), labels_of(namespace)
+    old_labels = labels_of(before or {})
     for mode in _MODES:
         for name, is_valid, reason in (
             (_PREFIX + mode, _LEVELS.__contains__, f"must be one of {', '.join(_LEVELS)}"),
             (f"{_PREFIX}{mode}-version", _VERSION.fullmatch, 'must be "latest" or "v1.x"'),
         ):
             value = labels.get(name)
-            if value not in (None, _labels_of(before).get(name)) and not is_valid(labels[name]):
+            if value not in (None, old_labels.get(name)) and not is_valid(labels[name]):
                 field_errors.item("labels", name).invalid("", value, reason)
     if field_errors.found:
         raise errors.invalid("Namespace", "", namespace["metadata"]["name"], field_errors.found)
@@ -93,7 +92,7 @@ def pod_security_warnings(
         yield from _existing_pod_warnings(every("pods"), obj, before)
     if resource not in POD_SPEC_PATHS or (resource == "pods" and not _is_significant(obj, before)):
         return
-    labels = _labels_of(get_latest(f"namespaces/{obj['metadata']['namespace']}"))
+    labels = labels_of(get_latest(f"namespaces/{obj['metadata']['namespace']}") or {})
     policy = _policy_of(labels, "warn" if f"{_PREFIX}warn" in labels else "enforce")
     for field in POD_SPEC_PATHS[resource].split(".")[:-1]:
         obj = obj.get(field) or {}
@@ -103,7 +102,7 @@ def pod_security_warnings(
 
 def _existing_pod_warnings(pods: Iterable[Json], namespace: Json, before: Json) -> Iterator[str]:
     name = namespace["metadata"]["name"]
-    policy, old = (_policy_of(_labels_of(obj), "enforce") for obj in (namespace, before))
+    policy, old = (_policy_of(labels_of(obj), "enforce") for obj in (namespace, before))
     if policy.version == old.version and _LEVELS.index(policy.level) <= _LEVELS.index(old.level):
         return
     names_by_reasons: dict[str, list[str]] = {}

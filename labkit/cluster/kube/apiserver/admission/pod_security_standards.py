@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from labkit.base.types import Json
+from labkit.kubeapi.metadata import annotations_of
 
 _APPARMOR_ANNOTATION = "container.apparmor.security.beta.kubernetes.io/"
 _PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
@@ -104,7 +105,7 @@ class _PodChecks:
 
     def __init__(self, pod: Json) -> None:
         self.spec: Json = pod.get("spec") or {}
-        self._annotations = (pod.get("metadata") or {}).get("annotations") or {}
+        self._annotations = annotations_of(pod)
         self._context: Json = self.spec.get("securityContext") or {}
         self._containers: list[Json] = [
             container

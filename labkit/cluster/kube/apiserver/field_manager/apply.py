@@ -25,6 +25,7 @@ from labkit.cluster.kube.apiserver.field_manager.managed_fields import (
 )
 from labkit.cluster.kube.apiserver.schema.decoder import DecodeError, ObjectDecoder
 from labkit.kubeapi.errors import StatusError
+from labkit.kubeapi.metadata import annotations_of
 from labkit.kubeapi.schema_types import ANY, SchemaField, SchemaType
 
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
@@ -77,7 +78,7 @@ def _client_side_fields(
     """Return the fields that kubectl takes over from its client-side apply: those that still have
     the value that it applied last.
     """
-    text = (live["metadata"].get("annotations") or {}).get(_LAST_APPLIED)
+    text = annotations_of(live).get(_LAST_APPLIED)
     if manager.name != "kubectl" or not text:
         return {}
     try:

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from labkit.base.types import Json
 from labkit.kubeapi.duration import human_duration
+from labkit.kubeapi.metadata import annotations_of
 from labkit.kubeapi.timestamps import seconds_of
 
 NONE, UNSET, UNKNOWN = "<none>", "<unset>", "<unknown>"
@@ -93,5 +94,5 @@ def status_of(it: Json) -> Json:
 
 def marked_default(it: Json, annotation: str) -> str:
     """Return a class's name, followed by "(default)" if the annotation marks it as the default."""
-    annotations = it["metadata"].get("annotations") or {}
+    annotations = annotations_of(it)
     return f"{name_of(it)} (default)" if annotations.get(annotation) == "true" else name_of(it)

@@ -15,8 +15,9 @@ from labkit.cluster.kube.apiserver.printers.cells import (
     spec_of,
     status_of,
 )
-from labkit.cluster.kube.conditions import condition, is_condition_true
+from labkit.kubeapi.conditions import condition, is_condition_true
 from labkit.kubeapi.duration import human_duration
+from labkit.kubeapi.metadata import labels_of
 from labkit.kubeapi.quantity import amount, millis
 
 
@@ -33,7 +34,7 @@ def _node(node: Json) -> list[Any]:
     if spec.get("unschedulable"):
         states.append("SchedulingDisabled")
     prefix = "node-role.kubernetes.io/"
-    node_labels = node["metadata"].get("labels") or {}
+    node_labels = labels_of(node)
     roles = {name.removeprefix(prefix) for name in node_labels if name.startswith(prefix)}
     roles |= {node_labels.get("kubernetes.io/role", "")}
     info = status.get("nodeInfo") or {}

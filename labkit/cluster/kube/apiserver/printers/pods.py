@@ -6,8 +6,8 @@ from typing import Any
 
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.printers.cells import NONE, age, since
-from labkit.cluster.kube.conditions import is_condition_true
-from labkit.cluster.kube.pods import has_ended
+from labkit.kubeapi.conditions import condition, is_condition_true
+from labkit.kubeapi.pods import has_ended, is_ready
 
 
 def _restarts_always(container: Json | None) -> bool:
@@ -81,7 +81,7 @@ def _containers_status(obj: Json, count: _ContainerTotals, reason: str) -> str:
             count.ready += 1
     if reason != "Completed":
         return reason
-    if running and is_condition_true(obj.get("status"), "Ready"):
+    if running and is_ready(obj):
         return "Running"
     return error_reason or ("NotReady" if running else reason)
 
@@ -90,10 +90,9 @@ def pod_status(it: Json) -> tuple[str, int, int, str]:
     """Return a pod's status text, ready containers, restarts and the time of its last restart."""
     status = it.get("status") or {}
     reason = status.get("reason") or status.get("phase") or ""
-    for condition in status.get("conditions") or ():
-        gated = condition.get("reason") == "SchedulingGated"
-        if gated and condition.get("type") == "PodScheduled":
-            reason = "SchedulingGated"
+    scheduled = condition(status, "PodScheduled")
+    if scheduled is not None and scheduled.get("reason") == "SchedulingGated":
+        reason = "SchedulingGated"
     sidecars, count = _ContainerTotals(), _ContainerTotals()
     init_status = _init_status(it, sidecars, count)
     if init_status:

@@ -15,6 +15,7 @@ from labkit.cluster.kube.apiserver.printers.cells import (
     spec_of,
     status_of,
 )
+from labkit.kubeapi.metadata import annotations_of
 
 _MODES = {
     "ReadWriteOnce": "RWO",
@@ -30,7 +31,7 @@ def _modes(modes: Iterable[str] | None) -> str:
 
 
 def _class(obj: Json) -> str:
-    annotations = obj["metadata"].get("annotations") or {}
+    annotations = annotations_of(obj)
     old = annotations.get("volume.beta.kubernetes.io/storage-class")
     return str(old if old is not None else spec_of(obj).get("storageClassName") or "")
 

@@ -16,8 +16,9 @@ from labkit.cluster.kube.apiserver.printers.cells import (
     shortened,
     since,
 )
-from labkit.cluster.kube.conditions import is_condition_true
+from labkit.kubeapi.conditions import is_condition_true
 from labkit.kubeapi.duration import human_duration
+from labkit.kubeapi.metadata import controller_of
 from labkit.kubeapi.timestamps import seconds_of
 
 
@@ -152,9 +153,7 @@ def pod_template(it: Json) -> list[Any]:
 
 
 def revision(it: Json) -> list[Any]:
-    owner = next(
-        (ref for ref in it["metadata"].get("ownerReferences") or () if ref.get("controller")), None
-    )
+    owner = controller_of(it)
     controller = NONE
     if owner is not None:
         group = str(owner.get("apiVersion", "")).rpartition("/")[0]

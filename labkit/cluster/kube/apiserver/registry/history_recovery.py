@@ -8,6 +8,7 @@ from labkit.base.types import Json
 from labkit.cluster.control import Object, Update
 from labkit.cluster.kube.apiserver.registry.watch_history import ChangeOrigin, HistoryEntry
 from labkit.cluster.store.interface import Change, Stored
+from labkit.kubeapi.conditions import conditions_of
 from labkit.kubeapi.timestamps import seconds_of
 
 
@@ -52,5 +53,5 @@ def _latest(value: Json) -> float:
     metadata, status = value["metadata"], value.get("status") or {}
     times = [metadata.get("creationTimestamp")]
     times += [entry.get("time") for entry in metadata.get("managedFields") or ()]
-    times += [entry.get("lastTransitionTime") for entry in status.get("conditions") or ()]
+    times += [entry.get("lastTransitionTime") for entry in conditions_of(status)]
     return max(seconds_of(text) for text in times)

@@ -31,6 +31,7 @@ from labkit.cluster.kube.apiserver.schema.objects import with_defaults
 from labkit.cluster.kube.apiserver.validation import validate
 from labkit.cluster.store.interface import Batch, Change, Op, Page, Stored
 from labkit.kubeapi import errors
+from labkit.kubeapi.metadata import owners_of
 from labkit.world.interfaces import Rng
 
 STORE_PREFIX = "kube/"
@@ -225,7 +226,7 @@ class Registry:
 
     def _validate_stateful_pod(self, resource: Resource, value: dict[str, Any]) -> None:
         """Validate a StatefulSet's pod. Other templates are validated when they are submitted."""
-        owners = value["metadata"].get("ownerReferences") or ()
+        owners = owners_of(value)
         if resource.name == "pods" and any(ref["kind"] == "StatefulSet" for ref in owners):
             causes = validate(resource, value)
             if causes:

@@ -42,7 +42,7 @@ def is_deployment_pod(value: Json) -> bool:
     return "pod-template-hash" in (metadata.get("labels") or ()) and "containers" in value["spec"]
 
 
-def labels_of(value: Json) -> dict[str, str]:
+def pod_labels_of(value: Json) -> dict[str, str]:
     """Return the labels of a pod, or of a workload's pods."""
     return dict((_pod_or_template(value).get("metadata") or {}).get("labels") or {})
 
@@ -75,7 +75,7 @@ def related_objects(
         if is_deployment_pod(value):
             continue
         used |= used_by(value, namespace).keys()
-        if (pod_labels := labels_of(value)) and pod_labels not in labels:
+        if (pod_labels := pod_labels_of(value)) and pod_labels not in labels:
             labels.append(pod_labels)
 
     def belongs(obj: Object | None) -> bool:

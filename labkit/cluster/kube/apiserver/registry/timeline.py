@@ -9,18 +9,19 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from labkit.base.types import JsonDict
+from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Object, View
 from labkit.cluster.control.view import kind_of
 from labkit.cluster.kube.apiserver.registry.related import (
     KINDS,
+    RelatedObjects,
+    changes_after,
     facts_of,
     is_deployment_pod,
-    labels_of,
+    pod_labels_of,
     related_objects,
     used_by,
 )
-from labkit.cluster.kube.apiserver.registry.surroundings import cluster_objects, node_facts
 from labkit.cluster.kube.apiserver.registry.watch_history import (
     UNKNOWN,
     ChangeOrigin,
@@ -28,13 +29,17 @@ from labkit.cluster.kube.apiserver.registry.watch_history import (
     WatchHistory,
 )
 from labkit.cluster.kube.apiserver.resources import Catalog
-from labkit.cluster.kube.conditions import condition
 from labkit.cluster.kube.manual_control import LEASE
-from labkit.cluster.kube.pods import is_ready, is_terminating, node_of, phase
+from labkit.kubeapi.conditions import condition, is_condition_true
 from labkit.kubeapi.label_selector import matches
+from labkit.kubeapi.metadata import annotations_of, controller_uid_of, owners_of
+from labkit.kubeapi.pods import is_ready, is_terminating, node_of, phase
 from labkit.kubeapi.workloads import WORKLOADS
 
 _CHANGES_MAX = 3_000
+_NODES_MAX = 4
+"""A view has no room for more nodes, and a simulated cluster has thousands."""
+_LEASES = LEASE.partition("/")[0]
 
 
 # -- selecting a workload --------------------------------------------------------------------------
@@ -80,7 +85,7 @@ def _last_requests(view: View, history: WatchHistory, resource: str) -> Iterator
 
 def _is_top_level(obj: Object) -> bool:
     """Return whether an object has no controller, or a custom resource as its controller."""
-    owners = obj.value["metadata"].get("ownerReferences") or ()
+    owners = owners_of(obj.value)
     # The API group of a custom resource has a dot; those of the built-in controllers have none.
     return all("." in ref.get("apiVersion", "") for ref in owners if ref.get("controller"))
 
@@ -116,7 +121,7 @@ def past_of(view: View, history: WatchHistory, key: str, after: int = 0) -> Json
     changed = [entry.update.now or entry.update.before for entry in entries]
     family = (obj.value for obj in (*changed, *current) if obj is not None)
     related = related_objects(view, history, key, family, after)
-    cluster = cluster_objects(view, history, after)
+    cluster = _cluster_objects(view, history, after)
     around: JsonDict = {
         "keys": sorted(related.keys),
         "first": [_record(obj, UNKNOWN, obj.revision, "") for obj in related.first + cluster.first],
@@ -137,7 +142,10 @@ def past_of(view: View, history: WatchHistory, key: str, after: int = 0) -> Json
 
 def _stray_labels(obj: Object, selectors: Mapping[str, Any]) -> JsonDict:
     """Return the labels of a pod that its ReplicaSet still owns, but no longer selects."""
-    selector, labels = selectors.get(_owner(obj.value)), obj.value["metadata"].get("labels")
+    selector, labels = (
+        selectors.get(controller_uid_of(obj.value)),
+        obj.value["metadata"].get("labels"),
+    )
     return {} if not selector or matches(selector, labels) else {"stray_labels": labels or {}}
 
 
@@ -165,7 +173,7 @@ def _ownership_tree(
     def belongs(obj: Object | None) -> bool:
         if obj is None:
             return False
-        owner = _owner(obj.value)
+        owner = controller_uid_of(obj.value)
         is_released = not owner and obj.value["metadata"]["uid"] in uids
         return obj.key == root or owner in uids or (is_released and kind_of(obj.key) == "pods")
 
@@ -195,15 +203,9 @@ def _entries_to_read(history: WatchHistory, resource: str, after: int) -> Sequen
     if since is not None:
         recent = history.after(resource, since, 1 << 60) or ()
         earlier_states = [entry.update.before for entry in recent]
-        if all(pod is None or _owner(pod.value) for pod in earlier_states):
+        if all(pod is None or controller_uid_of(pod.value) for pod in earlier_states):
             return recent
     return history.after(resource, history.first(resource), 1 << 60) or ()
-
-
-def _owner(value: Mapping[str, Any]) -> str:
-    """Return the UID of an object's controller, or ""."""
-    owners = value["metadata"].get("ownerReferences") or ()
-    return next((str(ref["uid"]) for ref in owners if ref.get("controller")), "")
 
 
 def _record(obj: Object, origin: ChangeOrigin, revision: int, verb: str) -> JsonDict:
@@ -218,7 +220,7 @@ def _record(obj: Object, origin: ChangeOrigin, revision: int, verb: str) -> Json
         "stored_at": origin.stored_at,
         "key": obj.key,
         "uid": metadata["uid"],
-        "owner": _owner(obj.value),
+        "owner": controller_uid_of(obj.value),
         "is_ending": is_terminating(obj.value),
         "facts": _facts(obj),
     }
@@ -229,20 +231,20 @@ def _facts(obj: Object) -> JsonDict:
     if obj.key == LEASE:
         return {}
     if kind == "nodes":
-        return node_facts(obj.value)
+        return _node_facts(obj.value)
     if kind in KINDS:
         return facts_of(kind, obj.value)
     facts = _pod(obj.value) if kind == "pods" else _workload(obj.value)
-    if is_deployment_pod(obj.value) and _owner(obj.value):
+    if is_deployment_pod(obj.value) and controller_uid_of(obj.value):
         return facts
-    return {**facts, "labels": labels_of(obj.value), "uses": used_by(obj.value, namespace)}
+    return {**facts, "labels": pod_labels_of(obj.value), "uses": used_by(obj.value, namespace)}
 
 
 def _workload(value: Mapping[str, Any]) -> JsonDict:
     """Return the facts that a view shows about an object that owns pods."""
     spec, status = value.get("spec") or {}, value.get("status") or {}
     template = (spec.get("template") or {}).get("spec") or {}
-    annotations = value["metadata"].get("annotations") or {}
+    annotations = annotations_of(value)
     desired = spec.get("replicas", status.get("desiredNumberScheduled", spec.get("parallelism", 1)))
     current = status.get("replicas", status.get("currentNumberScheduled", status.get("active", 0)))
     return {
@@ -289,3 +291,45 @@ def _container(container: Mapping[str, Any], status: Mapping[str, Any]) -> JsonD
         "ready": bool(status.get("ready")),
         "restarts": status.get("restartCount", 0),
     }
+
+
+# -- the nodes, and times of manual control --------------------------------------------------------
+
+
+def _node_facts(node: Json) -> JsonDict:
+    """Return whether a node is ready, and the keys of the taints that keep pods away."""
+    taints = (node.get("spec") or {}).get("taints") or ()
+    return {
+        "ready": is_condition_true(node.get("status"), "Ready"),
+        "taints": sorted({t["key"] for t in taints if t.get("effect") != "PreferNoSchedule"}),
+    }
+
+
+def _cluster_objects(view: View, history: WatchHistory, after: int) -> RelatedObjects:
+    """Return the nodes and the Lease of manual control, with their visible changes."""
+    entries = list(_lease_changes(history, after))
+    current = [view.get(LEASE)]
+    if view.count("nodes") <= _NODES_MAX:
+        entries += _node_changes(history, after)
+        current += view.every("nodes")
+    initial: dict[str, Object | None] = {}
+    for entry in entries:
+        initial.setdefault(entry.update.key, entry.update.before)
+    for obj in filter(None, current):
+        initial.setdefault(obj.key, obj)
+    first = [] if after else list(filter(None, initial.values()))
+    return RelatedObjects(first, [(entry, "") for entry in entries], set())
+
+
+def _lease_changes(history: WatchHistory, after: int) -> Iterator[HistoryEntry]:
+    for entry in changes_after(history, _LEASES, after):
+        key, now, before = entry.update
+        if key == LEASE and (now is None or before is None):
+            yield entry
+
+
+def _node_changes(history: WatchHistory, after: int) -> Iterator[HistoryEntry]:
+    for entry in changes_after(history, "nodes", after):
+        _, now, before = entry.update
+        if now is None or before is None or _node_facts(now.value) != _node_facts(before.value):
+            yield entry

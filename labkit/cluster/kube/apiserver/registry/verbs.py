@@ -30,8 +30,8 @@ from labkit.cluster.kube.apiserver.validation import validate
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.apiserver.validation.resize import resize_errors, resized_spec
 from labkit.cluster.kube.apiserver.validation.warnings import warnings_for
-from labkit.cluster.kube.conditions import with_condition
 from labkit.kubeapi import errors, json_patch, strategic_merge
+from labkit.kubeapi.conditions import conditions_of, with_condition
 
 Admit: TypeAlias = Callable[[JsonDict, JsonDict | None], JsonDict]
 """Takes a valid object and its stored state; returns what to store, or raises StatusError."""
@@ -205,7 +205,7 @@ class Requests:
         if spec.get("schedulingGates"):
             reason = f"pod {name} has non-empty .spec.schedulingGates"
             raise errors.conflict("pods/binding", name, reason)
-        old_conditions = (pod.get("status") or {}).get("conditions") or ()
+        old_conditions = conditions_of(pod.get("status"))
         conditions = with_condition(old_conditions, "PodScheduled", "True", self._clock())
         value = merged(pod, {"spec": {"nodeName": node}, "status": {"conditions": conditions}})
         return RequestResult(value, self._store(key, value, options))

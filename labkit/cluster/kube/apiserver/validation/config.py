@@ -10,6 +10,7 @@ import orjson
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
+from labkit.kubeapi.metadata import annotations_of
 
 _DATA_MAX = 1 << 20
 _BASIC_AUTH_KEYS = ("username", "password")
@@ -58,7 +59,7 @@ def check_secret(faults: FieldErrors, value: Json, before: Json | None) -> None:
             faults.item("data", key).invalid("", "<secret contents redacted>", reason)
     annotation = "kubernetes.io/service-account.name"
     is_token = value.get("type") == "kubernetes.io/service-account-token"
-    if is_token and not (value["metadata"].get("annotations") or {}).get(annotation):
+    if is_token and not annotations_of(value).get(annotation):
         faults.item("metadata.annotations", annotation).required()
     if before is not None and value.get("type") != before.get("type"):
         faults.invalid("type", value.get("type", ""), "field is immutable")

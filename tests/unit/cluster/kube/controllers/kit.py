@@ -12,7 +12,7 @@ from labkit.cluster.control import View, WorkQueue, Write, merged
 from labkit.cluster.kube.apiserver.registry import metadata
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.apiserver.schema.objects import read
-from labkit.cluster.kube.pods import is_terminating, node_of, phase
+from labkit.kubeapi.pods import is_terminating, node_of, phase
 from labkit.kubeapi.timestamps import stamp
 
 START = 1_700_002_800.0

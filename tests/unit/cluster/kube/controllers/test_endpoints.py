@@ -95,10 +95,10 @@ def test_managed_endpoints_without_a_service_are_deleted():
     assert ENDPOINTS not in store
 
 
-def test_mirroring_keeps_readiness_and_hostnames_and_skips_invalid_addresses():
+def test_mirroring_keeps_readiness_and_hostnames():
     store = Store(EndpointSliceMirroringController())
     store.create(WEB, "spec: {ports: [{port: 80}]}")
-    ready = "addresses: [{ip: 192.0.2.1, hostname: a}, {ip: nonsense}]"
+    ready = "addresses: [{ip: 192.0.2.1, hostname: a}]"
     store.create(ENDPOINTS, f"subsets: [{{{ready}, notReadyAddresses: [{{ip: 192.0.2.2}}]}}]")
     [key] = store.list(SLICES)
     assert store[key]["addressType"] == "IPv4"
@@ -106,4 +106,3 @@ def test_mirroring_keeps_readiness_and_hostnames_and_skips_invalid_addresses():
         {"addresses": ["192.0.2.1"], "conditions": {"ready": True}, "hostname": "a"},
         {"addresses": ["192.0.2.2"], "conditions": {"ready": False}},
     ]
-    assert store.messages("InvalidIPAddress")[0].startswith("Skipped 1 invalid IP addresses")

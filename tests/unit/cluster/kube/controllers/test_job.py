@@ -6,7 +6,7 @@ Reasons and messages are those of pkg/controller/job.
 import pytest
 
 from labkit.cluster.kube.controllers.job import JobController
-from labkit.cluster.kube.pods import is_active
+from labkit.kubeapi.pods import is_active
 from labkit.kubeapi.timestamps import stamp
 from tests.unit.cluster.kube.controllers.kit import START, Store, name_of, pod_spec
 

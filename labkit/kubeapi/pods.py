@@ -1,9 +1,10 @@
-"""Pod helpers that the controllers, the scheduler and the kubelet share."""
+"""The state of a Pod, as the cluster and its clients read it."""
 
 from __future__ import annotations
 
 from labkit.base.types import Json, JsonDict
-from labkit.cluster.kube.conditions import condition, is_condition_true, with_condition
+from labkit.kubeapi.conditions import condition, conditions_of, is_condition_true, with_condition
+from labkit.kubeapi.metadata import annotations_of, metadata_of
 from labkit.kubeapi.timestamps import seconds_of
 
 BUILT_IN_ANNOTATION = "labkit.io/built-in"
@@ -11,9 +12,8 @@ BUILT_IN_ANNOTATION = "labkit.io/built-in"
 
 def is_built_in(pod: Json) -> bool:
     """Return whether a pod only shows a part of labkitd, so that it takes no room on its node."""
-    metadata = pod.get("metadata") or {}
-    is_system = metadata.get("namespace") == "kube-system"
-    return is_system and BUILT_IN_ANNOTATION in (metadata.get("annotations") or ())
+    is_system = metadata_of(pod).get("namespace") == "kube-system"
+    return is_system and BUILT_IN_ANNOTATION in annotations_of(pod)
 
 
 def phase(pod: Json) -> str:
@@ -30,7 +30,7 @@ def has_ended(pod: Json) -> bool:
 
 def is_terminating(pod: Json) -> bool:
     """Return whether a pod has been deleted and is in its grace period."""
-    return bool((pod.get("metadata") or {}).get("deletionTimestamp"))
+    return bool(metadata_of(pod).get("deletionTimestamp"))
 
 
 def is_active(pod: Json) -> bool:
@@ -39,8 +39,13 @@ def is_active(pod: Json) -> bool:
 
 
 def is_ready(pod: Json) -> bool:
-    """Return whether a pod's Ready condition is True."""
+    """Return whether a pod's Ready condition is True. A terminating pod may still be ready."""
     return is_condition_true(pod.get("status"), "Ready")
+
+
+def is_ready_for_traffic(pod: Json) -> bool:
+    """Return whether a pod is ready and not terminating, so that a Service sends it traffic."""
+    return is_ready(pod) and not is_terminating(pod)
 
 
 def available_at(pod: Json, min_ready_s: int) -> float | None:
@@ -80,7 +85,7 @@ def with_disruption(pod: Json, reason: str, message: str, now: float) -> JsonDic
     """Return a pod with the condition DisruptionTarget, which a podFailurePolicy can match."""
     status = pod.get("status") or {}
     conditions = with_condition(
-        status.get("conditions") or (),
+        conditions_of(status),
         "DisruptionTarget",
         "True",
         now,

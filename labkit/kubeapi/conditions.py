@@ -3,18 +3,37 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Required, TypedDict
 
 from labkit.base.types import Json
 from labkit.kubeapi.timestamps import stamp
 
 
-def condition(status: Json | None, type_: str) -> Json | None:
+class Condition(TypedDict, total=False):
+    """One aspect of an object's state, with the fields of the condition types of all kinds."""
+
+    type: Required[str]
+    status: Required[str]
+    """The text "True", "False" or "Unknown"."""
+    reason: str
+    message: str
+    observedGeneration: int
+    lastTransitionTime: str
+    lastUpdateTime: str
+    lastHeartbeatTime: str
+    lastProbeTime: str | None
+
+
+def conditions_of(status: Json | None) -> Sequence[Condition]:
+    """Return the conditions in an object's status."""
+    return (status or {}).get("conditions") or ()
+
+
+def condition(status: Json | None, type_: str) -> Condition | None:
     """Return the condition of the given type, or None."""
-    for item in (status or {}).get("conditions") or ():
+    for item in conditions_of(status):
         if item.get("type") == type_:
-            matching: Json = item
-            return matching
+            return item
     return None
 
 
@@ -46,7 +65,7 @@ def with_condition(
         and (updated or current.get("message", "") == message)
     ):
         return list(conditions)
-    new_condition: dict[str, Any] = {"type": type_, "status": status}
+    new_condition: Condition = {"type": type_, "status": status}
     if reason:
         new_condition["reason"] = reason
     if message:
