@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Required, TypedDict
+from typing import TypedDict
 
 from labkit.base.types import Json
 from labkit.kubeapi.timestamps import stamp
@@ -12,8 +12,8 @@ from labkit.kubeapi.timestamps import stamp
 class Condition(TypedDict, total=False):
     """One aspect of an object's state, with the fields of the condition types of all kinds."""
 
-    type: Required[str]
-    status: Required[str]
+    type: str
+    status: str
     """The text "True", "False" or "Unknown"."""
     reason: str
     message: str

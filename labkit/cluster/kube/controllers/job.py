@@ -179,7 +179,7 @@ class _JobSync:
 
     def _manage_job(self) -> None:
         active = [pod for pod in self.pods if is_active(pod.value)]
-        conditions = list(conditions_of(self.status))
+        conditions: list[Json] = list(conditions_of(self.status))
         if is_condition_true(self.status, "Suspended") and not self.spec.get("suspend"):
             conditions = with_condition(
                 conditions, "Suspended", "False", self.now,

@@ -51,7 +51,7 @@ async def _upgrade_objects(store: Store, *, shared: bool) -> list[str] | None:
         ops: list[Op] = []
         for key, value in group.items():
             if view.get(key) is None:  # it needs a uid and the defaults of a new object
-                [pending] = registry.apply_writes([Write(key, value, 0)], time.time()) or ()
+                [pending] = registry.apply_writes([Write(key, value, 0)], time.time()) or []
             else:
                 pending = registry.put(key, value)
             ops += registry.batch(pending, shared=shared).wishes
