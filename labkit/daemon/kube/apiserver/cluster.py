@@ -28,8 +28,8 @@ from labkit.cluster.kube.apiserver.registry.event_recorder import EventRecorder
 from labkit.cluster.kube.apiserver.registry.verbs import RequestResult
 from labkit.cluster.kube.apiserver.registry.watch_history import UNKNOWN, ChangeOrigin
 from labkit.cluster.kube.apiserver.resources import Resource
-from labkit.cluster.kube.apiserver.upgrade import problem_of
 from labkit.cluster.kube.controllers.replicaset import creation_failed
+from labkit.cluster.kube.upgrade import problem_of
 from labkit.cluster.store.interface import Store
 from labkit.daemon.kube.apiserver.history_loader import load_history
 from labkit.daemon.kube.apiserver.store_sync import StoreSync

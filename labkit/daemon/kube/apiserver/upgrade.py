@@ -10,7 +10,7 @@ from labkit.base.errors import Conflict
 from labkit.base.types import JsonDict
 from labkit.cluster.control import Write
 from labkit.cluster.kube.apiserver.registry import STORE_PREFIX, Registry
-from labkit.cluster.kube.apiserver.upgrade import FORMAT_VERSION, problem_of, upgrade_objects
+from labkit.cluster.kube.upgrade import FORMAT_VERSION, problem_of, upgrade_objects
 from labkit.cluster.store.interface import Batch, Op, Store
 
 FORMAT_KEY = "kube-format"

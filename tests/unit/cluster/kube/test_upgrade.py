@@ -8,7 +8,7 @@ import yaml
 
 from labkit.base.errors import Conflict, Unavailable
 from labkit.cluster.control import Write, merged
-from labkit.cluster.kube.apiserver.upgrade import ORIGINAL_ANNOTATION
+from labkit.cluster.kube.upgrade import ORIGINAL_ANNOTATION
 from labkit.cluster.kube.volumes import PROVISIONER, VOLUME_ROOT
 from labkit.cluster.store.interface import Batch, Op
 from labkit.daemon.controlplane.memory_store import MemoryStore

@@ -211,21 +211,3 @@ async def test_pods_on_two_nodes_can_use_a_read_write_once_directory_volume(worl
     for disk, node in (("fast", "one"), ("slow", "two")):
         await world.pod(disk, nodeSelector={"disk": disk})
         assert world.view.value(f"pods/default/{disk}")["spec"]["nodeName"] == node
-
-
-async def test_a_volume_stored_with_the_path_of_a_home_is_migrated():
-    world = World(await Cluster.open(MemoryStore()))
-    spec = {
-        "capacity": {"storage": "1Mi"},
-        "accessModes": ["ReadWriteOnce"],
-        "hostPath": {"path": "/old/home/kube/volumes/pvc-1", "type": "DirectoryOrCreate"},
-    }
-    provisioned = {"pv.kubernetes.io/provisioned-by": "labkit.io/folder"}
-    for name, annotations in (("pvc-1", provisioned), ("static", {})):
-        volume = {"metadata": {"name": name, "annotations": annotations}, "spec": spec}
-        await world.cluster.create("persistentvolumes", volume)
-    await world.settle()
-    assert [pv.value["spec"]["hostPath"] for pv in world.view.every("persistentvolumes")] == [
-        {"path": "/volumes/pvc-1", "type": "DirectoryOrCreate"},
-        spec["hostPath"],
-    ]
