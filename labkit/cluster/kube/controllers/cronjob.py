@@ -9,7 +9,6 @@ from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.controller import NEW, Event
 from labkit.cluster.control.view import IndexOf
-from labkit.cluster.kube.conditions import condition, is_condition_true
 from labkit.cluster.kube.controllers.owners import (
     affected_owners,
     controller_reference,
@@ -18,6 +17,7 @@ from labkit.cluster.kube.controllers.owners import (
     status_write,
 )
 from labkit.cluster.kube.cron import parse, zone
+from labkit.kubeapi.conditions import condition, is_condition_true
 from labkit.kubeapi.timestamps import seconds_of, stamp
 
 _RESOURCE = "cronjobs.batch"
@@ -51,7 +51,7 @@ class CronJobController:
         writes = _delete_jobs(key, _surplus_history(spec, finished), now)
         events = _completion_events(cron_job, finished)
         try:
-            schedule = parse(spec["schedule"], is_stored=True)
+            schedule = parse(spec["schedule"])
             timezone = zone(spec.get("timeZone"))
         except ValueError as error:
             message = f"unparseable schedule: {spec['schedule']!r} : {error}"

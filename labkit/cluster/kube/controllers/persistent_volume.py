@@ -14,7 +14,6 @@ from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import NEW, Event
 from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.controllers.owners import delete_gracefully, namespace_of
-from labkit.cluster.kube.pods import node_of
 from labkit.cluster.kube.selectors import matches_node_terms
 from labkit.cluster.kube.volumes import (
     CLAIMS,
@@ -35,6 +34,7 @@ from labkit.cluster.kube.volumes import (
     storage_class,
     waits_for_first_consumer,
 )
+from labkit.kubeapi.pods import node_of
 from labkit.kubeapi.quantity import amount
 
 _PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
@@ -78,17 +78,8 @@ class PersistentVolumeController:
                 return Outcome() if is_in_use else Outcome(_remove_finalizer(obj, PVC_PROTECTION))
             return self._sync_claim(view, obj)
         if key.startswith(f"{VOLUMES}/"):
-            return self._migrate(obj) or _sync_volume(view, obj, now)
+            return _sync_volume(view, obj, now)
         return Outcome()
-
-    def _migrate(self, volume: Object) -> Outcome | None:
-        """Replace the path inside the lab's home that earlier releases stored."""
-        directory = provisioned_directory(volume.value)
-        path = f"{self._volume_root}/{directory}"
-        if not directory or provisioned_path(volume.value) == path:
-            return None
-        value = merged(volume.value, {"spec": {"hostPath": {"path": path}}})
-        return Outcome([Write(volume.key, value, volume.revision)])
 
     def _sync_claim(self, view: View, claim: Object) -> Outcome:
         volume_name = claim.value["spec"].get("volumeName")
