@@ -37,7 +37,7 @@ from labkit.lesson_labs.disk_usage import (
     package_directories,
 )
 from labkit.lesson_labs.labs import LessonLab, all_labs, exclusive
-from labkit.lesson_labs.trash import TrashDirectory, files_in, lab_trash_path
+from labkit.lesson_labs.trash import TrashDirectory, files_in, volume_trash_path
 
 _ANONYMOUS_NAME_LENGTH = 64
 _IN_USE = "in-use.lock"
@@ -109,7 +109,7 @@ def _loss(lab: LessonLab) -> str:
         losses.append("its cluster, with its data")
     elif len(list(home.glob("hosts/*"))) > 1:
         losses.append("its nodes")
-    if any(lab_trash_path(lab.paths).glob("*")):
+    if any(volume_trash_path(lab.paths).glob("*")):
         losses.append("its trashed volumes")
     return for_terminal("; ".join([*losses, "images built there"]))
 
@@ -183,7 +183,7 @@ def _trash_directories(own: LabPaths) -> list[TrashDirectory]:
     }
     if copy := current_copy():
         copies.add(copy.resolve())
-    volumes = [lab_trash_path(paths) for paths in (own, *(lab.paths for lab in labs))]
+    volumes = [volume_trash_path(paths) for paths in (own, *(lab.paths for lab in labs))]
     return [
         LabTrash(own),
         FileTrash(None),

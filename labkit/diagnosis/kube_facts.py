@@ -12,7 +12,6 @@ from labkit.cluster.control import View
 from labkit.cluster.kube.ingress.manifests import NAMESPACE as INGRESS_NAMESPACE
 from labkit.cluster.kube.kubelet.volume_files import referenced_objects
 from labkit.cluster.kube.network_policy import KIND as POLICIES
-from labkit.cluster.kube.pods import has_ended, is_ready, is_terminating, node_of
 from labkit.cluster.kube.selectors import selector_of
 from labkit.diagnosis.docker_facts import Container
 from labkit.diagnosis.hops import Nodes, Server
@@ -21,6 +20,7 @@ from labkit.diagnosis.model import Observer, Outbound, listed
 from labkit.kubeapi.endpoint_slices import SLICES
 from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL
 from labkit.kubeapi.label_selector import matches
+from labkit.kubeapi.pods import has_ended, is_ready, is_terminating, node_of
 from labkit.kubeapi.timestamps import seconds_of
 
 INGRESSES = "ingresses.networking.k8s.io"

@@ -13,7 +13,6 @@ from typing import NamedTuple
 
 from labkit.base.types import Json
 from labkit.cluster.kube import volumes
-from labkit.cluster.kube.pods import has_ended, is_available, is_ready, is_terminating, phase
 from labkit.diagnosis.findings import ago, quoted
 from labkit.diagnosis.health import Difference, is_on_probation, is_recent
 from labkit.diagnosis.helm_releases import release_differences, release_of
@@ -27,6 +26,7 @@ from labkit.diagnosis.kube_facts import (
 )
 from labkit.diagnosis.kube_waits import claim_users
 from labkit.diagnosis.model import listed
+from labkit.kubeapi.pods import has_ended, is_available, is_ready, is_terminating, phase
 from labkit.kubeapi.timestamps import seconds_of
 
 _AWAITED = re.compile(r".*(Ready|Available|Healthy|Synced)|Established|Programmed|ScalingActive")

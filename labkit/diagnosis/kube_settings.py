@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.environment import text_of
 from labkit.cluster.kube.kubelet.volume_files import mount_sources, referenced_objects
-from labkit.cluster.kube.pods import is_ready
 from labkit.diagnosis.docker_facts import Container
 from labkit.diagnosis.file_facts import Files
 from labkit.diagnosis.findings import Finding, note
@@ -17,6 +16,7 @@ from labkit.diagnosis.logs import last_error
 from labkit.diagnosis.mentions import variables_of
 from labkit.diagnosis.model import alternatives, listed
 from labkit.diagnosis.mounts import Filesystem
+from labkit.kubeapi.pods import is_ready
 
 _KINDS = {"configmaps": "ConfigMap", "secrets": "Secret", CLAIMS: "PersistentVolumeClaim"}
 _FIELDS = {"configMap": "configmaps", "secret": "secrets"}

@@ -7,7 +7,6 @@ from collections.abc import Iterator, Sequence
 
 from labkit.base.types import Json
 from labkit.cluster.kube import volumes
-from labkit.cluster.kube.pods import has_ended, is_built_in, is_ready, is_terminating, node_of
 from labkit.cluster.kube.scheduler.node_info import pod_requests
 from labkit.diagnosis.findings import Finding, doubt, note, quoted, unix_time
 from labkit.diagnosis.kube_facts import (
@@ -21,6 +20,7 @@ from labkit.diagnosis.kube_facts import (
     namespace_of,
 )
 from labkit.diagnosis.model import listed
+from labkit.kubeapi.pods import has_ended, is_built_in, is_ready, is_terminating, node_of
 from labkit.kubeapi.quantity import millis
 
 _GRACE_S = 5

@@ -9,7 +9,6 @@ from labkit.base.address_ranges import PODS, SERVICES
 from labkit.base.types import Json
 from labkit.cluster.kube.ingress.manifests import SERVICE as INGRESS_SERVICE
 from labkit.cluster.kube.network_policy import KIND as POLICIES
-from labkit.cluster.kube.pods import is_ready, node_of
 from labkit.cluster.kube.service_pods import slices_of
 from labkit.diagnosis.hops import (
     check_backends,
@@ -36,6 +35,7 @@ from labkit.diagnosis.kube_routes import Backend, route_gateway, route_ingress
 from labkit.diagnosis.model import Destination, Diagnosis, is_local, listed
 from labkit.kubeapi.endpoint_slices import SliceEndpoint, endpoints_at_port
 from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL
+from labkit.kubeapi.pods import is_ready, node_of
 
 _LOCALHOST = "localhost is this Pod itself, and "
 _NODES = "kubectl get nodes"

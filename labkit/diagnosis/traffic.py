@@ -215,9 +215,9 @@ def search_domains(namespace: str) -> list[str]:
 
 def pod_traffic(cluster: Cluster, pod: Json) -> Iterator[Traffic]:
     """Yield what was attempted from a Pod; once it is ready, by the containers that run."""
-    from labkit.cluster.kube.pods import is_ready
     from labkit.diagnosis.kube_facts import kubectl, name_of, namespace_of
     from labkit.diagnosis.kube_walk import walk_from_pod
+    from labkit.kubeapi.pods import is_ready
 
     states = [status["state"] for status in pod["status"].get("containerStatuses") or ()]
     starts = [unix_time(state["running"]["startedAt"]) for state in states if "running" in state]

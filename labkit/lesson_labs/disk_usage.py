@@ -11,7 +11,7 @@ from pathlib import Path
 
 from labkit.base.paths import LabPaths
 from labkit.lesson_labs.labs import all_labs
-from labkit.lesson_labs.trash import lab_trash_path
+from labkit.lesson_labs.trash import volume_trash_path
 
 OWN, CACHE, HAND_INS, TRASH = "own", "cache", "hand-ins", "trash"
 UNUSED_CACHE = "unused cache"
@@ -52,7 +52,7 @@ def measure_home(own: LabPaths) -> Counter[str]:
     parts |= dict.fromkeys(package_directories(own), UNUSED_CACHE)
     parts |= {grader_store(own): HAND_INS, own.home / "trash": TRASH, own.lessons / ".trash": TRASH}
     parts |= {lab.paths.home: lab.name for lab in labs}
-    parts |= {lab_trash_path(paths): TRASH for paths in (own, *(lab.paths for lab in labs))}
+    parts |= {volume_trash_path(paths): TRASH for paths in (own, *(lab.paths for lab in labs))}
     entries = [*cache.glob("layers/*"), *cache.glob("blobs/sha256/*")]
     walk = _Walk({str(path) for path in (*parts, *entries)})
     for path, part in parts.items():

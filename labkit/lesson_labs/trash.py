@@ -42,7 +42,7 @@ class TrashItem(NamedTuple):
     size: int = 0
 
 
-def lab_trash_path(paths: LabPaths) -> Path:
+def volume_trash_path(paths: LabPaths) -> Path:
     """Return labkitd's trash directory. Below hosts/, it moves and is reset with the volumes."""
     return paths.host_data().with_name("course-trash")
 

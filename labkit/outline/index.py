@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import tomllib
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import read_text
-from labkit.coursefiles.exercise_settings import read_exercise_settings
 from labkit.coursefiles.course_config import Course, load_course
+from labkit.coursefiles.exercise_settings import read_exercise_settings
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_document
 from labkit.outline.lesson import Lesson, read_lesson

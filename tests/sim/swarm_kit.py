@@ -4,12 +4,12 @@ from dataclasses import replace
 
 from labkit.cluster.control import Write
 from labkit.cluster.control.controller import NEW
-from labkit.cluster.control.simulation import simulate
 from labkit.cluster.swarm import controllers
 from labkit.cluster.swarm.objects import Cluster, Node, Service
 from labkit.cluster.swarm.simulation.nodes import Agent, Fleet
 from labkit.cluster.swarm.states import TaskState
 from labkit.cluster.swarm.updater import rolled_back
+from tests.support.simulation import simulate
 
 RUNNING = TaskState.RUNNING
 

@@ -5,7 +5,6 @@ from collections import Counter
 import pytest
 
 from labkit.cluster.control import Write
-from labkit.cluster.control.simulation import simulate
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.controller_manager import controllers
 from labkit.cluster.kube.kubelet.hollow import hollow_node
@@ -14,6 +13,7 @@ from labkit.kubeapi import pods
 from labkit.kubeapi.conditions import is_condition_true
 from labkit.kubeapi.version import VERSION
 from tests.sim.kube_kit import change, create, deployment, labelled, template
+from tests.support.simulation import simulate
 
 WEB = "deployments.apps/default/web"
 WORK = {"completions": 5, "parallelism": 2, "backoffLimit": 6}

@@ -3,7 +3,6 @@
 import pytest
 
 from labkit.cluster.control import Write
-from labkit.cluster.control.simulation import simulate
 from labkit.cluster.kube.controllers.persistent_volume import (
     PersistentVolumeController,
     provisioned_path,
@@ -11,6 +10,7 @@ from labkit.cluster.kube.controllers.persistent_volume import (
 from labkit.cluster.kube.simulation import admitted
 from labkit.cluster.kube.volumes import PROVISIONER
 from tests.sim.kube_kit import create
+from tests.support.simulation import simulate
 
 ACTORS = {
     "manager": lambda: {"persistentvolume-controller": PersistentVolumeController("/volumes")}

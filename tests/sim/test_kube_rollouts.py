@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from labkit.cluster.control.simulation import simulate
 from labkit.cluster.kube.controllers.deployment import DeploymentController
 from labkit.cluster.kube.controllers.replicaset import ReplicaSetController
 from labkit.cluster.kube.simulation import admitted
 from labkit.kubeapi import pods
 from tests.sim.kube_kit import Wellbeing, change, create, deployment
+from tests.support.simulation import simulate
 
 SEEDS = range(25)
 WEB = "deployments.apps/default/web"

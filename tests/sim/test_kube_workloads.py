@@ -5,7 +5,6 @@ from collections import Counter
 import pytest
 
 from labkit.cluster.control import Write
-from labkit.cluster.control.simulation import simulate
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.controllers.daemonset import DaemonSetController
 from labkit.cluster.kube.controllers.deployment import DeploymentController
@@ -19,6 +18,7 @@ from labkit.cluster.kube.simulation import admitted
 from labkit.kubeapi import pods
 from labkit.kubeapi.conditions import is_condition_true
 from tests.sim.kube_kit import Wellbeing, change, create, deployment, labelled, template
+from tests.support.simulation import simulate
 
 
 def managers():

@@ -15,10 +15,10 @@ from aiohttp import web
 
 from labkit.base.errors import Unavailable
 from labkit.cluster.control.executor import Logs
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.credentials import ADMIN, Credentials, kubeconfig
 from labkit.daemon.kube.apiserver.server import KubeApi
+from tests.support.memory_store import MemoryStore
 
 KUBECTL = shutil.which("kubectl")
 pytestmark = pytest.mark.skipif(KUBECTL is None, reason="needs kubectl")

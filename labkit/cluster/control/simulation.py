@@ -15,7 +15,6 @@ from labkit.cluster.control.controller import NEW, Controller, Write, merged
 from labkit.cluster.control.view import Object, Update, View
 from labkit.cluster.control.workqueue import Decision, WorkQueue
 from labkit.world.interfaces import Rng
-from labkit.world.sim.rng import seeded
 
 Make: TypeAlias = Callable[[], Mapping[str, Controller]]
 Check: TypeAlias = Callable[[View], None]
@@ -248,30 +247,3 @@ class Simulation:
             else:
                 applied = actor.view.put(update.key, update.now.value, revision, update.now.created)
             actor.driver.on_update(applied)
-
-
-def simulate(
-    actors: Mapping[str, Make],
-    seed: int,
-    *,
-    events: Sequence[tuple[float, Callable[[View], Sequence[Write]]]] = (),
-    faults: Faults | None = None,
-    checks: Sequence[Check] = (),
-    seconds: float = 30.0,
-    admit: Admit | None = None,
-) -> Simulation:
-    """Simulate one seed: apply the timed user `events`, run `seconds` with faults, then converge.
-
-    The returned Simulation holds the final store (`truth`) and the history.
-    """
-    world = Simulation(actors, seeded(seed), faults, checks, admit)
-    for at, act in sorted(events, key=lambda event: event[0]):
-        if at > world.elapsed:
-            world.run(at - world.elapsed)
-        if world.write("user", act(world.truth)) is None:
-            raise AssertionError(
-                f"the event at {at} s conflicts with the current state of the store"
-            )
-    world.run(seconds)
-    world.settle()
-    return world

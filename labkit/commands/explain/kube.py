@@ -7,7 +7,6 @@ from collections.abc import Iterator, Sequence
 from labkit.base.types import Json
 from labkit.cluster.kube.ingress.routes import INGRESS_CLASS, is_managed_ingress
 from labkit.cluster.kube.network_policy import KIND as POLICIES
-from labkit.cluster.kube.pods import has_ended, is_ready, is_terminating, node_of
 from labkit.commands.advice import RuleGuard
 from labkit.commands.explain.context import Context
 from labkit.commands.explain.pods import examine_pod
@@ -48,6 +47,7 @@ from labkit.diagnosis.kube_walk import Walk
 from labkit.diagnosis.model import Destination, Diagnosis, alternatives, listed
 from labkit.kubeapi.gateway_api import GATEWAY_CLASSES, GATEWAYS
 from labkit.kubeapi.label_selector import matches
+from labkit.kubeapi.pods import has_ended, is_ready, is_terminating, node_of
 from labkit.kubeapi.workloads import WORKLOADS as OWNING_RESOURCES
 
 _PODS_MAX = 4

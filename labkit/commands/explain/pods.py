@@ -9,8 +9,6 @@ from functools import partial
 
 from labkit.base.errors import LabkitError
 from labkit.base.types import Json
-from labkit.cluster.kube.pods import grace_s as grace_period_s
-from labkit.cluster.kube.pods import has_ended, is_ready, node_of
 from labkit.cluster.kube.volumes import claim_names_of
 from labkit.commands.advice.endings import describe_code
 from labkit.commands.advice.evidence import RULE_LINES
@@ -77,6 +75,8 @@ from labkit.diagnosis.traffic import (
     untried_findings,
 )
 from labkit.kubeapi.crash_loop import RESTART_REASONS
+from labkit.kubeapi.pods import grace_s as grace_period_s
+from labkit.kubeapi.pods import has_ended, is_ready, node_of
 from labkit.targets.selection import DEFAULT_NODE
 
 _TIMED_OUT = re.compile(r"deadline exceeded|timed out|i/o timeout|timeout: ")

@@ -20,7 +20,7 @@ from labkit.commands.grammar.tree import Command
 from labkit.commands.surface import Surface, Table
 from labkit.commands.terminal import TerminalSurface
 from labkit.coursefiles.course_copy import current_copy
-from labkit.lesson_labs.trash import MAX_AGE_DAYS, MAX_BYTES, TrashItem, files_in, lab_trash_path
+from labkit.lesson_labs.trash import MAX_AGE_DAYS, MAX_BYTES, TrashItem, files_in, volume_trash_path
 
 _LIMITS = (
     f"Items stay for {MAX_AGE_DAYS} days. Above {format_size(MAX_BYTES)} of files or of volumes, "
@@ -102,7 +102,7 @@ def _file_items() -> _Items:
 
 def _lab_items() -> _Items:
     paths = LabPaths.from_environment()
-    if not any(lab_trash_path(paths).glob("*")) and not (paths.home / DISK).exists():
+    if not any(volume_trash_path(paths).glob("*")) and not (paths.home / DISK).exists():
         return {}
     ensure_daemon(paths)
     return {TrashItem(**fields): None for fields in Lab().send("GET", "/v1/trash")}
@@ -132,9 +132,9 @@ def _list(items: _Items, surface: Surface, program: str) -> None:
     else:
         surface.out("The trash is empty.\n")
     paths = LabPaths.from_environment()
-    if paths.home != paths.own.home and any(lab_trash_path(paths.own).glob("*")):
+    if paths.home != paths.own.home and any(volume_trash_path(paths.own).glob("*")):
         surface.out("Your own lab has trashed volumes: run `%lab trash` in the playground.\n")
-    if any(lab_trash_path(paths.separate).glob("*")):
+    if any(volume_trash_path(paths.separate).glob("*")):
         surface.out("The separate lab has trashed volumes: `%lab separate`, then `%lab trash`.\n")
 
 

@@ -281,7 +281,7 @@ class Lesson:
 
     async def _wait_for_services(self) -> None:
         """Wait for the nodes' rules, which follow a pod's readiness with a delay."""
-        from labkit.cluster.kube.conditions import is_condition_true
+        from labkit.kubeapi.conditions import is_condition_true
 
         cluster = await self._lab.kubernetes()
         while True:

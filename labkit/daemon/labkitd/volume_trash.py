@@ -21,7 +21,7 @@ from labkit.base.paths import LabPaths
 from labkit.host.image.confined_fs import discard_tree
 from labkit.host.image.layers.walk import TreeEntry, walk
 from labkit.host.isolation.node_root import is_initial_file
-from labkit.lesson_labs.trash import TrashDirectory, TrashItem, copy_whole, lab_trash_path
+from labkit.lesson_labs.trash import TrashDirectory, TrashItem, copy_whole, volume_trash_path
 
 _ANONYMOUS_NAME_LENGTH = 64
 
@@ -39,7 +39,7 @@ class VolumeTrash(TrashDirectory):
     """The trashed data of one lab."""
 
     def __init__(self, paths: LabPaths) -> None:
-        super().__init__(lab_trash_path(paths), discard_tree)
+        super().__init__(volume_trash_path(paths), discard_tree)
         self._paths = paths
 
     def volume(self, node: str, name: str) -> Source:

@@ -7,7 +7,6 @@ under the ownership rule, and its other given cells run only while its `names` a
 from __future__ import annotations
 
 import os
-import tomllib
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -21,10 +20,10 @@ from labkit.cells.statuses import collect_advice
 from labkit.cells.unattended import is_attended, is_unattended
 from labkit.client import ownership
 from labkit.client.lesson_labs import select
-from labkit.coursefiles.exercise_settings import read_exercise_settings
 from labkit.coursefiles.course_location import exercise_files
 from labkit.coursefiles.editions import HANDOUT
 from labkit.coursefiles.exercise_mark import BEGIN_LINE, has_begin_line, is_exercise_notebook
+from labkit.coursefiles.exercise_settings import read_exercise_settings
 from labkit.grader_mode import is_nbgrader_running
 from labkit.lesson_labs.labs import is_enabled
 from labkit.notebook.magics.exercise_names import SavedNames

@@ -17,10 +17,10 @@ import aiohttp
 import yaml
 from aiohttp.test_utils import TestServer
 
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
 from tests.differential.kubernetes.cases import CATALOG
+from tests.support.memory_store import MemoryStore
 
 _LEVELS = ("baseline", "restricted")
 _TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}

@@ -15,10 +15,10 @@ from labkit.base.paths import LabPaths
 from labkit.base.tasks import TaskFailure, failing_tasks, supervise
 from labkit.daemon.controlplane.context import Context
 from labkit.daemon.controlplane.directory import ClusterDirectory
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.controlplane.supervisor import ControlProcess, ControlProcesses
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.health import check_health
+from tests.support.memory_store import MemoryStore
 
 
 async def until(condition: Callable[[], object]) -> None:

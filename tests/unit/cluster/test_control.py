@@ -8,7 +8,7 @@ import pytest
 
 from labkit.cluster.control import Outcome, Update, View, WorkQueue, Write, merged
 from labkit.cluster.control.controller import NEW
-from labkit.cluster.control.simulation import simulate
+from tests.support.simulation import simulate
 
 SEEDS = range(60)
 

@@ -17,11 +17,11 @@ from labkit.cluster.swarm import replicated
 from labkit.cluster.swarm.api.services import create_service
 from labkit.cluster.swarm.orchestrator import Orchestrator
 from labkit.commands.compose.convert.desired_state import scale_of
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.controlplane.supervisor import ControlProcesses
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.nodes.kubernetes import KubernetesManager
 from labkit.kubeapi.errors import StatusError
+from tests.support.memory_store import MemoryStore
 
 TYPO = 3_000_000
 MODES = [{"Replicated": {"Replicas": TYPO}}, {"ReplicatedJob": {"MaxConcurrent": TYPO}}]

@@ -21,11 +21,11 @@ from labkit.base.paths import LabPaths
 from labkit.base.stdio_connection import open_stdio_connection
 from labkit.base.types import Json
 from labkit.cluster.control.executor import Logs, Request
-from labkit.cluster.kube.pods import is_built_in
 from labkit.daemon.kube.apiserver.streams.connector import PodStream
 from labkit.daemon.kube.kubelet.static_pods import kubelet_uid
 from labkit.daemon.kube.proxy.component_log import ComponentLog, ComponentLogStream
 from labkit.host.network.namespaces import NamespaceWorker, open_namespace
+from labkit.kubeapi.pods import is_built_in
 
 if TYPE_CHECKING:
     from labkit.base.http_exchange import HttpExchange

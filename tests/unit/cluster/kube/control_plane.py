@@ -13,11 +13,11 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from labkit.cluster.control import WorkQueue
 from labkit.cluster.kube.controller_manager import controllers
 from labkit.cluster.kube.controllers.service_account_token import TokenController
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
 from labkit.daemon.kube.apiserver.tokens import Tokens
 from labkit.kubeapi.errors import StatusError
+from tests.support.memory_store import MemoryStore
 
 CONTAINERS = "containers: [{name: c, image: busybox}]"
 MERGE = {"Content-Type": "application/merge-patch+json"}

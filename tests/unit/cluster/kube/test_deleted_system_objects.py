@@ -1,7 +1,7 @@
 """The deletion of each object that a cluster makes for itself, as Kubernetes 1.34 answered it."""
 
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.controlplane.topology import _reconcile_api_service
+from tests.support.memory_store import MemoryStore
 from tests.unit.cluster.kube.control_plane import ControlPlane
 
 REFUSED = {

@@ -5,15 +5,15 @@ import subprocess
 
 import pytest
 
-from labkit.cluster.control.simulation import simulate
 from labkit.cluster.kube.controllers.ingress import IngressController
 from labkit.cluster.kube.ingress.manifests import CONFIG_DIR, DEPLOYMENT, SECRET, nginx_objects
 from labkit.cluster.kube.ingress.nginx import configuration
 from labkit.cluster.kube.ingress.routes import hosts_of
 from labkit.cluster.kube.simulation import admitted
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from tests.sim.kube_kit import change, create
+from tests.support.memory_store import MemoryStore
+from tests.support.simulation import simulate
 from tests.unit.cluster.kube.slices import slice_of
 
 SERVICES = {

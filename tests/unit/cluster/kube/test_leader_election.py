@@ -3,8 +3,8 @@
 import random
 
 from labkit.cluster.kube.leader_election import RETRY_S, LeaderElector
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
+from tests.support.memory_store import MemoryStore
 
 NAME = "kube-scheduler"
 

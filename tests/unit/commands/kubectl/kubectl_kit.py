@@ -21,9 +21,9 @@ from labkit.client.kube_api import KubeError
 from labkit.client.kubeconfig import read_context
 from labkit.commands.kubectl import main
 from labkit.commands.surface import BufferSurface
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
+from tests.support.memory_store import MemoryStore
 
 # Operands and flags that make each command with --dry-run write. NAME is the sandbox's name.
 WRITING = {

@@ -16,9 +16,9 @@ from labkit.daemon.controlplane.local_store import LocalStore
 from labkit.daemon.controlplane.members import persistence, settings
 from labkit.daemon.controlplane.members.group import Members
 from labkit.daemon.controlplane.members.store import MemberStore
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.world.real.cipher import AesGcm
 from labkit.world.real.disk import SqliteDisk
+from tests.support.memory_store import MemoryStore
 
 
 def put(key, value=b"", based_on=None):

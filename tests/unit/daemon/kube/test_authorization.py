@@ -10,13 +10,13 @@ from aiohttp.test_utils import TestClient, TestServer
 from labkit.cluster.control import Write
 from labkit.cluster.kube.apiserver.discovery import routes_of
 from labkit.cluster.kube.apiserver.resources import BUILT_IN
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.http.certificates import new_key, new_request
 from labkit.daemon.http.tls import Subject
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
 from labkit.daemon.kube.apiserver.tokens import Tokens
 from labkit.kubeapi.errors import StatusError
+from tests.support.memory_store import MemoryStore
 
 RBAC = "rbac.authorization.k8s.io"
 CORE = "/api/v1/namespaces/default"

@@ -5,10 +5,10 @@ import random
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.http.routing import build_app
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.controlplane.kubelet_endpoints import KubeletEndpoints
+from tests.support.memory_store import MemoryStore
 
 KEY = "pods/default/web"
 CONTAINERS = [{"name": "web", "image": "busybox"}]

@@ -13,9 +13,9 @@ from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 
 from labkit.cluster.control import Write
 from labkit.cluster.kube.apiserver.registry.watch_history import WatchHistory
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
+from tests.support.memory_store import MemoryStore
 from tests.unit.cluster.kube.control_plane import CONTAINERS, ControlPlane, template
 
 MAPS = "/api/v1/namespaces/default/configmaps"

@@ -7,9 +7,9 @@ import pytest
 
 from labkit.base.errors import Unavailable
 from labkit.cluster.control import Write
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.kubeapi.errors import ConcurrentUpdateError, StoreTimeoutError
+from tests.support.memory_store import MemoryStore
 
 KEY = "configmaps/default/counter"
 

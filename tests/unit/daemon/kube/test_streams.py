@@ -8,9 +8,9 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from labkit.cluster.control.executor import Logs
 from labkit.cluster.kube.apiserver.metrics import Usage
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
+from tests.support.memory_store import MemoryStore
 
 POD = "/api/v1/namespaces/default/pods/proxy"
 PAGE = b"""<a href="/a">/b</a><img src=c><a href='//far/'><script src=/e>"<a href=/f>"</script>"""

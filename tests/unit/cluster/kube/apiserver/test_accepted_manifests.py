@@ -21,12 +21,12 @@ from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
 from labkit.cluster.kube.controller_manager import UNWATCHED_RESOURCES, controllers
 from labkit.cluster.kube.kubelet.hollow import hollow_node
 from labkit.cluster.store.interface import Batch, Op
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.upgrade import FORMAT_KEY
 from labkit.daemon.kube.controlplane.node_updates import NodeSet
 from labkit.daemon.kube.proxy.services import host_ports, published_ports, services_of
 from labkit.kubeapi.errors import StatusError
+from tests.support.memory_store import MemoryStore
 
 MANIFESTS = yaml.safe_load(Path(__file__).with_name("accepted_manifests.yaml").read_text())
 CATALOG = Catalog()

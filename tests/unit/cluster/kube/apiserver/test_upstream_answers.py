@@ -11,10 +11,10 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.apiserver.unimplemented import UNIMPLEMENTED_FIELDS, UNIMPLEMENTED_KINDS
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
 from labkit.kubeapi.schema_types import type_of
+from tests.support.memory_store import MemoryStore
 from tests.unit.cluster.kube.apiserver.test_validation import put
 
 RECORDED = yaml.safe_load(Path(__file__).with_name("upstream_answers.yaml").read_text())

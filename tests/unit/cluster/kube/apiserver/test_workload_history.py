@@ -5,8 +5,8 @@ import random
 from labkit.cluster.control import Write
 from labkit.cluster.kube.apiserver.registry.timeline import newest_workload, past_of
 from labkit.cluster.kube.apiserver.registry.verbs import RequestOptions, Requests
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
+from tests.support.memory_store import MemoryStore
 
 POD = {"containers": [{"name": "c", "image": "nginx"}]}
 TEMPLATE = {"metadata": {"labels": {"app": "x"}}, "spec": POD}

@@ -5,7 +5,6 @@ import re
 import pytest
 
 from labkit.cluster.control import View, Write
-from labkit.cluster.control.simulation import simulate
 from labkit.cluster.kube.controllers.endpoint_slices import EndpointSliceController
 from labkit.cluster.kube.controllers.owners import controller_reference
 from labkit.cluster.kube.service_pods import slice_objects_of, slices_of
@@ -14,6 +13,7 @@ from labkit.cluster.kube.upgrade import upgrade_objects
 from labkit.daemon.kube.controlplane.node_updates import NodeSet
 from labkit.daemon.kube.proxy.services import services_of
 from labkit.kubeapi.endpoint_slices import SLICES, endpoints_in
+from tests.support.simulation import simulate
 from tests.unit.cluster.kube.slices import slice_of
 
 WEB, ENDPOINTS = "services/default/web", "endpoints/default/web"

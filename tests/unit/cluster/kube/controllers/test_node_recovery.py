@@ -6,11 +6,11 @@ import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
 from labkit.cluster.kube.controllers.node_lifecycle import GRACE_S, NodeLifecycleController
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.http.routing import build_app
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.controlplane.kubelet_endpoints import KubeletEndpoints
 from labkit.kubeapi.conditions import is_condition_true
+from tests.support.memory_store import MemoryStore
 
 
 @pytest.mark.parametrize("asked_another_server", [False, True])

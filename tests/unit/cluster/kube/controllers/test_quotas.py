@@ -7,9 +7,9 @@ import pytest
 from labkit.cluster.control import Write
 from labkit.cluster.kube.controllers.replicaset import ReplicaSetController
 from labkit.cluster.kube.controllers.resource_quota import ResourceQuotaController
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.kubeapi.errors import StatusError
+from tests.support.memory_store import MemoryStore
 
 
 def pod(name, **resources):

@@ -8,9 +8,9 @@ from labkit.cluster.control import Outcome, Write
 from labkit.cluster.kube.apiserver.registry.verbs import RequestOptions, Requests
 from labkit.cluster.kube.controllers.persistent_volume import PersistentVolumeController
 from labkit.cluster.kube.scheduler.controller import Scheduler
-from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.kubeapi.errors import StatusError
+from tests.support.memory_store import MemoryStore
 
 CLAIM = "persistentvolumeclaims/default/data"
 NO_HELP = "preemption: 0/1 nodes are available: 1 Preemption is not helpful for scheduling."

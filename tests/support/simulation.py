@@ -1,0 +1,37 @@
+"""One seed of a control plane's simulation, with timed events."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+
+from labkit.cluster.control.controller import Write
+from labkit.cluster.control.simulation import Admit, Check, Faults, Make, Simulation
+from labkit.cluster.control.view import View
+from labkit.world.sim.rng import seeded
+
+
+def simulate(
+    actors: Mapping[str, Make],
+    seed: int,
+    *,
+    events: Sequence[tuple[float, Callable[[View], Sequence[Write]]]] = (),
+    faults: Faults | None = None,
+    checks: Sequence[Check] = (),
+    seconds: float = 30.0,
+    admit: Admit | None = None,
+) -> Simulation:
+    """Simulate one seed: apply the timed user `events`, run `seconds` with faults, then converge.
+
+    The returned Simulation holds the final store (`truth`) and the history.
+    """
+    world = Simulation(actors, seeded(seed), faults, checks, admit)
+    for at, act in sorted(events, key=lambda event: event[0]):
+        if at > world.elapsed:
+            world.run(at - world.elapsed)
+        if world.write("user", act(world.truth)) is None:
+            raise AssertionError(
+                f"the event at {at} s conflicts with the current state of the store"
+            )
+    world.run(seconds)
+    world.settle()
+    return world
