@@ -6,6 +6,7 @@ that record, and give no mark for what the failure may have cost.
 
 from __future__ import annotations
 
+import ast
 import errno
 import os
 import platform
@@ -42,6 +43,7 @@ _MEMORY_BYTES_MAX = 1 << 30
 _OUTPUT_BYTES_MAX = 8 << 20
 _VERSION = re.compile(rb"Kustomize Version: v(\d+)")
 _LAUNCHER = re.compile(rb"#!.*(from labkit[. ]|labkit(\.cli)? kubectl)", re.DOTALL)
+_LOGGED_ERROR = re.compile(r'(?m)^E\d{4} .*\] "command failed" err=(".*")$')
 _REFUSED_DOWNLOAD = re.compile(r"socket: operation not permitted|transport '\w+' not allowed")
 
 
@@ -79,8 +81,15 @@ def _has_kustomize(program: str, _modified_ns: int) -> bool:
 
 
 def _environment() -> dict[str, str]:
-    # Kustomize needs no cluster, and a kuberc file could turn on plugins.
-    return {**os.environ, "KUBECONFIG": os.devnull, "KUBERC": "off"}
+    # Kustomize needs no cluster, and a kuberc file could turn on plugins. Without a server that it
+    # cannot reach, the kubectl of Google's SDK would ask localhost:8080 for its version.
+    return {**os.environ, "KUBECONFIG": os.devnull, "KUBERC": "off", "KUBERNETES_MASTER": "unix://"}
+
+
+def _messages(stderr: bytes) -> str:
+    """Return kubectl's messages. That of Google's SDK logs its error instead of printing it."""
+    text = stderr.decode(errors="replace")
+    return _LOGGED_ERROR.sub(lambda match: f"error: {ast.literal_eval(match[1])}", text)
 
 
 def require_kubectl(paths: LabPaths) -> str:
@@ -114,7 +123,7 @@ def build(
         capture_output=True,
         check=False,
     )
-    messages = result.stderr.decode(errors="replace")
+    messages = _messages(result.stderr)
     if result.returncode:
         raise CommandError(messages.strip() or f"error: {program} was ended before it finished")
     if messages:
@@ -153,7 +162,7 @@ def build_confined(directory: Path) -> bytes:
             process.wait()
         stdout.seek(0)
         stderr.seek(0)
-        manifests, messages = stdout.read(), stderr.read().decode(errors="replace").strip()
+        manifests, messages = stdout.read(), _messages(stderr.read()).strip()
     if code == 0:
         return manifests
     if len(manifests) >= _OUTPUT_BYTES_MAX:

@@ -112,7 +112,7 @@ def test_control_process_and_packaging_entry_points_resolve() -> None:
 
 
 def test_lazy_exports_resolve() -> None:
-    assert_all_resolve([":".join(target) for target in labkit._LAZY_EXPORTS.values()])
+    assert all(hasattr(labkit, name) for name in labkit._LAZY_EXPORTS)
 
 
 def test_view_factories_resolve() -> None:

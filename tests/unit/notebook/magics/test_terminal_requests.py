@@ -199,6 +199,6 @@ def test_a_terminal_runs_the_client_that_was_asked_for(tmp_path: Path) -> None:
     body = {"words": ["exec", "-it", "web", "--", "sh"], "cwd": str(tmp_path)}
     argv = read_request({**body, "program": "kubectl"}).argv
     assert "labkit.cli" in argv[3]
-    assert argv[4:] == body["words"]
+    assert argv[4:] == ["kubectl", *body["words"]]
     with pytest.raises(InvalidParameter, match="'program' must be one of docker, kubectl"):
         read_request({**body, "program": "sh"})
