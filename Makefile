@@ -10,14 +10,14 @@ TIERS ?= quick long
 # Python and the C compiler are the machine's, and each version has new warnings, so only CI fails on them.
 WERROR ?= OFF
 # What an installation copies away from here, so that a change needs a new one.
-INSTALLED := $(shell find native labkit/notebook/jupyter/labextension labkit/notebook/magics/_ipython_startup.py -type f 2>/dev/null)
+INSTALLED := $(shell find native labkit/jupyter/labextension labkit/jupyter/server/*.json labkit/jupyter/magics/_ipython_startup.py -type f 2>/dev/null)
 # Many images set this variable. With it, every process that a test starts compiles labkit again.
 unexport PYTHONDONTWRITEBYTECODE
 BIOME := npm exec --yes --prefer-offline -- @biomejs/biome@2.6.11
 TSC := npm exec --yes --prefer-offline --package typescript@7.1.2 -- tsc
 NODE_TESTS := node --test --test-reporter=dot tests/javascript/*.test.mjs
 BIOME_SKIPPED := echo "Skipped the JavaScript's linter, type check and unit tests: npm is not installed."
-LINTED := labkit tests exercises notebooks binder docs/site
+LINTED := labkit tests exercises notebooks binder docs
 PYTEST := $(BIN)/python -m pytest
 PARALLEL = $(PYTEST) -n $(WORKERS) --dist loadfile -q -rfE $(ARGS)
 # Only .ci/run retries: some of its tests run five nodes on cores that other tests use too.
@@ -41,7 +41,7 @@ PIP_INSTALL := PIP_CONSTRAINT=$(LOCK) PIP_BUILD_CONSTRAINT=$(LOCK) $(BIN)/python
 CHECK_PYTHON := $(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "labkit needs Python 3.11 or newer; $(PYTHON) is $$($(PYTHON) -V). Name another: make lab PYTHON=python3.12" >&2; exit 1; }
 # `labkit setup` needs only the standard library, so it can run before the installation.
 SETUP := $(PYTHON) -B -m labkit.cli setup
-IS_CONFINED := $(PYTHON) -B -c 'import sys; from labkit.base.uml_installation import is_confined; sys.exit(not is_confined())' 2>/dev/null
+IS_CONFINED := $(PYTHON) -B -c 'import sys; from labkit.base.packages.uml_installation import is_confined; sys.exit(not is_confined())' 2>/dev/null
 
 .DEFAULT_GOAL := help
 .PHONY: coverage setup test-online test-readme test-rootless test-rootless-uml dist site screenshots test-platforms packages-platforms
@@ -117,7 +117,7 @@ modules: packages $(VENV)/.lab ## Debian's User-Mode Linux with its network modu
 	@$(BIN)/python -B -m labkit.setup.own_kernel --wait
 
 kernel: packages-kernel ## a faster kernel of the lab's own, for machines that allow no containers
-	@JOBS=$$($(BIN)/python -B -c 'from labkit.base.available_memory import compiler_jobs; print(compiler_jobs())') \
+	@JOBS=$$($(BIN)/python -B -c 'from labkit.base.linux.available_memory import compiler_jobs; print(compiler_jobs())') \
 		UNPACKED="$(abspath $(VENV))/lib/labkit/packages" native/kernel/build build/kernel $(KERNEL)
 	@echo 'labkit: a running lab changes to it with `labkit down && labkit up`, and keeps its data.'
 
@@ -215,8 +215,9 @@ diff-docker: $(VENV)/.dev # the same commands against Docker Engine (as root); p
 check: $(VENV)/.dev ## ruff, the layers, mypy strict, clang-format, the C compiler's warnings; with npm, the JavaScript's lint, types and tests
 	$(BIN)/ruff format --check $(LINTED)
 	$(BIN)/ruff check $(LINTED)
-	$(PYTEST) -q -p no:cacheprovider tests/unit/test_architecture.py
+	$(BIN)/lint-imports --no-logo --cache-dir build/import-linter
 	$(BIN)/mypy
+	$(BIN)/mypy docs/reference.py
 	@# One run of mypy takes no two modules of one name, so each exercise's checks.py gets a link.
 	@rm -rf build/checks && mkdir -p build/checks && for path in exercises/*/checks.py; do \
 		ln -s ../../$$path build/checks/$$(echo $$path | tr / -); done

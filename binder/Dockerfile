@@ -20,7 +20,7 @@ RUN apt-get update \
 FROM system AS kernel
 ARG KERNEL=source
 COPY native/kernel /src
-COPY labkit/base/available_memory.py /src/
+COPY labkit/base/linux/available_memory.py /src/
 RUN mkdir /out && case "$KERNEL $(uname -m)" in \
         "source x86_64") apt-get update \
             && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
@@ -67,7 +67,6 @@ RUN if [ "$KERNEL $(uname -m)" = "package x86_64" ]; then apt-get update \
         && apt-get clean && rm -rf /var/lib/apt/lists/*; fi
 COPY --from=kernel /out /opt/labkit/lib/labkit
 COPY --from=build /out/opt/labkit /opt/labkit
-COPY labkit/tutor/jupyterlab/overrides.json /opt/labkit/share/jupyter/lab/settings/
 COPY binder/jupyter_server_config.json /opt/labkit/etc/jupyter/
 COPY binder/start.py binder/shared_folder.py /opt/labkit/libexec/
 

@@ -15,8 +15,8 @@ from pathlib import Path
 
 from shared_folder import use_shared_folder
 
-from labkit.base.paths import LabPaths
-from labkit.coursecopy.launcher import start_lab
+from labkit.base.lab.paths import LabPaths
+from labkit.lessons.copy.launcher import start_lab
 
 COURSE = Path.home() / "labkit-course"
 SHARED = Path("/mnt/course")

@@ -1,7 +1,7 @@
 """labkit: a Jupyter teaching lab with real containers.
 
 Each package's docstring says what belongs in it. To follow a student's work to its mark, read those
-of `recording`, `exercise`, `grading` and `gradebook`, in that order.
+of `lessons.recording`, `grading.handin`, `grading` and `instructor.gradebook`, in that order.
 
 Importing this package is cheap on purpose; everything heavier is loaded on first use.
 """
@@ -15,19 +15,19 @@ from labkit.base.version import __version__
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-    from labkit.coursefiles.answers import record as answer
-    from labkit.notebook.testbed import testbed as testbed
-    from labkit.toolbox.box import Box as Box
-    from labkit.toolbox.iproute import IPRoute as IPRoute
-    from labkit.toolbox.ports import free_port as free_port
-    from labkit.toolbox.samples import SAMPLES as SAMPLES
-    from labkit.toolbox.samples import sample as sample
-    from labkit.toolbox.scratch import scratch_directory as scratch_directory
-    from labkit.toolbox.workdir import workdir as workdir
-    from labkit.tutor.parts import learn as learn
-    from labkit.tutor.parts import part as part
-    from labkit.tutor.predictions import outcome as outcome
-    from labkit.tutor.predictions import predict as predict
+    from labkit.jupyter.testbed import testbed as testbed
+    from labkit.lessons.toolbox.box import Box as Box
+    from labkit.lessons.toolbox.iproute import IPRoute as IPRoute
+    from labkit.lessons.toolbox.ports import free_port as free_port
+    from labkit.lessons.toolbox.samples import SAMPLES as SAMPLES
+    from labkit.lessons.toolbox.samples import sample as sample
+    from labkit.lessons.toolbox.scratch import scratch_directory as scratch_directory
+    from labkit.lessons.toolbox.workdir import workdir as workdir
+    from labkit.lessons.tutor.parts import learn as learn
+    from labkit.lessons.tutor.parts import part as part
+    from labkit.lessons.tutor.predictions import outcome as outcome
+    from labkit.lessons.tutor.predictions import predict as predict
+    from labkit.records.course.answers import record as answer
     from labkit.views.transfer import transfer as transfer
 
 __all__ = [
@@ -53,33 +53,33 @@ __all__ = [
 
 def load_ipython_extension(ipython: InteractiveShell) -> None:
     """Register the magics (`%load_ext labkit`)."""
-    from labkit.notebook.magics import load_ipython_extension as load
+    from labkit.jupyter.magics import load_ipython_extension as load
 
     load(ipython)
 
 
 def unload_ipython_extension(ipython: InteractiveShell) -> None:
     """Remove the magics (`%unload_ext labkit`)."""
-    from labkit.notebook.magics import unload_ipython_extension as unload
+    from labkit.jupyter.magics import unload_ipython_extension as unload
 
     unload(ipython)
 
 
 _LAZY_EXPORTS = {
-    "Box": ("labkit.toolbox.box", "Box"),
-    "IPRoute": ("labkit.toolbox.iproute", "IPRoute"),
-    "SAMPLES": ("labkit.toolbox.samples", "SAMPLES"),
-    "answer": ("labkit.coursefiles.answers", "record"),
-    "free_port": ("labkit.toolbox.ports", "free_port"),
-    "learn": ("labkit.tutor.parts", "learn"),
-    "part": ("labkit.tutor.parts", "part"),
-    "outcome": ("labkit.tutor.predictions", "outcome"),
-    "predict": ("labkit.tutor.predictions", "predict"),
-    "sample": ("labkit.toolbox.samples", "sample"),
-    "scratch_directory": ("labkit.toolbox.scratch", "scratch_directory"),
-    "testbed": ("labkit.notebook.testbed", "testbed"),
+    "Box": ("labkit.lessons.toolbox.box", "Box"),
+    "IPRoute": ("labkit.lessons.toolbox.iproute", "IPRoute"),
+    "SAMPLES": ("labkit.lessons.toolbox.samples", "SAMPLES"),
+    "answer": ("labkit.records.course.answers", "record"),
+    "free_port": ("labkit.lessons.toolbox.ports", "free_port"),
+    "learn": ("labkit.lessons.tutor.parts", "learn"),
+    "part": ("labkit.lessons.tutor.parts", "part"),
+    "outcome": ("labkit.lessons.tutor.predictions", "outcome"),
+    "predict": ("labkit.lessons.tutor.predictions", "predict"),
+    "sample": ("labkit.lessons.toolbox.samples", "sample"),
+    "scratch_directory": ("labkit.lessons.toolbox.scratch", "scratch_directory"),
+    "testbed": ("labkit.jupyter.testbed", "testbed"),
     "transfer": ("labkit.views.transfer", "transfer"),
-    "workdir": ("labkit.toolbox.workdir", "workdir"),
+    "workdir": ("labkit.lessons.toolbox.workdir", "workdir"),
 }
 
 

@@ -1,8 +1,10 @@
 """The check API, for chapters' tasks, exercises, drills, exam tasks and milestones."""
 
-from labkit.judging.availability import expect_available, expect_no_failures
-from labkit.judging.checklist import Checklist, evaluate_all
-from labkit.judging.checks import (
+from labkit.base.kubeapi.label_selector import matches as selector_matches
+from labkit.base.kubeapi.quantity import exact as parse_quantity
+from labkit.lessons.checks.availability import expect_available, expect_no_failures
+from labkit.lessons.checks.checklist import Checklist, evaluate_all
+from labkit.lessons.checks.checks import (
     Check,
     CheckResult,
     Verdict,
@@ -14,7 +16,7 @@ from labkit.judging.checks import (
     expect_all,
     load_checks,
 )
-from labkit.judging.expectations import (
+from labkit.lessons.checks.expectations import (
     dig,
     expect_command,
     expect_equal,
@@ -28,7 +30,7 @@ from labkit.judging.expectations import (
     expect_tasks,
     expect_template,
 )
-from labkit.judging.probes import (
+from labkit.lessons.checks.probes import (
     dry_run,
     expect_base,
     expect_failing_health_check,
@@ -39,19 +41,17 @@ from labkit.judging.probes import (
     runs_as_root,
     trial_server,
 )
-from labkit.judging.state.commands import record_command, recording
-from labkit.judging.state.engine_view import ExecResult
-from labkit.judging.state.errors import CannotJudge, Missing, NotGradableHere
-from labkit.judging.state.leaks import fields_with, leaks_in_namespace, leaks_in_swarm
-from labkit.judging.state.permissions import Permission, permissions_of
-from labkit.judging.state.reachability import other_destinations, other_sources
-from labkit.judging.state.world import World
-from labkit.judging.testbed import JobState, ProcessInfo, Testbed, open_testbed
-from labkit.kubeapi.label_selector import matches as selector_matches
-from labkit.kubeapi.quantity import exact as parse_quantity
-from labkit.outline.lesson import Premise, Wait
-from labkit.tutor.attempt import Attempt
-from labkit.tutor.chapter_checks import Chapter
+from labkit.lessons.checks.state.commands import record_command, recording
+from labkit.lessons.checks.state.engine_view import ExecResult
+from labkit.lessons.checks.state.errors import CannotJudge, Missing, NotGradableHere
+from labkit.lessons.checks.state.leaks import fields_with, leaks_in_namespace, leaks_in_swarm
+from labkit.lessons.checks.state.permissions import Permission, permissions_of
+from labkit.lessons.checks.state.reachability import other_destinations, other_sources
+from labkit.lessons.checks.state.world import World
+from labkit.lessons.checks.testbed import JobState, ProcessInfo, Testbed, open_testbed
+from labkit.lessons.outline.lesson import Premise, Wait
+from labkit.lessons.tutor.attempt import Attempt
+from labkit.lessons.tutor.chapter_checks import Chapter
 
 __all__ = [
     "Attempt",

@@ -17,11 +17,11 @@ to set. A value of None deletes the object.
 
 from __future__ import annotations
 
+from labkit.client.controller.runner import Running
 from labkit.client.kube_api import KubeError
 from labkit.cluster.control import Object, Outcome, View, Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.kube.model_checker import KIND, RESOURCE, Fault, Turn, Verdict, judge
-from labkit.controller.runner import Running
 
 __all__ = [
     "KIND",

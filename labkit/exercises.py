@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from labkit.cluster.raft.commit import maybe_commit
-    from labkit.exam.assignment import build_task, collect_files, judge_task
     from labkit.practice.drills.assignment import judge_assignment
+    from labkit.practice.exam.assignment import build_task, collect_files, judge_task
     from labkit.practice.project.assignment import examine, judge_milestone
     from labkit.practice.raft.check import expect_raft
     from labkit.practice.scheduler.stages import expect_stage
@@ -26,14 +26,14 @@ __all__ = [
 ]
 
 _MODULES = {
-    "build_task": "labkit.exam.assignment",
-    "collect_files": "labkit.exam.assignment",
+    "build_task": "labkit.practice.exam.assignment",
+    "collect_files": "labkit.practice.exam.assignment",
     "examine": "labkit.practice.project.assignment",
     "expect_raft": "labkit.practice.raft.check",
     "expect_stage": "labkit.practice.scheduler.stages",
     "judge_assignment": "labkit.practice.drills.assignment",
     "judge_milestone": "labkit.practice.project.assignment",
-    "judge_task": "labkit.exam.assignment",
+    "judge_task": "labkit.practice.exam.assignment",
     "maybe_commit": "labkit.cluster.raft.commit",
 }
 

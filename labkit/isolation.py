@@ -29,9 +29,9 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
-from labkit.base import syscalls
 from labkit.base.errors import InvalidParameter, Unsupported
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux import syscalls
 from labkit.host.isolation.capabilities import (
     ALL_CAPABILITIES,
     DEFAULT_CAPABILITIES,

@@ -1,5 +1,5 @@
 """What the cells call that Hand in adds for commands which were typed in a terminal."""
 
-from labkit.recording.repeat import absolute, as_typed, command, finish
+from labkit.lessons.recording.repeat import absolute, as_typed, command, finish
 
 __all__ = ["absolute", "as_typed", "command", "finish"]

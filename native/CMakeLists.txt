@@ -1,26 +1,30 @@
 cmake_minimum_required(VERSION 3.20)
 project(labkit_native LANGUAGES NONE)
 
-# The course is installed with the package (labkit/coursefiles/course_location.py finds it).
+# The course is installed with the package (labkit/records/course/course_location.py finds it).
 if(SKBUILD AND NOT SKBUILD_STATE STREQUAL "editable")
   install(DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/../notebooks ${CMAKE_CURRENT_SOURCE_DIR}/../exercises
-          DESTINATION labkit/coursefiles/builtin
+          DESTINATION labkit/records/course/builtin
           PATTERN __pycache__ EXCLUDE PATTERN .ipynb_checkpoints EXCLUDE)
-  install(FILES ${CMAKE_CURRENT_SOURCE_DIR}/../course.toml DESTINATION labkit/coursefiles/builtin)
+  install(FILES ${CMAKE_CURRENT_SOURCE_DIR}/../course.toml DESTINATION labkit/records/course/builtin)
   # `labkit source` and the views show the core's functions (labkit/views/source).
   file(GLOB SHOWN_SOURCES ${CMAKE_CURRENT_SOURCE_DIR}/*.c ${CMAKE_CURRENT_SOURCE_DIR}/*.h)
   install(FILES ${SHOWN_SOURCES} DESTINATION labkit/native)
 endif()
 
-# Jupyter enables labkit's server extension through this file (labkit/notebook/jupyter).
+# Jupyter enables labkit's server extension through this file (labkit/jupyter/server).
 if(SKBUILD_DATA_DIR)
-  install(FILES ${CMAKE_CURRENT_SOURCE_DIR}/../labkit/notebook/jupyter/server_config.json
+  install(FILES ${CMAKE_CURRENT_SOURCE_DIR}/../labkit/jupyter/server/server_config.json
           DESTINATION ${SKBUILD_DATA_DIR}/etc/jupyter/jupyter_server_config.d RENAME labkit.json)
+  # JupyterLab takes the defaults of its settings from here, also under a hub.
+  install(FILES ${CMAKE_CURRENT_SOURCE_DIR}/../labkit/jupyter/server/default_settings.json
+          DESTINATION ${SKBUILD_DATA_DIR}/etc/jupyter/labconfig/default_setting_overrides.d
+          RENAME labkit.json)
   # IPython runs this in each new kernel, so that a lesson's cell finds its directory after a restart.
-  install(FILES ${CMAKE_CURRENT_SOURCE_DIR}/../labkit/notebook/magics/_ipython_startup.py
+  install(FILES ${CMAKE_CURRENT_SOURCE_DIR}/../labkit/jupyter/magics/_ipython_startup.py
           DESTINATION ${SKBUILD_DATA_DIR}/etc/ipython/startup RENAME 50-labkit.py)
   # JupyterLab and Notebook load prebuilt front-end extensions from this directory.
-  install(DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/../labkit/notebook/jupyter/labextension/
+  install(DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/../labkit/jupyter/labextension/
           DESTINATION ${SKBUILD_DATA_DIR}/share/jupyter/labextensions/labkit)
 endif()
 

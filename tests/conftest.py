@@ -15,12 +15,12 @@ from pathlib import Path
 import hypothesis
 import pytest
 
-from labkit.base.paths import LabPaths
-from labkit.base.privileges import is_administrator
-from labkit.base.syscalls import pidfd_open
-from labkit.base.uml_installation import why_impossible
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.privileges import is_administrator
+from labkit.base.linux.syscalls import pidfd_open
+from labkit.base.packages.uml_installation import why_impossible
 from labkit.client.shutdown import take_down
-from labkit.lesson_labs.labs import all_labs
+from labkit.records.labs.labs import all_labs
 
 pytest_plugins = [
     "tests.plugins.tiers",
@@ -149,7 +149,7 @@ def no_mounted_root() -> str:
     # Re-entering its own mount namespace resets a process's root (setns(2)).
     question = """
 import contextlib, os, sys
-from labkit.base.syscalls import CLONE_NEWNS, setns
+from labkit.base.linux.syscalls import CLONE_NEWNS, setns
 root = os.stat("/")
 with contextlib.suppress(OSError):
     setns(os.open("/proc/self/ns/mnt", os.O_RDONLY), CLONE_NEWNS)
@@ -161,7 +161,7 @@ sys.exit(not os.path.samestat(root, os.stat("/")))
 
 def no_user_namespaces() -> str:
     """Why no user namespace can be made here, or an empty text (user_namespaces(7))."""
-    attempt = "from labkit.base.syscalls import *; unshare(CLONE_NEWUSER)"
+    attempt = "from labkit.base.linux.syscalls import *; unshare(CLONE_NEWUSER)"
     result = subprocess.run([sys.executable, "-c", attempt], capture_output=True, check=False)
     refused = "needs user namespaces: the kernel refuses to make one here"
     return "" if result.returncode == 0 else refused

@@ -14,13 +14,13 @@ from pathlib import Path
 
 import yaml
 
-from labkit.authoring.course.site.build import SiteBuild, site_build
-from labkit.authoring.course.site.course_pages import CoursePages
-from labkit.authoring.course.site.figures import Figures
-from labkit.authoring.course.site.pages import HOME, Pages
-from labkit.authoring.course.site.run import kept_run
 from labkit.base.errors import LabkitError
-from labkit.coursefiles.course_config import load_course
+from labkit.instructor.authoring.course.site.build import SiteBuild, site_build
+from labkit.instructor.authoring.course.site.course_pages import CoursePages
+from labkit.instructor.authoring.course.site.figures import Figures
+from labkit.instructor.authoring.course.site.pages import HOME, Pages
+from labkit.instructor.authoring.course.site.run import kept_run
+from labkit.records.course.course_config import load_course
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
@@ -28,7 +28,7 @@ PAGES = (
     "*.md",
     "docs/*.md",
     "notebooks/*.md",
-    "labkit/toolbox/sample-apps/shop/README.md",
+    "labkit/lessons/toolbox/sample-apps/shop/README.md",
 )
 ASSETS = ("docs/img/*", "notebooks/diagrams/*")
 # Zensical would make the README the first page, and the samples are stills of these chapters.

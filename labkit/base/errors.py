@@ -19,7 +19,7 @@ A message names the operation, the object and the reason; `hint` is the next thi
 
 from __future__ import annotations
 
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 
 
 class LabkitError(Exception):

@@ -15,28 +15,8 @@ _ROOT = os.path.dirname(os.path.dirname(__file__))
 # `builtin` is the course in a wheel, which the grader hides from the notebook but not from its lab.
 _SKIPPED = ("__pycache__", "node_modules", "builtin")
 _CLIENT_PACKAGES = (
-    "authoring",
-    "cells",
-    "client",
-    "commands",
-    "coursecopy",
-    "exam",
-    "exercise",
-    "gradebook",
-    "grading",
-    "judging",
-    "notebook",
-    "outline",
-    "practice",
-    "progress",
-    "recording",
-    "sandbox",
-    "setup",
-    "targets",
-    "terminal",
-    "toolbox",
-    "tutor",
-    "views",
+    *("cli", "client", "commands", "grading", "instructor"),
+    *("jupyter", "lessons", "practice", "setup", "views"),
 )
 
 

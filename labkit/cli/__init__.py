@@ -1,5 +1,6 @@
-"""The `labkit` command, which runs the subcommands of `commands/subcommands.py`.
+"""The `labkit` command, which runs the commands in the table of `subcommands`.
 
+`typed` runs and records a command of `docker`, `kubectl` or `helm` that was typed in a terminal.
 Launcher scripts on a user's PATH call `main`, `run_installed` and `run_machine_tool` by name.
 """
 
@@ -12,8 +13,8 @@ import sys
 from collections.abc import Callable, Sequence
 
 from labkit.base.errors import LabkitError
-from labkit.commands.subcommands import ENTRIES, load_handler
-from labkit.exam_journal import refuse_during_exam, running_exam
+from labkit.cli.subcommands import ENTRIES, load_handler
+from labkit.records.exam_journal import refuse_during_exam, running_exam
 
 _ALLOCATIONS_PER_COLLECTION = 100_000
 _RECORDED = (
@@ -45,7 +46,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         return 0
     name, *rest = arguments
     if name not in COMMANDS:
-        from labkit.commands.subcommand_help import suggest
+        from labkit.cli.subcommand_help import suggest
 
         print(f"labkit: '{name}' is not a labkit command", file=sys.stderr)
         print(f"  next: {suggest('labkit', name)}", file=sys.stderr)
@@ -57,7 +58,7 @@ def _run(name: str, args: list[str]) -> int:
     run, first_args = load_handler("labkit", COMMANDS[name][1])
     # Outside an exam, starting an incident again records itself.
     if name in _RECORDED or ([name, *args[:1]] == ["drill", "incident"] and running_exam()):
-        from labkit.terminal.recorded import run_recorded
+        from labkit.cli.typed.recorded import run_recorded
 
         return run_recorded([name, *args], lambda: run([*first_args, *args]))
     if name in ("drill", "review", "project", "handin", "rehearse"):
@@ -67,8 +68,8 @@ def _run(name: str, args: list[str]) -> int:
 
 def run_installed(program: str, argv: Sequence[str]) -> int:
     """Run `docker …`, `kubectl …` or `helm …` with the installed `program`, and record it."""
-    from labkit.terminal.installed_client import needs_own_client, run_client
-    from labkit.terminal.recorded import run_recorded
+    from labkit.cli.typed.installed_client import needs_own_client, run_client
+    from labkit.cli.typed.recorded import run_recorded
 
     def run() -> int:
         if needs_own_client(program, argv):
@@ -107,14 +108,10 @@ def _reporting_errors(run: Callable[[], int]) -> int:
 
 
 def _help(topic: Sequence[str]) -> int:
-    from labkit.commands.subcommand_help import help_arguments, overview
+    from labkit.cli.subcommand_help import help_arguments, overview
 
     if arguments := help_arguments(topic):
         return main(arguments)
     summaries = {name: summary for name, (summary, _) in COMMANDS.items()}
     print(overview("labkit", "A teaching lab in which the containers are real.", summaries), end="")
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -7,13 +7,13 @@ from dataclasses import replace
 from importlib import import_module
 
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.cli import COMMANDS
+from labkit.cli.subcommands import HIDDEN
 from labkit.client import Client
 from labkit.commands.grammar.completion import Completion, propose
 from labkit.commands.grammar.dispatch import CommandLineError, parse_command_line
 from labkit.commands.grammar.tree import Command, Tree
-from labkit.commands.subcommands import HIDDEN
 from labkit.commands.terminal import TerminalSurface
 
 TABLE = Command(

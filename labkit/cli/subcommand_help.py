@@ -5,7 +5,7 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Mapping, Sequence
 
-from labkit.commands.subcommands import ENTRIES, GROUPS, HIDDEN
+from labkit.cli.subcommands import ENTRIES, GROUPS, HIDDEN
 
 HELP_WORDS = ("help", "--help", "-h")
 

@@ -14,7 +14,7 @@ from importlib import import_module
 class CommandEntry:
     """One command. It is a plain class, because a dataclass would slow every start.
 
-    `terminal` is its handler in `labkit`, and `magic` the one in `labkit.notebook.magics`. Where a
+    `terminal` is its handler in `labkit`, and `magic` the one in `labkit.jupyter.magics`. Where a
     handler is missing, `instead` is what to type there. `operands` follow the name in the help of
     `%lab`; "COMMAND" means that it has commands of its own, each with its help.
     """
@@ -37,10 +37,10 @@ class CommandEntry:
 
 GROUPS = {
     "Learn": {
-        "lab": CommandEntry("Open JupyterLab on the course", terminal="notebook.terminal:lab"),
+        "lab": CommandEntry("Open JupyterLab on the course", terminal="jupyter.terminal:lab"),
         "handin": CommandEntry(
             "Pack an exercise into one file, and show its mark",
-            terminal="exercise.hand_in:main",
+            terminal="grading.handin.hand_in:main",
             instead="%handin",
         ),
         "again": CommandEntry(
@@ -68,7 +68,7 @@ GROUPS = {
         ),
         "exam": CommandEntry(
             "Take a timed exam, or write a supervised one",
-            terminal="exam.cli:run_in_terminal",
+            terminal="practice.exam.cli:run_in_terminal",
             magic="kernel_lab:run_practice exam",
             operands="COMMAND",
         ),
@@ -93,18 +93,20 @@ GROUPS = {
     "Teach": {
         "course": CommandEntry(
             "Write, check and publish a course, or list its chapters",
-            terminal="authoring.course.cli:main",
+            terminal="instructor.authoring.course.cli:main",
             operands="COMMAND",
         ),
         "exercise": CommandEntry(
             "Write, validate and release an exercise without a course",
-            terminal="authoring.exercise.cli:main",
+            terminal="instructor.authoring.exercise.cli:main",
             operands="COMMAND",
         ),
-        "grade": CommandEntry("Grade a class of notebooks", terminal="gradebook.grade_cli:main"),
+        "grade": CommandEntry(
+            "Grade a class of notebooks", terminal="instructor.gradebook.grade_cli:main"
+        ),
         "gradebook": CommandEntry(
             "Review grades and return them",
-            terminal="gradebook.cli:main",
+            terminal="instructor.gradebook.cli:main",
             operands="COMMAND",
         ),
         "images": CommandEntry(
@@ -116,25 +118,25 @@ GROUPS = {
     "Run": {
         "docker": CommandEntry(
             "Run a docker command in the lab",
-            terminal="terminal.entry_points:docker",
+            terminal="cli.typed.entry_points:docker",
             operands="COMMAND",
             instead="%docker",
         ),
         "compose": CommandEntry(
             "Run a Docker Compose command in the lab",
-            terminal="terminal.entry_points:docker compose",
+            terminal="cli.typed.entry_points:docker compose",
             operands="COMMAND",
             instead="%compose",
         ),
         "kubectl": CommandEntry(
             "Run a kubectl command on the lab's cluster",
-            terminal="terminal.entry_points:kubectl",
+            terminal="cli.typed.entry_points:kubectl",
             operands="COMMAND",
             instead="%kubectl",
         ),
         "swarm": CommandEntry(
             "Start or stop the lab's swarm, or run a docker command on it",
-            terminal="terminal.entry_points:swarm",
+            terminal="cli.typed.entry_points:swarm",
             operands="COMMAND",
             instead="%swarm",
         ),
@@ -170,13 +172,13 @@ GROUPS = {
     "Observe and experiment": {
         "view": CommandEntry(
             "Draw the lab's state, such as its namespaces or layers",
-            terminal="notebook.terminal:main view",
+            terminal="jupyter.terminal:main view",
             magic="view:run_view",
             operands="NAME [WORDS] [--still] [--dock]",
         ),
         "explain": CommandEntry(
             "Find out what is wrong with a name, a URL or the whole lab",
-            terminal="notebook.explain_command:run_in_terminal",
+            terminal="jupyter.explain_command:run_in_terminal",
             instead="%explain",
         ),
         "source": CommandEntry(
@@ -217,7 +219,7 @@ GROUPS = {
         ),
         "doctor": CommandEntry(
             "Check this machine; in a terminal, --course also runs lessons",
-            terminal="commands.lab.daemon:main doctor",
+            terminal="cli.doctor:main doctor",
             magic="lab:run_doctor",
         ),
         "setup": CommandEntry(
@@ -271,7 +273,7 @@ MORE = {
         operands="EXERCISE",
     ),
     "completion": CommandEntry(
-        "Set up Tab completion in bash, zsh or fish", terminal="completion:main"
+        "Set up Tab completion in bash, zsh or fish", terminal="cli.completion:main"
     ),
     "control": CommandEntry(
         "Be the cluster's controller and scheduler, by hand or with your code",
@@ -332,7 +334,7 @@ MORE = {
 HIDDEN = {
     "rehearse": CommandEntry(
         "Grade your notebook as the instructor will",
-        terminal="exercise.rehearsal:main",
+        terminal="grading.handin.rehearsal:main",
         instead="%rehearse",
     ),
     "check": CommandEntry("Check an exercise", instead="%check"),
@@ -340,7 +342,7 @@ HIDDEN = {
 }
 """What the help omits: superseded commands, and magics that are easily taken for commands."""
 
-MACHINE_TEST = "authoring.course.machine_test:run"
+MACHINE_TEST = "instructor.authoring.course.machine_test:run"
 """The handler of `labkit doctor --course`, which needs the teaching packages."""
 
 ENTRIES = {

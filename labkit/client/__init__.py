@@ -1,6 +1,8 @@
 """Clients of the Docker Engine API, the Kubernetes API and labkit's own API.
 
 This package also starts and selects labs, and limits the course's cleanup (`ownership`, `trash`).
+`targets` says which engine or cluster is selected, `diagnosis` finds out what is wrong there, and
+`controller` runs a learner's own controller.
 """
 
 from __future__ import annotations

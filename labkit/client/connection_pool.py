@@ -80,7 +80,7 @@ class ConnectionPool:
         return http.client.HTTPSConnection(host, port, timeout=timeout_s, context=self._context())
 
     def _context(self) -> ssl.SSLContext:
-        from labkit.base.trust import client_context
+        from labkit.base.network.trust import client_context
 
         return self._tls or client_context()
 

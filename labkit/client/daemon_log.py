@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 
 _TAIL_BYTES = 8192
 

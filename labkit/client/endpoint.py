@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.text_files import read_settings
+from labkit.base.files.text_files import read_settings
 from labkit.client.node_contexts import (
     NODE_MARK,
     lesson_context,
@@ -68,7 +68,7 @@ class Endpoint:
             return None
         import ssl
 
-        from labkit.base.trust import client_context
+        from labkit.base.network.trust import client_context
 
         ca_file = self.ca_file or self._existing("ca.pem")
         cert_file = self.cert_file or self._existing("cert.pem")

@@ -18,14 +18,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 from urllib.parse import quote
 
+from labkit.base.dockerapi.firewall_routes import needs_firewall
 from labkit.base.errors import Unavailable
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.version import DOCKER_API_VERSION, DOCKER_API_VERSION_MIN
 from labkit.client.connection_pool import ConnectionPool
 from labkit.client.encoding import encode_body, encode_query, escape_path, is_stream
 from labkit.client.errors import ConnectFailed, error_from
 from labkit.client.streams import HijackedStream, Response, StreamResponse
-from labkit.dockerapi.firewall_routes import needs_firewall
 
 if TYPE_CHECKING:
     import socket
@@ -374,7 +374,7 @@ class EngineApi:
             hint = "check --tlscert and --tlskey, or cert.pem and key.pem in DOCKER_CERT_PATH"
         if self.address in (f"unix://{paths.docker_socket}", f"unix://{paths.lab_socket}"):
             # The daemon listens before its startup is complete; its log has the reason it failed.
-            from labkit.base.disk_space import WAY_OUT, full_disk_message, has_room
+            from labkit.base.files.disk_space import WAY_OUT, full_disk_message, has_room
             from labkit.client.daemon_log import last_error
 
             if not has_room(paths.home):
@@ -425,7 +425,7 @@ class LabApi(EngineApi):
         if method == "POST" and target in _CREATES_NODES:
             import json
 
-            from labkit.base.user_directories import USER_DIRECTORIES_HEADER, user_directories
+            from labkit.base.lab.user_directories import USER_DIRECTORIES_HEADER, user_directories
 
             headers = {**headers, USER_DIRECTORIES_HEADER: json.dumps(user_directories())}
         super()._write(connection, method, target, data, headers)

@@ -13,8 +13,8 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError
-from labkit.base.sanitize import for_terminal
-from labkit.base.shapes import shape_error
+from labkit.base.files.shapes import shape_error
+from labkit.base.output.sanitize import for_terminal
 
 if TYPE_CHECKING:
     import subprocess

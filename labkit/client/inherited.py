@@ -17,8 +17,8 @@ from contextlib import closing, suppress
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.base.paths import LabPaths
-from labkit.base.sanitize import for_terminal
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.sanitize import for_terminal
 from labkit.client.endpoint import (
     IMPLICIT_HOST_VARIABLE,
     LAB_ENGINE_VARIABLE,

@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, urlsplit
 
 from labkit.base.errors import CommandError
-from labkit.base.paths import LabPaths
-from labkit.base.shapes import shape_error
-from labkit.base.text_files import describe_yaml_error, read_text
+from labkit.base.files.shapes import shape_error
+from labkit.base.files.text_files import describe_yaml_error, read_text
+from labkit.base.lab.paths import LabPaths
 
 if TYPE_CHECKING:
     import ssl
@@ -87,7 +87,7 @@ class KubeContext:
         """
         import ssl
 
-        from labkit.base.trust import client_context
+        from labkit.base.network.trust import client_context
 
         try:
             tls = client_context(cadata=self.authority.decode() or None)
@@ -219,7 +219,7 @@ def read_config(path: Path) -> dict[str, Any]:
     except (ValueError, RecursionError):
         import yaml
 
-        from labkit.base.yaml_loader import load_document
+        from labkit.base.files.yaml_loader import load_document
 
         try:
             config = load_document(text) or {}

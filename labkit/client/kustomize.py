@@ -23,9 +23,9 @@ from pathlib import Path
 from typing import IO, Any
 
 from labkit.base.errors import CommandError, Unavailable
-from labkit.base.paths import LabPaths
-from labkit.grader_mode import is_grading
-from labkit.kubeapi.programs import program_search_path, tools_directory
+from labkit.base.kubeapi.programs import program_search_path, tools_directory
+from labkit.base.lab.paths import LabPaths
+from labkit.records.grader_mode import is_grading
 
 REQUIREMENT = (
     "Kustomize 5, which is part of the real kubectl; `labkit tools install kubectl` installs it"
@@ -43,7 +43,7 @@ _MEMORY_BYTES_MAX = 1 << 30
 _OUTPUT_BYTES_MAX = 8 << 20
 _VERSION = re.compile(rb"Kustomize Version: v(\d+)")
 _LAUNCHER = re.compile(rb"#!.*(from labkit[. ]|labkit(\.cli)? kubectl)", re.DOTALL)
-_LOGGED_ERROR = re.compile(r'(?m)^E\d{4} .*\] "command failed" err=(".*")$')
+_LOGGED_ERROR = re.compile(r'(?m)^E\d{4} .*\] "command failed" err=(?:(".*")|<\n\t((?s:.*))\n >)$')
 _REFUSED_DOWNLOAD = re.compile(r"socket: operation not permitted|transport '\w+' not allowed")
 
 
@@ -89,7 +89,7 @@ def _environment() -> dict[str, str]:
 def _messages(stderr: bytes) -> str:
     """Return kubectl's messages. That of Google's SDK logs its error instead of printing it."""
     text = stderr.decode(errors="replace")
-    return _LOGGED_ERROR.sub(lambda match: f"error: {ast.literal_eval(match[1])}", text)
+    return _LOGGED_ERROR.sub(lambda match: f"error: {match[2] or ast.literal_eval(match[1])}", text)
 
 
 def require_kubectl(paths: LabPaths) -> str:
@@ -177,7 +177,7 @@ def build_confined(directory: Path) -> bytes:
 
 def _start_offline(argv: list[str], stdout: IO[Any], stderr: IO[Any]) -> subprocess.Popen[bytes]:
     """Start a program that cannot create a socket. The calling thread loses that ability too."""
-    from labkit.base.syscalls import install_seccomp_filter, set_no_new_privs
+    from labkit.base.linux.syscalls import install_seccomp_filter, set_no_new_privs
 
     socket_number = 41 if platform.machine() == "x86_64" else 198
     set_no_new_privs()

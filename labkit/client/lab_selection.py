@@ -9,11 +9,11 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from labkit.base.errors import NotFound
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
 from labkit.client import inherited, proxy_bypass
 from labkit.client.lesson_labs import select
-from labkit.lesson_labs.labs import PRACTICE, LessonLab, all_labs, current_lab, is_enabled, lab_of
+from labkit.records.labs.labs import PRACTICE, LessonLab, all_labs, current_lab, is_enabled, lab_of
 
 OWN = "own"
 """The name of the learner's lab."""

@@ -7,16 +7,16 @@ from contextlib import suppress
 from pathlib import Path
 
 from labkit.base.errors import NotFound
-from labkit.base.lab_files import CLAIM, RUN
-from labkit.base.lab_state import DISK, has_state
-from labkit.base.paths import LESSON_RECORD, LabPaths
+from labkit.base.lab.lab_files import CLAIM, RUN
+from labkit.base.lab.lab_state import DISK, has_state
+from labkit.base.lab.paths import LESSON_RECORD, LabPaths
 from labkit.client.ownership.record import copy_directories
 from labkit.client.shutdown import remove_files, take_down
 from labkit.client.trash import notice
 from labkit.client.trash.files import remove_tree
-from labkit.lesson_labs.disk_usage import pulled_names
-from labkit.lesson_labs.labs import LessonLab, all_labs, exclusive
-from labkit.lesson_labs.trash import MAX_BYTES, TrashDirectory, TrashItem, files_in
+from labkit.records.labs.disk_usage import pulled_names
+from labkit.records.labs.labs import LessonLab, all_labs, exclusive
+from labkit.records.labs.trash import MAX_BYTES, TrashDirectory, TrashItem, files_in
 
 
 class LabTrash(TrashDirectory):

@@ -9,15 +9,15 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, TextIO
 
-from labkit.base.cell_phase import phase
-from labkit.base.disk_space import WAY_OUT, is_nearly_full
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure, Unavailable
-from labkit.base.paths import LabPaths
+from labkit.base.files.disk_space import WAY_OUT, is_nearly_full
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.cell_phase import phase
 from labkit.client.engine_api import LabApi
 from labkit.client.inherited import update_implicit_values
 from labkit.client.spawn import daemon_environment, ensure_daemon, run_module
-from labkit.lesson_labs.drill_records import is_interrupted, read_records
-from labkit.lesson_labs.labs import PRACTICE, LessonLab, all_labs, current_lab, exclusive, lab_name
+from labkit.records.labs.drill_records import is_interrupted, read_records
+from labkit.records.labs.labs import PRACTICE, LessonLab, all_labs, current_lab, exclusive, lab_name
 
 _RESUME_TIMEOUT_S = 120.0
 _QUERY_TIMEOUT_S = 2.0
@@ -102,7 +102,7 @@ def _restore_faults(lab: LessonLab) -> list[str]:
 
 def _put_behind(lab: LessonLab, others: list[LessonLab], output: TextIO) -> None:
     """Tell the other labs that they are not in use, and when they must stop."""
-    from labkit.lesson_labs.budget import has_default_share, read_budget
+    from labkit.records.labs.budget import has_default_share, read_budget
 
     body: dict[str, Any] = {"rank": 1}
     try:

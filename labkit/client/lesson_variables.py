@@ -10,8 +10,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
 from labkit.client.inherited import VARIABLES
 
 FILE = "shell-variables.json"

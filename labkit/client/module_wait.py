@@ -5,8 +5,8 @@ from __future__ import annotations
 import sys
 import time
 
-from labkit.base.cell_phase import phase
-from labkit.base.uml_modules import build_percent
+from labkit.base.output.cell_phase import phase
+from labkit.base.packages.uml_modules import build_percent
 
 _TITLE = "Waiting for the kernel's network modules, which are built once"
 _POLL_S = 0.5

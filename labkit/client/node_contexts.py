@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import CommandError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 
 NODE_MARK = "lab-node"
 """The file that marks a node's context in the directory that `labkit env` prepares."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from labkit.base.errors import Unavailable
-from labkit.base.package_index import CACHE_PACKAGES_LABEL
+from labkit.base.lab.package_index import CACHE_PACKAGES_LABEL
 from labkit.client.engine_api import EngineApi
 
 _INSTALL_TIMEOUT_S = 900.0

@@ -7,8 +7,8 @@ import http.client
 import socket
 from urllib.parse import SplitResult, unquote, urlsplit
 
-from labkit.base.http_tunnel import request_tunnel
-from labkit.base.trust import client_context
+from labkit.base.network.http_tunnel import request_tunnel
+from labkit.base.network.trust import client_context
 from labkit.client.tls_tunnel import open_tls_tunnel
 
 _DEFAULT_PORTS = {"http": 80, "https": 443, "socks5": 1080}

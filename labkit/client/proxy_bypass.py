@@ -43,7 +43,7 @@ def is_extended(name: str) -> bool:
 
 
 def _lab_addresses() -> str:
-    from labkit.base.address_ranges import BRIDGE_POOLS, NODES, PODS, SERVICES
+    from labkit.base.network.address_ranges import BRIDGE_POOLS, NODES, PODS, SERVICES
 
     ranges = (BRIDGE_POOLS[0].supernet(new_prefix=12), NODES, SERVICES, PODS)
     return ",".join((*_NAMES, *map(str, ranges)))

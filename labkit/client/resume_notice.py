@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from labkit.base.listing import abbreviate
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.listing import abbreviate
+from labkit.base.output.sanitize import for_terminal
 from labkit.base.types import JsonDict
 
 

@@ -12,11 +12,11 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import SystemFailure, Unavailable
-from labkit.base.lab_files import HOME, RUN, Layout
-from labkit.base.lab_state import AS_OWNER, ASKED
-from labkit.base.paths import LabPaths
+from labkit.base.lab.lab_files import HOME, RUN, Layout
+from labkit.base.lab.lab_state import AS_OWNER, ASKED
+from labkit.base.lab.paths import LabPaths
+from labkit.base.lab.start_options import START_OPTIONS
 from labkit.base.polling import wait_until
-from labkit.base.start_options import START_OPTIONS
 from labkit.client.client import LabClient
 from labkit.client.spawn import daemon_environment, ensure_daemon, is_daemon_running
 from labkit.client.upgrade_scripts import upgrade_scripts

@@ -13,13 +13,13 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.disk_space import WAY_OUT, adjust_reserve, full_disk_message, has_room
 from labkit.base.errors import LabkitError, SystemFailure, Unavailable, Unsupported
-from labkit.base.lab_state import COPYING, REFUSAL
-from labkit.base.paths import LabPaths
+from labkit.base.files.disk_space import WAY_OUT, adjust_reserve, full_disk_message, has_room
+from labkit.base.lab.lab_state import COPYING, REFUSAL
+from labkit.base.lab.paths import LabPaths
 from labkit.client.engine_api import EngineApi
 from labkit.client.version_skew import find_version_skew
-from labkit.grader_mode import is_grading
+from labkit.records.grader_mode import is_grading
 
 if TYPE_CHECKING:
     import subprocess

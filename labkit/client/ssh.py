@@ -13,7 +13,7 @@ from typing import IO
 from urllib.parse import unquote, urlsplit
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.client.errors import ConnectFailed
 from labkit.client.tls_tunnel import CAN_DETECT_CLOSE, wait_for_close
 

@@ -14,19 +14,19 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO, Any, NamedTuple
 
+from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, SystemFailure
-from labkit.base.lab_state import DISK
-from labkit.base.listing import abbreviate
-from labkit.base.paths import LabPaths
-from labkit.base.quantities import format_size
-from labkit.base.sanitize import for_terminal
+from labkit.base.lab.lab_state import DISK
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.listing import abbreviate
+from labkit.base.output.sanitize import for_terminal
 from labkit.client.lab_trash import LabTrash
 from labkit.client.shutdown import remove_lab, take_down
 from labkit.client.spawn import run_module
 from labkit.client.trash.files import FileTrash, remove_tree
-from labkit.coursefiles.course_copy import STATE, current_copy
-from labkit.exam_journal import running_exam
-from labkit.lesson_labs.disk_usage import (
+from labkit.records.course.course_copy import STATE, current_copy
+from labkit.records.exam_journal import running_exam
+from labkit.records.labs.disk_usage import (
     CACHE,
     HAND_INS,
     OWN,
@@ -36,8 +36,8 @@ from labkit.lesson_labs.disk_usage import (
     measure_home,
     package_directories,
 )
-from labkit.lesson_labs.labs import LessonLab, all_labs, exclusive
-from labkit.lesson_labs.trash import TrashDirectory, files_in, volume_trash_path
+from labkit.records.labs.labs import LessonLab, all_labs, exclusive
+from labkit.records.labs.trash import TrashDirectory, files_in, volume_trash_path
 
 _ANONYMOUS_NAME_LENGTH = 64
 _IN_USE = "in-use.lock"

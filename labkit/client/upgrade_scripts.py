@@ -13,9 +13,9 @@ import shlex
 from contextlib import suppress
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
-from labkit.kubeapi.programs import TERMINAL_SCRIPTS
+from labkit.base.files.stored_file import replace_file
+from labkit.base.kubeapi.programs import TERMINAL_SCRIPTS
+from labkit.base.lab.paths import LabPaths
 
 _COMMAND = re.compile(r"""(?<= -c )(?:'[^']*'|"'")+(?= "\$@"$)""", re.MULTILINE)
 _SHIM = r"from labkit\.notebook\.[\w.]*shim import main; "

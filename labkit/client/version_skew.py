@@ -11,7 +11,7 @@ import json
 import sys
 
 from labkit.base.errors import Conflict
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.source_identity import lab_identity
 from labkit.base.version import __version__
 

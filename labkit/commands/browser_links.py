@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from labkit.base.paths import LabPaths
-from labkit.base.relayed_ports import has_relays, relayed_port
+from labkit.base.lab.paths import LabPaths
+from labkit.base.lab.relayed_ports import has_relays, relayed_port
 
 if TYPE_CHECKING:
     from labkit.client import Client

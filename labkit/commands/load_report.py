@@ -7,10 +7,10 @@ import textwrap
 from collections import Counter
 from collections.abc import Iterator
 
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.base.types import JsonDict
+from labkit.client.diagnosis.load_results import as_shown
 from labkit.commands.surface import Surface, Table
-from labkit.diagnosis.load_results import as_shown
 
 _WIDTH = 96
 _NOTABLE_STALL_S = 1.0

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import IO
 
 from labkit.base.errors import CommandError
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
 
 _KINDS = (
     (stat.S_ISDIR, "a directory"),

@@ -15,7 +15,7 @@ from labkit.commands.terminal import TerminalSurface
 def run_subcommand(
     table: Tree,
     argv: Sequence[str],
-    package: str = "labkit.gradebook",
+    package: str = "labkit.instructor.gradebook",
     surface: Surface | None = None,
 ) -> int:
     """Run a subcommand and return its exit code. Raises LabkitError, also for file errors."""

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, BinaryIO
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.commands.progress import bar, plain_line
 from labkit.commands.surface import FOREGROUND_NOTICE, Surface
 
@@ -24,6 +24,12 @@ IN_CELL_VARIABLE = "LABKIT_IN_CELL"
 _USE_MAGIC = "a line that begins with ! cannot read what you type: write %docker or %kubectl"
 _FOREGROUND_NOTICE_DELAY_S = 5.0
 _FORWARDED = ("SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2", "SIGALRM", "SIGCONT")
+
+SHARED_COMMANDS = """
+    capture chaos clock control doctor down drill env exam kube load logs nodes project raft
+    repair report reset review source status tools trash up view
+"""
+"""The commands that both `%lab` and `labkit` have."""
 
 
 class TerminalSurface(Surface):
@@ -241,9 +247,7 @@ class TerminalSurface(Surface):
 
 def _for_terminal(hint: str) -> str:
     """Spell the magics in a hint as `labkit` commands, where there are such."""
-    from labkit.commands.subcommands import ENTRIES
-
-    shared = "|".join(name for name, entry in ENTRIES.items() if entry.terminal and entry.magic)
+    shared = "|".join(SHARED_COMMANDS.split())
     prefix = rf"%lab (?=(?:{shared})\b)|%(?=(?:compose|docker|host|kubectl|swarm)\b)"
     return re.sub(prefix, "labkit ", hint)
 
@@ -258,12 +262,12 @@ def print_error(error: LabkitError, program: str) -> int:
 
 def resume_lesson() -> None:
     """Resume the lesson's lab that this shell has selected, if any. Raises LabkitError."""
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
 
     paths = LabPaths.from_environment()
     if paths != paths.own:  # other commands do not pay for these imports
         from labkit.client.lesson_labs import hold
-        from labkit.lesson_labs.labs import lab_at
+        from labkit.records.labs.labs import lab_at
 
         if lab := lab_at(paths):
             hold(lab)

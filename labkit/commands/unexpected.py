@@ -9,7 +9,7 @@ import traceback
 from pathlib import Path
 
 from labkit.base.errors import CommandError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.version import __version__
 
 _LOG_NAME = "client-errors.log"

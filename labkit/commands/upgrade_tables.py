@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from labkit.base.types import JsonDict
-from labkit.coursefiles.upgrade_published import is_published_before
+from labkit.records.course.upgrade_published import is_published_before
 
 
 def raft_columns_for_course(columns: tuple[str, ...]) -> tuple[str, ...]:

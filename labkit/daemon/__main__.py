@@ -20,10 +20,10 @@ from typing import TYPE_CHECKING
 
 from labkit.base.bytecode import enable_bytecode_cache
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.base.lab_state import REFUSAL, REPAIR_LOG
-from labkit.base.paths import LabPaths
-from labkit.base.privileges import is_administrator
-from labkit.base.start_options import inherit_start_options
+from labkit.base.lab.lab_state import REFUSAL, REPAIR_LOG
+from labkit.base.lab.paths import LabPaths
+from labkit.base.lab.start_options import inherit_start_options
+from labkit.base.linux.privileges import is_administrator
 from labkit.daemon.common import daemonize, sockets
 from labkit.daemon.http.aiohttp_import import import_aiohttp
 from labkit.daemon.uml import kernel_selection, migration_commit

@@ -17,11 +17,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.daemon.controlplane.directory import ClusterDirectory
 
 if TYPE_CHECKING:
-    from labkit.world.interfaces import Cipher
+    from labkit.base.environment.interfaces import Cipher
 
 
 def upgrade_home(paths: LabPaths) -> None:
@@ -86,13 +86,13 @@ def _upgrade_journal(folder: Path, cipher: Cipher) -> None:
     """Rewrite a member's journal in one transaction, with its snapshot in a new file."""
     from base64 import b64decode
 
+    from labkit.base.environment.real.disk import SqliteDisk
     from labkit.cluster.blobs import loads
     from labkit.cluster.raft.encoding import unpack_config, unpack_entry
     from labkit.cluster.raft.journal import SNAPSHOT, CodedDisk
     from labkit.cluster.raft.types import Entry, EntryKind, HardState, Snapshot
     from labkit.cluster.store.upgrade import upgrade_command, upgrade_snapshot
     from labkit.daemon.controlplane.members.storage import SnapshotFiles
-    from labkit.world.real.disk import SqliteDisk
 
     records: list[HardState | Snapshot | tuple[Entry, ...]] = []
     with closing(SqliteDisk(folder / "raft.sqlite")) as disk:
@@ -120,7 +120,7 @@ def _upgrade_journal(folder: Path, cipher: Cipher) -> None:
 
 
 def _encrypt_kube_store(plain: Path, cluster: ClusterDirectory) -> None:
-    from labkit.world.real.disk import SqliteDisk
+    from labkit.base.environment.real.disk import SqliteDisk
 
     sealed, draft = plain.with_name("sealed.sqlite"), plain.with_name("sealed.new")
     if not sealed.exists():
@@ -133,7 +133,7 @@ def _encrypt_kube_store(plain: Path, cluster: ClusterDirectory) -> None:
 
 
 def _cipher(key_file: Path) -> Cipher:
+    from labkit.base.environment.real.cipher import AesGcm
     from labkit.daemon.controlplane.members.keys import read_or_create_key
-    from labkit.world.real.cipher import AesGcm
 
     return AesGcm(read_or_create_key(key_file, None))

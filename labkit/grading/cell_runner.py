@@ -14,9 +14,9 @@ from functools import cache
 from pathlib import Path
 from typing import Any, Protocol
 
-from labkit.coursefiles.notebook_file import Notebook
 from labkit.grading.replay.progress import report_progress
-from labkit.sandbox.session import CellOutcome, Ending
+from labkit.grading.sandbox.session import CellOutcome, Ending
+from labkit.records.course.notebook_file import Notebook
 
 
 class _Session(Protocol):

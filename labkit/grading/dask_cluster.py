@@ -19,16 +19,16 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from labkit.base.errors import InvalidParameter, LabkitError, Unavailable
-from labkit.base.extraction import extracting_to
+from labkit.base.files.extraction import extracting_to
 from labkit.base.version import __version__
-from labkit.coursefiles.editions import EDITIONS_DIRECTORY
 from labkit.grading.reports.result import Result, private_folder, slug
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.runner import Cancelled, Grader, open_grader
+from labkit.grading.sandbox.work_directory import WorkFolder
 from labkit.grading.self_check import run_self_check
 from labkit.grading.submissions.attempts import Submission
-from labkit.judging.exercise import Exercise, Limits
-from labkit.sandbox.work_directory import WorkFolder
+from labkit.lessons.checks.exercise import Exercise, Limits
+from labkit.records.course.editions import EDITIONS_DIRECTORY
 
 _CONNECT_S = 20.0
 _POLL_S = 0.05

@@ -10,14 +10,14 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from labkit.base.errors import LabkitError, SystemFailure
-from labkit.base.paths import LabPaths
-from labkit.base.shared_packages import share_packages
+from labkit.base.lab.paths import LabPaths
+from labkit.base.lab.shared_packages import share_packages
 from labkit.client import Client, LabClient
 from labkit.client.shutdown import take_down
 from labkit.client.spawn import ensure_daemon, is_daemon_running
 from labkit.commands.lab.locked_images import fetch_image
 from labkit.commands.surface import BufferSurface
-from labkit.sandbox.interface import BaseLab
+from labkit.grading.sandbox.interface import BaseLab
 
 _USES_LISTS = re.compile(r"\b(apt|apk)\b")
 

@@ -6,9 +6,9 @@ import os
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.course_location import exercise_files, named_exercise
-from labkit.coursefiles.upgrade_clone import own_first
-from labkit.exam_journal import refuse_during_exam
+from labkit.records.course.course_location import exercise_files, named_exercise
+from labkit.records.course.upgrade_clone import own_first
+from labkit.records.exam_journal import refuse_during_exam
 
 
 def find_exercise(exercise: str | None = None, directory: Path | None = None) -> Path:

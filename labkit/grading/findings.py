@@ -8,7 +8,6 @@ import sys
 from pathlib import Path
 from typing import Any, cast
 
-from labkit.coursefiles.notebook_file import Notebook
 from labkit.grading.cell_runner import ExecutionJournal, cell_number
 from labkit.grading.replay.difference import first_difference
 from labkit.grading.replay.saved_outputs import (
@@ -18,9 +17,10 @@ from labkit.grading.reports.result import (
     Result,
 )
 from labkit.grading.reports.result_json import FailedCell, GradedCheck, GradedReport
-from labkit.judging.exercise import Exercise
-from labkit.judging.report import Report, first_code_line
-from labkit.recording.cell_source import HEADING
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.report import Report, first_code_line
+from labkit.lessons.recording.cell_source import HEADING
+from labkit.records.course.notebook_file import Notebook
 
 _OWN_NAMES = frozenset({"check", "expect", "World", "Verdict", "run_checks", "run_all"})
 _MAX_QUOTE = 4000

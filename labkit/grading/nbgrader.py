@@ -9,8 +9,8 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from labkit.lesson_labs.labs import SETTING
-from labkit.sandbox.temporary_lab import TemporaryLab, wait_for_abandoned_labs
+from labkit.grading.sandbox.temporary_lab import TemporaryLab, wait_for_abandoned_labs
+from labkit.records.labs.labs import SETTING
 
 _labs: list[TemporaryLab] = []  # a lab lasts only as long as its object
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from labkit.judging.exercise import Exercise
-from labkit.kubeapi.programs import UPSTREAM_NEED, installed_programs
-from labkit.sandbox.interface import BaseLabFactory
-from labkit.sandbox.outer_index import PACKAGES_NEED
+from labkit.base.kubeapi.programs import UPSTREAM_NEED, installed_programs
+from labkit.grading.sandbox.interface import BaseLabFactory
+from labkit.grading.sandbox.outer_index import PACKAGES_NEED
+from labkit.lessons.checks.exercise import Exercise
 
 LIMIT_NEEDS = frozenset({"memory", "pids", "cpu", "blkio", "cpuset", "freezer"})
 USER_IDS_NEED = "user-ids"

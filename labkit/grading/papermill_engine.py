@@ -25,10 +25,10 @@ from typing import Any
 
 from labkit.base.errors import LabkitError
 from labkit.grading.cell_runner import CellRunner, ExecutionJournal, session_engine
-from labkit.lesson_labs.labs import SETTING
-from labkit.sandbox.launcher import Zygote
-from labkit.sandbox.session import ShellSession
-from labkit.sandbox.temporary_lab import temporary_lab
+from labkit.grading.sandbox.launcher import Zygote
+from labkit.grading.sandbox.session import ShellSession
+from labkit.grading.sandbox.temporary_lab import temporary_lab
+from labkit.records.labs.labs import SETTING
 
 _DEFAULT_OUTPUT_BYTES = 4 << 20
 _zygote_lock = threading.Lock()
@@ -179,7 +179,7 @@ def _has_cwd_option() -> bool:
 
 
 def _is_exercise(folder: Path) -> bool:
-    from labkit.coursefiles.course_location import exercise_files
+    from labkit.records.course.course_location import exercise_files
 
     is_known = any(exercise.name == folder.name for exercise in exercise_files())
     return folder.is_dir() and (is_known or (folder / "checks.py").is_file())

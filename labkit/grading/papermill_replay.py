@@ -18,23 +18,23 @@ import nbformat
 from papermill.exceptions import PapermillExecutionError
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.editions import HANDOUT
-from labkit.coursefiles.notebook_file import Cell, Notebook, parse_notebook
 from labkit.grading.cell_runner import CellRunner, ExecutionJournal
 from labkit.grading.exercise_lookup import exercise_folders, find_exercise
 from labkit.grading.replay.receipts import visible_score
 from labkit.grading.replay.session import ReplaySession
 from labkit.grading.reports.result import Result
 from labkit.grading.runner import open_grader
+from labkit.grading.sandbox.factory import NoSandbox
 from labkit.grading.self_check import prepare_grader
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.discovery import submission_of
 from labkit.grading.submissions.original import original_exercise
 from labkit.grading.submissions.uploads import Upload, list_folder
-from labkit.judging.exercise import Exercise
-from labkit.judging.report import MIME_TYPE, describe_points, score_scrap
-from labkit.judging.report_json import Points
-from labkit.sandbox.factory import NoSandbox
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.report import MIME_TYPE, describe_points, score_scrap
+from labkit.lessons.checks.report_json import Points
+from labkit.records.course.editions import HANDOUT
+from labkit.records.course.notebook_file import Cell, Notebook, parse_notebook
 
 _INJECTED = "injected-parameters"
 _LOG = logging.getLogger("papermill")

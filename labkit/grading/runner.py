@@ -19,9 +19,6 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.coursefiles.incident_question import incident_names
-from labkit.coursefiles.notebook_file import Attachment, Notebook
-from labkit.coursefiles.seed_cell import DRAWN_SEEDS
 from labkit.grading.cell_runner import ExecutionJournal, cell_number, execute_cells, session_engine
 from labkit.grading.findings import (
     check_doubts,
@@ -59,6 +56,9 @@ from labkit.grading.reports.result import (
 )
 from labkit.grading.reports.status import RunEvidence, Suspicions, decide
 from labkit.grading.review_reason import ReasonKind, ReviewReason
+from labkit.grading.sandbox.factory import open_factory
+from labkit.grading.sandbox.interface import BaseLab, BaseLabFactory, Shell
+from labkit.grading.sandbox.plan import STUDENT_HOME
 from labkit.grading.seen_marks import SeenMarks, compare_with_seen, seen_marks
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.given_cells import notebook_seed
@@ -66,17 +66,17 @@ from labkit.grading.submissions.receipt import Receipt
 from labkit.grading.submissions.variants import variant_files
 from labkit.grading.submissions.written import WrittenAnswer, written_answers, written_solutions
 from labkit.grading.two_runs import GradedRun, SecondRun, choose_result, plan_second_run
-from labkit.judging.checks import Check
-from labkit.judging.exercise import Exercise, Limits
-from labkit.judging.report import Report, run_all
-from labkit.judging.state.images import image_ids
-from labkit.judging.state.inventory import take_inventory
-from labkit.lesson_labs.incident_records import VariantRecord
-from labkit.recording.exported_manifests import portable_file
-from labkit.recording.recorded_ids import RecordedIds
-from labkit.sandbox.factory import open_factory
-from labkit.sandbox.interface import BaseLab, BaseLabFactory, Shell
-from labkit.sandbox.plan import STUDENT_HOME
+from labkit.lessons.checks.checks import Check
+from labkit.lessons.checks.exercise import Exercise, Limits
+from labkit.lessons.checks.report import Report, run_all
+from labkit.lessons.checks.state.images import image_ids
+from labkit.lessons.checks.state.inventory import take_inventory
+from labkit.lessons.recording.exported_manifests import portable_file
+from labkit.lessons.recording.recorded_ids import RecordedIds
+from labkit.records.course.incident_question import incident_names
+from labkit.records.course.notebook_file import Attachment, Notebook
+from labkit.records.course.seed_cell import DRAWN_SEEDS
+from labkit.records.labs.incident_records import VariantRecord
 
 _MAX_GIVEN_BYTES = 64 << 10
 _OBSERVE_TIMEOUT_S = 3.0

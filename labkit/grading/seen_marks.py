@@ -24,7 +24,6 @@ from collections.abc import Sequence
 from copy import deepcopy
 from dataclasses import dataclass
 
-from labkit.coursefiles.judged_by import JudgedBy
 from labkit.grading.replay.added_goals import explains_shortfall
 from labkit.grading.replay.receipts import (
     EPSILON,
@@ -37,7 +36,8 @@ from labkit.grading.replay.second_run import compare_with_saved
 from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.receipt import Receipt
-from labkit.judging.report import format_points
+from labkit.lessons.checks.report import format_points
+from labkit.records.course.judged_by import JudgedBy
 
 
 class CorrectionNote(str):

@@ -14,13 +14,17 @@ from contextlib import nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import LabkitError, SystemFailure, Unavailable
-from labkit.base.image_reference import parse
-from labkit.base.lab_state import DISK
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
+from labkit.base.kubeapi.programs import (
+    DIRECTORY_VARIABLE,
+    PROGRAMS,
+    UPSTREAM_NEED,
+)
+from labkit.base.lab.lab_state import DISK
+from labkit.base.lab.paths import LabPaths
 from labkit.client import Client
-from labkit.coursefiles.notebook_file import read_notebook
 from labkit.grading.downloads import (
     download_images,
     download_packages,
@@ -30,16 +34,12 @@ from labkit.grading.downloads import (
 from labkit.grading.needs import KNOWN_NEEDS, LIMIT_NEEDS, USER_IDS_NEED, unmet_needs
 from labkit.grading.reports.result import Result
 from labkit.grading.runner import Grader
-from labkit.judging.exercise import Exercise
-from labkit.judging.report import format_points
-from labkit.judging.state.images import image_ids
-from labkit.kubeapi.programs import (
-    DIRECTORY_VARIABLE,
-    PROGRAMS,
-    UPSTREAM_NEED,
-)
-from labkit.lesson_labs.labs import current_lab
-from labkit.sandbox.interface import BaseLab, BaseLabFactory
+from labkit.grading.sandbox.interface import BaseLab, BaseLabFactory
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.report import format_points
+from labkit.lessons.checks.state.images import image_ids
+from labkit.records.course.notebook_file import read_notebook
+from labkit.records.labs.labs import current_lab
 
 _PULL_S = 300.0
 _STORED_IMAGE = (sys.executable, "-P", "-m", "labkit.daemon.docker_host.stored_image")

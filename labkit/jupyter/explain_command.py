@@ -10,21 +10,26 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, Conflict, InvalidParameter, NotFound
+from labkit.client.diagnosis.collect import Facts
+from labkit.client.diagnosis.findings import Report
+from labkit.client.diagnosis.model import BROWSER, HOST_NAME, parse_destination
+from labkit.client.diagnosis.practice import (
+    concerns_drill,
+    is_advice_paused,
+    is_in_incident,
+    names_drill,
+)
 from labkit.client.ownership.history import opened_exercise
+from labkit.client.targets.selection import current_namespace
 from labkit.commands.explain.subjects import is_kind
 from labkit.commands.explain.survey import explain_connection, explain_lab, explain_name
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface, resume_lesson
 from labkit.commands.unapplied.files import unapplied_manifests
-from labkit.diagnosis.collect import Facts
-from labkit.diagnosis.findings import Report
-from labkit.diagnosis.model import BROWSER, HOST_NAME, parse_destination
-from labkit.diagnosis.practice import concerns_drill, is_advice_paused, is_in_incident, names_drill
-from labkit.exercise.hint_counts import EXPLAIN, count_hint
-from labkit.grader_mode import is_grading
-from labkit.lesson_labs.incident_records import IncidentRecord, save_incident, unsolved_incidents
-from labkit.targets.selection import current_namespace
+from labkit.grading.handin.hint_counts import EXPLAIN, count_hint
+from labkit.records.grader_mode import is_grading
+from labkit.records.labs.incident_records import IncidentRecord, save_incident, unsolved_incidents
 from labkit.views.connection.findings import findings_text, has_survey
 from labkit.views.connection.picture import describe
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
 from labkit.base.errors import CommandError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.output_file import write_output
@@ -50,7 +50,7 @@ def main(words: Sequence[str]) -> int:
         return 0
     client = LabClient()
     client.wake = ensure_daemon
-    package = "labkit.notebook"
+    package = "labkit.jupyter"
     return dispatch(TABLE, words, client, TerminalSurface(), package=package, misuse=2)
 
 
@@ -66,7 +66,7 @@ def lab(argv: Sequence[str]) -> int:
             "`jupyter lab --help` lists them."
         )
         return 0
-    from labkit.coursecopy.launcher import open_lab
+    from labkit.lessons.copy.launcher import open_lab
 
     return open_lab(LabPaths.from_environment(), argv)
 

@@ -8,10 +8,10 @@ from contextlib import ExitStack
 
 from labkit.base.errors import LabkitError
 from labkit.client import ensure_daemon
-from labkit.exercise.instant import local_world
-from labkit.grader_mode import is_grading
-from labkit.judging.state.errors import NotGradableHere
-from labkit.judging.testbed import Testbed, open_testbed
+from labkit.grading.handin.instant import local_world
+from labkit.lessons.checks.state.errors import NotGradableHere
+from labkit.lessons.checks.testbed import Testbed, open_testbed
+from labkit.records.grader_mode import is_grading
 
 _LIMIT_S = 10.0
 _KEEP_AFTER_S = 1.0

@@ -14,9 +14,9 @@ from dataclasses import asdict, replace
 from functools import partial
 from typing import Protocol
 
+from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
-from labkit.base.ids import new_id
-from labkit.base.running_kernel import is_user_mode_linux
+from labkit.base.linux.running_kernel import is_user_mode_linux
 from labkit.base.tasks import supervise
 from labkit.base.types import JsonDict
 from labkit.load.exchange import Target

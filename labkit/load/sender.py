@@ -17,7 +17,7 @@ from collections import Counter
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
-from labkit.base.syscalls import CLONE_NEWNET, setns
+from labkit.base.linux.syscalls import CLONE_NEWNET, setns
 from labkit.load.backends import BackendTracker
 from labkit.load.exchange import BadResponse, Exchange, Target, open_socket
 from labkit.load.record import Interval, Loss, Stage

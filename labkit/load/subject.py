@@ -9,12 +9,12 @@ from shlex import quote
 from typing import Any, NamedTuple, Protocol
 
 from labkit.base.errors import Conflict, NotFound
+from labkit.base.kubeapi.conditions import conditions_of
+from labkit.base.kubeapi.crash_loop import is_crash_looping
+from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.metadata import labels_of, owners_of
+from labkit.base.kubeapi.pods import is_ready_for_traffic
 from labkit.base.types import JsonDict
-from labkit.kubeapi.conditions import conditions_of
-from labkit.kubeapi.crash_loop import is_crash_looping
-from labkit.kubeapi.label_selector import matches
-from labkit.kubeapi.metadata import labels_of, owners_of
-from labkit.kubeapi.pods import is_ready_for_traffic
 from labkit.load.exchange import Target
 from labkit.load.names import SubjectName
 from labkit.load.record import Replica

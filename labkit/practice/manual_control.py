@@ -9,15 +9,15 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, NotFound
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
+from labkit.client.controller.manual import Hold, Moves, is_manual, switch_on
 from labkit.client.kube import KubeClient
 from labkit.client.kube_api import KubeApi
 from labkit.client.kubeconfig import KubeContext, read_context
+from labkit.client.targets.selection import other_cluster
 from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
-from labkit.controller.manual import Hold, Moves, is_manual, switch_on
-from labkit.targets.selection import other_cluster
 from labkit.views.objects.busy_day import DAY_S, days_of
 from labkit.views.objects.state import moments
 

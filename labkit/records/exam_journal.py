@@ -1,6 +1,6 @@
 """Whether a supervised exam is running, and the journal of the student's work in it.
 
-Every command asks, so this module stays small. `exam/` decides what is recorded.
+Every command asks, so this module stays small. `practice/exam/` decides what is recorded.
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import Conflict, SystemFailure
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import append_json_line, read_json_lines
+from labkit.base.files.stored_file import append_json_line, read_json_lines
+from labkit.base.lab.paths import LabPaths
 
 JOURNAL = ".exam-journal.jsonl"
 VIEW_HOME_VARIABLE = "LABKIT_VIEW_HOME"
@@ -61,7 +61,7 @@ def writing(directory: Path) -> Iterator[None]:
 
 
 def append(directory: Path, kind: str, /, **fields: Any) -> None:
-    """Add an entry, as `labkit.recording.store` would. Raises SystemFailure."""
+    """Add an entry, as `labkit.lessons.recording.store` would. Raises SystemFailure."""
     with writing(directory):
         append_json_line(directory / JOURNAL, {"kind": kind, "at": time.time(), **fields})
 

@@ -46,7 +46,7 @@ def main(argv: Sequence[str]) -> int:
         return 0
     if sys.platform != "linux":
         raise Unsupported("cannot set up this machine: the lab's daemon needs Linux")
-    from labkit.base.uml_installation import is_confined
+    from labkit.base.packages.uml_installation import is_confined
     from labkit.setup.machine import MachineSetup, package_steps, shell_script
 
     flags, _ = line
@@ -119,7 +119,7 @@ def _run_as_root(script: str) -> None:
 
 def _require_installed(packages: Sequence[str]) -> None:
     """Raise SystemFailure if apt has left out some of the packages."""
-    from labkit.base.uml_installation import KERNEL_PACKAGE, installation_advice
+    from labkit.base.packages.uml_installation import KERNEL_PACKAGE, installation_advice
 
     failed = missing_packages(packages).names
     if not failed:

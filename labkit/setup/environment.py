@@ -18,7 +18,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from labkit.base.status_line import running_step
+from labkit.base.output.status_line import running_step
 from labkit.setup.os_packages import missing_packages, read_package_list
 from labkit.setup.packages import provide
 
@@ -170,7 +170,7 @@ def install(directory: str, extra: str) -> int | str:
     print(f"labkit: installed in {time.monotonic() - start:.0f} s", flush=True)
     if extra == "lab":
         # Python compiles JupyterLab at its first import, on one core, while another starts the lab.
-        argv = [str(python), "-m", "labkit.notebook.jupyter.launch", "--version"]
+        argv = [str(python), "-m", "labkit.jupyter.server.launch", "--version"]
         subprocess.Popen(argv, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     return 0
 

@@ -9,8 +9,8 @@ import sys
 from pathlib import Path
 
 from labkit.base.errors import SystemFailure
-from labkit.base.uml_download import unpack_from_any_archive
-from labkit.base.unpacked_packages import UNPACKED
+from labkit.base.packages.uml_download import unpack_from_any_archive
+from labkit.base.packages.unpacked_packages import UNPACKED
 from labkit.setup.packages import provide
 
 TESTED_SOURCES = ("linux-source-6.1", "linux-source-6.12")

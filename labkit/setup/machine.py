@@ -14,7 +14,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from labkit.base.uml_installation import KERNEL_PACKAGE, SUPPORT_PACKAGES, installed_kernel
+from labkit.base.packages.uml_installation import KERNEL_PACKAGE, SUPPORT_PACKAGES, installed_kernel
 from labkit.host.isolation.apparmor import restricts_user_namespaces, userns_profile
 from labkit.host.isolation.idmap import granted_ranges
 from labkit.host.isolation.shim_file import built_program, installed_userns_path

@@ -12,11 +12,11 @@ import subprocess
 import sys
 from pathlib import Path
 
-from labkit.base import uml_modules
 from labkit.base.errors import LabkitError, SystemFailure
-from labkit.base.status_line import running_step
-from labkit.base.uml_download import provide_kernel, unpack_from_any_archive
-from labkit.base.uml_installation import (
+from labkit.base.output.status_line import running_step
+from labkit.base.packages import uml_modules
+from labkit.base.packages.uml_download import provide_kernel, unpack_from_any_archive
+from labkit.base.packages.uml_installation import (
     BUILD_PROGRESS,
     BUILT_KERNEL,
     SUPPORT_PACKAGES,

@@ -13,8 +13,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from labkit.base.errors import SystemFailure
-from labkit.base.status_line import running_step
-from labkit.base.unpacked_packages import UNPACKED, is_unpacked, unpack_packages
+from labkit.base.output.status_line import running_step
+from labkit.base.packages.unpacked_packages import UNPACKED, is_unpacked, unpack_packages
 from labkit.setup.os_packages import MissingPackages, missing_packages, read_package_list
 
 

@@ -15,7 +15,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, NotFound
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.views.common.display import has_frontend, show_static
 from labkit.views.common.dock import docked
 

@@ -11,18 +11,23 @@ import re
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
+from labkit.base.dockerapi.mount_rows import container_title
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
-from labkit.base.listing import abbreviate
-from labkit.base.port_argument import port_in
+from labkit.base.network.port_argument import port_in
+from labkit.base.output.listing import abbreviate
 from labkit.base.types import Json
 from labkit.client import Client, LabClient
+from labkit.client.diagnosis.collect import Facts
+from labkit.client.diagnosis.docker_facts import PROJECT, STACK, SWARM_SERVICE, Container
+from labkit.client.diagnosis.kube_kinds import resource_of
 from labkit.client.node_contexts import node_address
-from labkit.diagnosis.collect import Facts
-from labkit.diagnosis.docker_facts import PROJECT, STACK, SWARM_SERVICE, Container
-from labkit.diagnosis.kube_kinds import resource_of
-from labkit.dockerapi.mount_rows import container_title
-from labkit.targets.selection import DEFAULT_NODE, EngineTarget, other_cluster, selected_engine
-from labkit.targets.views import engine_source, view_source
+from labkit.client.targets.selection import (
+    DEFAULT_NODE,
+    EngineTarget,
+    other_cluster,
+    selected_engine,
+)
+from labkit.client.targets.views import engine_source, view_source
 from labkit.views.common.display import has_frontend
 from labkit.views.subjects import (
     ROUTE_KINDS,
@@ -400,7 +405,7 @@ class _Chooser:
         """Return whether it is a Service that the request view draws without sending to it."""
         if subject.kind != "Service":
             return False
-        from labkit.diagnosis.service_backends import other_backends
+        from labkit.client.diagnosis.service_backends import other_backends
 
         assert self._facts.cluster is not None
         return other_backends(self._facts.cluster, subject.obj) is not None

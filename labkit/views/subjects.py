@@ -7,10 +7,11 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import NotFound
-from labkit.base.port_argument import port_in
+from labkit.base.kubeapi.workloads import WORKLOADS
+from labkit.base.network.port_argument import port_in
 from labkit.base.types import Json
-from labkit.diagnosis.collect import Facts
-from labkit.diagnosis.docker_facts import (
+from labkit.client.diagnosis.collect import Facts
+from labkit.client.diagnosis.docker_facts import (
     COMPOSE_SERVICE,
     PROJECT,
     SWARM_SERVICE,
@@ -18,11 +19,10 @@ from labkit.diagnosis.docker_facts import (
     Engines,
     Service,
 )
-from labkit.diagnosis.kube_kinds import Kinds, resource_of
-from labkit.kubeapi.workloads import WORKLOADS
+from labkit.client.diagnosis.kube_kinds import Kinds, resource_of
 
 if TYPE_CHECKING:
-    from labkit.diagnosis.kube_facts import Cluster
+    from labkit.client.diagnosis.kube_facts import Cluster
 
 
 ROUTE_KINDS = ("Ingress", "HTTPRoute", "Gateway")
@@ -154,8 +154,8 @@ def kube_subjects(facts: Facts, word: str, namespace: str) -> list[Subject]:
 
 def service_behind(cluster: Cluster, subject: Subject) -> Subject | None:
     """Return the first Service to which a route leads, or the one that an ExternalName names."""
-    from labkit.diagnosis.route_samples import sample_requests
-    from labkit.diagnosis.service_backends import resolve_alias
+    from labkit.client.diagnosis.route_samples import sample_requests
+    from labkit.client.diagnosis.service_backends import resolve_alias
 
     services = [subject.obj] if subject.kind == "Service" else []
     if subject.kind in ROUTE_KINDS:
@@ -175,7 +175,7 @@ def _outer_ports(cluster: Cluster, obj: Json) -> Iterator[int]:
 
 
 def _kube_subject(cluster: Cluster, resource: str, obj: Json, container: str) -> Subject:
-    from labkit.diagnosis.service_backends import backend_pods
+    from labkit.client.diagnosis.service_backends import backend_pods
 
     kind, pods = obj["kind"], [obj]
     if resource == "services":

@@ -13,9 +13,9 @@ import re
 from dataclasses import dataclass
 from typing import Any
 
+from labkit.base.dockerapi.ids import short_id
+from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import InvalidParameter
-from labkit.base.ids import short_id
-from labkit.base.quantities import format_size
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Drawing, fit
 
@@ -101,9 +101,9 @@ def draw(image: str, blobs: list[Blob]) -> tuple[str, str]:
 def transfer(said: Any, image: str) -> None:
     """Display which layers of `image` were transferred, given the output of a push or pull."""
     from labkit.client import Client, LabClient
+    from labkit.client.targets.selection import NeedsLab, require_lab_engine
     from labkit.commands.docker.options.reference import parse_image_name
     from labkit.commands.docker.registry.credentials import auth_header
-    from labkit.targets.selection import NeedsLab, require_lab_engine
     from labkit.views.common.display import show_static
 
     try:

@@ -17,9 +17,9 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
+from labkit.lessons.progress.store import TOPICS
 from labkit.practice.drills.drill import Drill, choose_drill
 from labkit.practice.drills.runner import Runner
-from labkit.progress.store import TOPICS
 from tests.wire.conftest import private_lab
 
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import sys
 
+from labkit.base.environment.sim.rng import seeded
 from labkit.cluster.raft_simulation.cluster import Cluster, Settings
-from labkit.world.sim.rng import seeded
 
 MS = 1_000_000
 SEEDS = 1000

@@ -25,7 +25,7 @@ from typing import Any, NamedTuple
 
 NAME = "01-sum"
 CHECKS = """
-from labkit.judging.checks import check, expect
+from labkit.lessons.checks.checks import check, expect
 
 @check(title="the sum is right", points=1)
 def total(world):

@@ -24,7 +24,7 @@ from pathlib import Path
 
 from aiohttp import ClientSession, TCPConnector, web
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.daemon.controlplane.supervisor import ControlProcesses
 from labkit.daemon.http.tls import KeyPair, tls_context
 from labkit.daemon.kube.apiserver.credentials import ADMIN, Credentials, kubeconfig

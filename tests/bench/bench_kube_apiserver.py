@@ -24,7 +24,7 @@ from typing import Any
 
 import aiohttp
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.daemon.controlplane.supervisor import ControlProcesses
 from tests.differential.kubernetes.answers import session_of
 

@@ -17,8 +17,8 @@ from typing import Any
 
 import yaml
 
-from labkit.coursefiles.markup import without_marks
-from labkit.toolbox.samples import SAMPLES
+from labkit.lessons.toolbox.samples import SAMPLES
+from labkit.records.course.markup import without_marks
 from tests.bench.bench_kube_network import Cluster
 
 CHAPTER = Path(__file__).resolve().parents[2] / "notebooks" / "20-capstone.ipynb"

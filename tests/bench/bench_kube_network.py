@@ -313,7 +313,7 @@ def ingress(cluster: Cluster, seconds: float) -> None:
 
 def node_space(cluster: Cluster, name: str) -> int:
     """The network namespace of a node."""
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
     from labkit.client import LabClient
 
     paths = LabPaths(Path(cluster.env["LABKIT_HOME"]), Path(cluster.env["LABKIT_RUN"]))

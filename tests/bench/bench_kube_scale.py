@@ -19,6 +19,7 @@ from typing import Any
 
 from aiohttp import web
 
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.cluster.control import WorkQueue, Write
 from labkit.cluster.kube.controller_manager import UNWATCHED_RESOURCES, controllers
 from labkit.cluster.kube.kubelet.hollow import hollow_node
@@ -26,7 +27,6 @@ from labkit.daemon.controlplane.local_store import LocalStore
 from labkit.daemon.controlplane.runner import Runner
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
-from labkit.kubeapi.timestamps import stamp
 
 DEPLOYMENTS = "deployments.apps"
 MORE = 1000

@@ -14,7 +14,7 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
-from labkit.kubeapi.programs import installed_programs
+from labkit.base.kubeapi.programs import installed_programs
 from tests.wire.conftest import private_lab
 
 

@@ -20,14 +20,14 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client.lesson_labs import use
 from labkit.client.shutdown import take_down
 from labkit.client.spawn import daemon_environment
 from labkit.commands.lab.reset import reset_labs, stop_labs
 from labkit.daemon.labkitd.demand import MEASURE_EVERY_S, measure
-from labkit.lesson_labs.labs import LessonLab, all_labs, lab_of
-from labkit.lesson_labs.trash import files_in
+from labkit.records.labs.labs import LessonLab, all_labs, lab_of
+from labkit.records.labs.trash import files_in
 
 
 def run(paths: LabPaths, line: str) -> None:

@@ -12,13 +12,13 @@ import socket
 import time
 from dataclasses import replace
 
+from labkit.base.environment.sim.rng import seeded
 from labkit.cluster.raft import Config, Node, Role
 from labkit.cluster.raft_simulation.clients import Clients
 from labkit.cluster.raft_simulation.cluster import Cluster
 from labkit.cluster.raft_simulation.explore import random_settings
 from labkit.cluster.raft_simulation.faults import Faults
 from labkit.cluster.store import Batch, Group, Op, Replica, pack_group
-from labkit.world.sim.rng import seeded
 
 MS = 1_000_000
 WRITES = 20_000

@@ -16,12 +16,12 @@ from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client.shutdown import take_down
 from labkit.commands.lab.reset import reset_labs, stop_labs
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.markup import source_of
-from labkit.lesson_labs.labs import all_labs
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.records.course.markup import source_of
+from labkit.records.labs.labs import all_labs
 from tests.notebooks.imperfect_learner import LABKIT, fill_in, open_notebook, short_route
 from tests.notebooks.learner import Learner
 

@@ -21,7 +21,7 @@ from pathlib import Path
 import yaml
 
 from labkit import free_port
-from labkit.coursefiles.markup import without_marks
+from labkit.records.course.markup import without_marks
 from tests.bench.peers import ROOT, Engine, dockerd, labkit_engine
 
 LIMIT_S = 300.0
@@ -95,7 +95,14 @@ def main() -> None:
         folder = Path(name)
         chapter(folder)
         with labkit_engine() as lab:
-            docker(lab, "build", "-q", "-t", IMAGE, str(ROOT / "labkit/toolbox/sample-apps/voting"))
+            docker(
+                lab,
+                "build",
+                "-q",
+                "-t",
+                IMAGE,
+                str(ROOT / "labkit/lessons/toolbox/sample-apps/voting"),
+            )
             services = yaml.safe_load((folder / "compose.yaml").read_text())["services"]
             official = {service["image"] for service in services.values()} - {IMAGE}
             for image in official:

@@ -13,10 +13,10 @@ import time
 from contextlib import closing
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.lab.reset import reset_labs, stop_labs
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.markup import source_of
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.records.course.markup import source_of
 from tests.notebooks.conftest import ROOT
 from tests.notebooks.imperfect_learner import fill_in, open_notebook
 

@@ -16,7 +16,7 @@ import time
 
 import nbformat
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client import LabClient
 from tests.browser.conftest import Page, running_browser, running_lab
 

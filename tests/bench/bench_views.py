@@ -19,7 +19,7 @@ from pathlib import Path
 import nbformat
 import psutil
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from tests.browser.conftest import ROOT, Page, running_browser, running_lab
 from tests.browser.panel import Learner
 

@@ -14,11 +14,11 @@ from contextlib import suppress
 import nbformat
 import psutil
 
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.files import chapter_document
-from labkit.notebook.jupyter.closed_chapters import GRACE_S
-from labkit.outline.lesson import read_lesson
+from labkit.jupyter.server.closed_chapters import GRACE_S
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.files import chapter_document
 from tests.bench.memory import describe, memory_by_kind
 from tests.browser.conftest import running_browser, running_lab
 from tests.browser.panel import Learner

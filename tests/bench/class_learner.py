@@ -18,11 +18,11 @@ from types import SimpleNamespace
 
 import websocket
 
-from labkit.authoring.course.kernel import Kernel
-from labkit.authoring.course.walkthrough import Walkthrough
 from labkit.base.polling import wait_until
-from labkit.notebook.jupyter.request import ROUTE
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.instructor.authoring.course.kernel import Kernel
+from labkit.instructor.authoring.course.walkthrough import Walkthrough
+from labkit.jupyter.server.request import ROUTE
+from labkit.lessons.tutor.chapter_checks import load_lesson
 
 POLL_S = 3
 TIMEOUT_S = 600

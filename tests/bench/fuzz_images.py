@@ -31,10 +31,10 @@ from pathlib import Path
 from types import CodeType, FrameType
 from typing import Any, cast
 
-from labkit.base.directories import open_directory
+from labkit.base.dockerapi.dockerignore import IgnoreRules
+from labkit.base.dockerapi.image_reference import parse as parse_reference
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
-from labkit.base.image_reference import parse as parse_reference
-from labkit.dockerapi.dockerignore import IgnoreRules
+from labkit.base.files.directories import open_directory
 from labkit.host.image.builder.dockerfile.parser import parse
 from labkit.host.image.builder.source_trees import SpooledTree
 from labkit.host.image.layers.apply import LayerApplier

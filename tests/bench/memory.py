@@ -12,7 +12,7 @@ _KINDS = {
     "ipykernel_launcher": "kernels",
     "labkit.daemon.controlplane": "control planes",
     "labkit.daemon": "daemons",
-    "labkit.notebook.jupyter.launch": "Jupyter server",
+    "labkit.jupyter.server.launch": "Jupyter server",
     "jupyterlab": "Jupyter server",
 }
 

@@ -20,9 +20,9 @@ from typing import Any
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client.shutdown import take_down
-from labkit.lesson_labs.labs import all_labs
+from labkit.records.labs.labs import all_labs
 from tests.support.seed import with_copy_seed
 
 ROOT = Path(__file__).parents[2]
@@ -122,14 +122,14 @@ def running_lab(
     if has_course:
         with_copy_seed(paths["work"])
         code = (  # the tests need a route that has exercises
-            "import pathlib, labkit.coursecopy.learner_copy as c; folder = pathlib.Path.cwd(); "
+            "import pathlib, labkit.lessons.copy.learner_copy as c; folder = pathlib.Path.cwd(); "
             "c.copy_course(folder); c.choose_route('short', folder)"
         )
         subprocess.run([sys.executable, "-c", code], env=environment, cwd=paths["work"], check=True)
     log = open(base / "jupyter.log", "wb")  # noqa: SIM115 - closed below
     server = subprocess.Popen(
         [
-            sys.executable, "-m", "labkit.notebook.jupyter.launch",
+            sys.executable, "-m", "labkit.jupyter.server.launch",
             "--no-browser", "--allow-root", "--ip=127.0.0.1",
             f"--port={port}", f"--IdentityProvider.token={TOKEN}", "--expose-app-in-browser",
             "--LabApp.check_for_updates_class=jupyterlab.NeverCheckForUpdate",

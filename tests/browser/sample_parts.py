@@ -13,10 +13,10 @@ from typing import Any
 import nbformat
 from nbconvert.filters import strip_ansi
 
-from labkit.coursefiles.files import chapter_document
-from labkit.outline.lesson import Step, read_lesson
-from labkit.tutor.questions import read_question
-from labkit.tutor.why_question import why_html
+from labkit.lessons.outline.lesson import Step, read_lesson
+from labkit.lessons.tutor.questions import read_question
+from labkit.lessons.tutor.why_question import why_html
+from labkit.records.course.files import chapter_document
 from tests.browser.test_tutor_display import RUN
 from tests.browser.workbench import NOTEBOOK, Workbench, save_picture
 

@@ -15,10 +15,10 @@ from typing import Any
 import pytest
 
 from labkit.base.polling import wait_until
-from labkit.gradebook.pages.class_report import render_class_report
-from labkit.gradebook.term import GradedExercise
 from labkit.grading.reports.result import Result
-from labkit.judging.exercise import Exercise
+from labkit.instructor.gradebook.pages.class_report import render_class_report
+from labkit.instructor.gradebook.term import GradedExercise
+from labkit.lessons.checks.exercise import Exercise
 from tests.browser.conftest import ROOT, running_lab
 from tests.browser.panel import Learner
 from tests.browser.recording import record

@@ -6,10 +6,10 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client import LabClient
 from labkit.client.shutdown import take_down
-from labkit.lesson_labs.labs import all_labs
+from labkit.records.labs.labs import all_labs
 from tests.browser.audit import audit, smallest_text
 from tests.browser.conftest import running_lab
 from tests.browser.panel import Learner

@@ -5,8 +5,8 @@ import os
 
 import pytest
 
-from labkit.coursefiles.files import chapter_document
-from labkit.outline.lesson import BLANK, learners_form, read_lesson
+from labkit.lessons.outline.lesson import BLANK, learners_form, read_lesson
+from labkit.records.course.files import chapter_document
 from tests.browser.views import show_details
 
 DOCUMENT = chapter_document("01")

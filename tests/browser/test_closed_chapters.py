@@ -3,12 +3,12 @@
 import nbformat
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client import is_daemon_running
-from labkit.coursefiles.files import chapter_document
-from labkit.lesson_labs.labs import all_labs
-from labkit.outline.lesson import read_lesson
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.records.course.files import chapter_document
+from labkit.records.labs.labs import all_labs
 from tests.browser.conftest import running_lab
 from tests.browser.panel import NOTEBOOK, Learner
 

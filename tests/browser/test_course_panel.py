@@ -7,9 +7,9 @@ import zipfile
 
 import pytest
 
-from labkit.coursefiles.answers_directory import answers_of_copy
-from labkit.progress.store import record_last_part, record_milestone, record_part
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.lessons.progress.store import record_last_part, record_milestone, record_part
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.course.answers_directory import answers_of_copy
 from tests.browser.conftest import TOKEN, running_lab
 from tests.browser.panel import NOTEBOOK, Learner
 

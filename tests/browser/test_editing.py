@@ -5,10 +5,10 @@ from importlib.resources import files
 
 import pytest
 
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.files import chapter_document
-from labkit.outline.lesson import read_lesson
-from labkit.tutor.questions import question_of
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.lessons.tutor.questions import question_of
+from labkit.records.course.files import chapter_document
 
 CONTENT = "window.jupyterapp.shell.currentWidget.content"
 SOURCE = f"({CONTENT}.activeCell ?? {CONTENT}).model.sharedModel.source"

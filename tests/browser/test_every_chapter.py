@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.files import chapter_document
-from labkit.coursefiles.markup import source_of
-from labkit.outline.lesson import read_lesson
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.files import chapter_document
+from labkit.records.course.markup import source_of
 
 SCREENSHOTS = Path(__file__).parents[2] / "artifacts" / "chapters"
 CHAPTERS = sorted(path.stem for path in (course_files() / "notebooks").glob("[0-9]*.ipynb"))

@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from labkit.authoring.course.walkthrough import is_broken
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.instructor.authoring.course.walkthrough import is_broken
+from labkit.lessons.tutor.chapter_checks import load_lesson
 from tests.browser.conftest import running_lab
 from tests.browser.panel import Learner
 from tests.notebooks.explorer import STALL

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from labkit.coursecopy.copy_seed import seeded
+from labkit.lessons.copy.copy_seed import seeded
 from tests.browser.conftest import running_lab
 from tests.browser.panel import Learner
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from labkit.exam.definition import Exam
-from labkit.exam.supervised import variant
+from labkit.practice.exam.definition import Exam
+from labkit.practice.exam.supervised import variant
 from tests.browser.conftest import running_lab
 from tests.browser.panel import Learner
 

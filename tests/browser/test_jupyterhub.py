@@ -24,8 +24,8 @@ from typing import Any
 
 import pytest
 
-from labkit.base.paths import LabPaths
-from labkit.coursefiles.files import chapter_document
+from labkit.base.lab.paths import LabPaths
+from labkit.records.course.files import chapter_document
 from tests.support.kernel_connection import DESCRIBE_CONNECTION, protection_of
 
 pytestmark = [pytest.mark.slow, pytest.mark.root, pytest.mark.timeout(1800)]

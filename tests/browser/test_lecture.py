@@ -4,7 +4,7 @@ from contextlib import chdir
 
 import pytest
 
-from labkit.authoring.course.cli import main
+from labkit.instructor.authoring.course.cli import main
 from tests.browser.conftest import running_lab
 
 

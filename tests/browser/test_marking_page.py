@@ -2,11 +2,11 @@
 
 import threading
 
-from labkit.gradebook.grade_directory import GradeDirectory, RunSettings
-from labkit.gradebook.review_server import ReviewServer
 from labkit.grading.submissions.written import WrittenAnswer
+from labkit.instructor.gradebook.grade_directory import GradeDirectory, RunSettings
+from labkit.instructor.gradebook.review_server import ReviewServer
 from tests.browser.conftest import ARTIFACTS
-from tests.unit.gradebook.test_gradebook import result
+from tests.unit.instructor.gradebook.test_gradebook import result
 
 QUESTION = "Why does the data survive `docker rm`?"
 ANSWERS = {"ada": "It is in a volume.", "bo": "Docker keeps\n<b>everything</b>.", "cy": ""}

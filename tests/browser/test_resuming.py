@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from labkit.coursefiles.files import chapter_document
-from labkit.outline.lesson import learners_form
+from labkit.lessons.outline.lesson import learners_form
+from labkit.records.course.files import chapter_document
 
 WIDGET = "application/vnd.jupyter.widget-view+json"
 

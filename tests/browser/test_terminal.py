@@ -223,7 +223,7 @@ def test_the_output_of_a_one_shot_becomes_the_cells_text(notebook: Callable[...,
     page = notebook("once.ipynb", ["%load_ext labkit", "%docker run -dit --name once alpine"])
     page.run_all()
     source = (
-        "from labkit.cells.execution import record\n"
+        "from labkit.lessons.cells.execution import record\n"
         "with record(get_ipython()) as recording:\n"
         "    %docker exec -it once sh -c 'sleep 2; expr 6000 + 42; exit 3'\n"
         "print('recorded', recording.output.split()[0], _exit_code)"

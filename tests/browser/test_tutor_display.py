@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from labkit.coursefiles.files import chapter_document
-from labkit.outline.lesson import BLANK, learners_form, read_lesson
+from labkit.lessons.outline.lesson import BLANK, learners_form, read_lesson
+from labkit.records.course.files import chapter_document
 
 NOTEBOOK = "window.jupyterapp.shell.currentWidget.content"
 RUN = f"""async ([index, source]) => {{

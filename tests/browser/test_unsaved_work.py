@@ -3,7 +3,7 @@
 import pytest
 
 CHECKS = """
-from labkit.judging.checks import check
+from labkit.lessons.checks.checks import check
 
 @check(title="The volume exists")
 def exists(world):

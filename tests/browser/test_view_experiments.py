@@ -4,8 +4,8 @@ import nbformat
 import pytest
 from playwright.sync_api import expect
 
-from labkit.coursefiles.files import chapter_document
-from labkit.outline.lesson import read_lesson
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.records.course.files import chapter_document
 from tests.browser.audit import audit, smallest_text
 from tests.browser.conftest import running_lab
 from tests.browser.panel import Learner

@@ -4,16 +4,16 @@ import re
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
-from labkit.lesson_labs.labs import all_labs
+from labkit.records.labs.labs import all_labs
 from tests.browser.conftest import running_lab
 from tests.browser.panel import NOTEBOOK, Learner
 
 CHAPTER = "notebooks/00-why-containers.ipynb"
 STARTING = """%docker run -d --name slow busybox sh -c 'echo "<b>unpacking</b>"; sleep 600'
-from labkit.outline.lesson import Wait
-from labkit.tutor.waits import run_wait
+from labkit.lessons.outline.lesson import Wait
+from labkit.lessons.tutor.waits import run_wait
 wait = Wait("the shop to start", "docker exec slow ls /", until="ready", container="slow")
 run_wait(get_ipython(), wait)"""
 

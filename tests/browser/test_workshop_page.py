@@ -2,15 +2,15 @@
 
 import pytest
 
-from labkit.coursefiles.answers_directory import answers_of_copy
-from labkit.progress.store import (
+from labkit.lessons.progress.store import (
     complete_step,
     record_visit,
     store_judged_choice,
     store_prediction,
 )
-from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.questions import question_of
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.lessons.tutor.questions import question_of
+from labkit.records.course.answers_directory import answers_of_copy
 from tests.browser.audit import audit
 from tests.browser.conftest import running_lab
 from tests.browser.panel import Learner

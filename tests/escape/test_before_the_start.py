@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.engine.process.users import resolve_user
 from labkit.host.engine.storage.root_files import RootFiles
 from labkit.host.isolation.spec import Mount, RootSpec

@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from labkit.base.syscalls import pidfd_open
+from labkit.base.linux.syscalls import pidfd_open
 from labkit.host.isolation import defaults, spec_encoding
 from labkit.host.isolation.capabilities import ALL_CAPABILITIES
 from labkit.host.isolation.exit_status import ExitStatus

@@ -15,11 +15,11 @@ import pytest
 from traitlets.config import Config
 
 from labkit.base.errors import Conflict, LabkitError
-from labkit.base.paths import LabPaths
+from labkit.base.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
+from labkit.base.lab.paths import LabPaths
 from labkit.client import Client, LabClient, ensure_daemon
 from labkit.client.shutdown import remove_lab, take_down
-from labkit.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
-from labkit.lesson_labs.labs import all_labs
+from labkit.records.labs.labs import all_labs
 from tests.online.control import is_behind_mock
 from tests.support.kustomize import need_kustomize
 

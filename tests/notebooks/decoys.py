@@ -11,7 +11,7 @@ from io import BytesIO
 from pathlib import Path
 from typing import Any
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client import Client, LabClient
 from labkit.commands import docker_cli, kubectl
 from labkit.commands.surface import BufferSurface

@@ -22,15 +22,21 @@ from collections import Counter
 from contextlib import closing
 from pathlib import Path
 
-from labkit.authoring.course.walkthrough import CORRECT, NOT_YET, RESULT, SKIPPED, is_broken
 from labkit.client.lesson_labs import discard
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.action_marks import matches
-from labkit.coursefiles.course_panel import PANEL_CELL
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import read_document
-from labkit.lesson_labs.labs import lab_of
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.instructor.authoring.course.walkthrough import (
+    CORRECT,
+    NOT_YET,
+    RESULT,
+    SKIPPED,
+    is_broken,
+)
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.course.action_marks import matches
+from labkit.records.course.course_panel import PANEL_CELL
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import read_document
+from labkit.records.labs.labs import lab_of
 
 from .conftest import ROOT, temporary_lab
 from .kernel import Kernel
@@ -46,7 +52,7 @@ OFFERED = """[
     if not view.state.get("error")
 ]"""
 DETOUR = (
-    "getattr(__import__('importlib').import_module('labkit.notebook.magics.panel_requests')"
+    "getattr(__import__('importlib').import_module('labkit.jupyter.magics.panel_requests')"
     ".detour_card(get_ipython()), 'html', '')"
 )
 

@@ -23,15 +23,15 @@ import traceback
 from contextlib import closing
 from pathlib import Path
 
-from labkit.authoring.course.walkthrough import CORRECT, SKIPPED
 from labkit.client import ensure_daemon
-from labkit.coursecopy.learner_copy import choose_route, copy_course
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.markup import source_of
-from labkit.judging.report import MIME_TYPE
-from labkit.outline.lesson import BLANK, without_task_label
+from labkit.instructor.authoring.course.walkthrough import CORRECT, SKIPPED
+from labkit.lessons.checks.report import MIME_TYPE
+from labkit.lessons.copy.learner_copy import choose_route, copy_course
+from labkit.lessons.outline.lesson import BLANK, without_task_label
+from labkit.lessons.progress.store import parts_done
 from labkit.practice.drills.drill import choose_drill
-from labkit.progress.store import parts_done
+from labkit.records.course.course_config import load_course
+from labkit.records.course.markup import source_of
 from tests.support.seed import with_copy_seed
 
 from .conftest import ROOT, clients, temporary_lab

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.uml_installation import is_confined
-from labkit.coursecopy.learner_copy import copy_course
+from labkit.base.packages.uml_installation import is_confined
+from labkit.lessons.copy.learner_copy import copy_course
 from tests.online.control import is_behind_mock
 from tests.plugins.skips import is_listed
 from tests.rootless.course import SKIPPED_CELL, assert_no_stand_ins

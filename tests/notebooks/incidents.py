@@ -12,12 +12,12 @@ import re
 import sys
 from pathlib import Path
 
-from labkit.authoring.exercise import new_edition
-from labkit.coursefiles.incident_files import read_variant_lists
-from labkit.coursefiles.notebook_file import serialize
-from labkit.judging.exercise import Exercise
+from labkit.instructor.authoring.exercise import new_edition
+from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.incident_solution import evidence_cells, repair_cells
 from labkit.practice.drills.variants import find_offer
+from labkit.records.course.incident_files import read_variant_lists
+from labkit.records.course.notebook_file import serialize
 
 ROOT = Path(__file__).resolve().parents[2]
 EXERCISES = sorted((ROOT / "exercises").glob("[0-9]*"))

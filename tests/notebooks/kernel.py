@@ -1,5 +1,5 @@
 """The kernel driver of `labkit course check --run`, which the tests use too."""
 
-from labkit.authoring.course.kernel import Kernel, Shown
+from labkit.instructor.authoring.course.kernel import Kernel, Shown
 
 __all__ = ["Kernel", "Shown"]

@@ -19,12 +19,18 @@ import time
 import uuid
 from pathlib import Path
 
-from labkit.authoring.course.walkthrough import CORRECT, NOT_YET, RESULT, SKIPPED, Walkthrough
 from labkit.client import ensure_daemon
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.lesson_labs.labs import is_enabled, lab_of
-from labkit.progress.store import parts_done
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.instructor.authoring.course.walkthrough import (
+    CORRECT,
+    NOT_YET,
+    RESULT,
+    SKIPPED,
+    Walkthrough,
+)
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.lessons.progress.store import parts_done
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.labs.labs import is_enabled, lab_of
 
 from .conftest import ROOT, clients, temporary_lab
 from .kernel import Kernel

@@ -18,10 +18,10 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.files import chapter_document
-from labkit.coursefiles.markup import source_of
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.files import chapter_document
+from labkit.records.course.markup import source_of
 
 from .conftest import temporary_lab
 from .learner import Learner

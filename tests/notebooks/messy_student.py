@@ -21,7 +21,7 @@ import nbformat
 
 from labkit.base.polling import wait_until
 from labkit.client.shutdown import take_down
-from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
+from labkit.records.course.notebook_file import notebook_cell, notebook_text
 
 from .conftest import temporary_lab
 from .imperfect_learner import open_notebook

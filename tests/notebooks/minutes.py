@@ -14,15 +14,15 @@ import re
 from collections import defaultdict
 from dataclasses import dataclass
 
-from labkit.coursefiles.course_config import PROJECT, load_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.files import chapter_document, chapter_path
-from labkit.coursefiles.markup import OPTIONAL, is_on_route, source_of
-from labkit.coursefiles.notebook_file import read_notebook
-from labkit.outline.index import exercise_minutes
-from labkit.outline.project import milestone_steps
+from labkit.lessons.outline.index import exercise_minutes
+from labkit.lessons.outline.project import milestone_steps
+from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.practice.project.files import files_of
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.records.course.course_config import PROJECT, load_course
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.files import chapter_document, chapter_path
+from labkit.records.course.markup import OPTIONAL, is_on_route, source_of
+from labkit.records.course.notebook_file import read_notebook
 
 from . import incidents
 

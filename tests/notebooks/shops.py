@@ -9,7 +9,7 @@ from functools import partial
 from labkit.base.errors import LabkitError
 from labkit.base.polling import wait_until
 from labkit.checks import Missing, World, dig
-from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
 
 TIMEOUT_S = 45
 POD, NAMESPACE = "io.kubernetes.pod.name", "io.kubernetes.pod.namespace"

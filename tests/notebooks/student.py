@@ -24,15 +24,15 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from labkit.authoring.exercise.release import release_exercise
 from labkit.client.inherited import set_aside
 from labkit.client.lab_selection import find_lab, last_cell, selected
-from labkit.coursefiles.seed_cell import with_seed
 from labkit.grading.runner import open_grader
 from labkit.grading.self_check import prepare_images, unmet_needs
 from labkit.grading.submissions.discovery import find_submissions
-from labkit.judging.exercise import Exercise
-from labkit.judging.report import MIME_TYPE
+from labkit.instructor.authoring.exercise.release import release_exercise
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.report import MIME_TYPE
+from labkit.records.course.seed_cell import with_seed
 
 from .conftest import ROOT, temporary_lab
 from .kernel import Kernel

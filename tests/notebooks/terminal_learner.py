@@ -2,8 +2,8 @@
 
 import shutil
 
-from labkit.authoring.course.walkthrough import CORRECT, SKIPPED
-from labkit.lesson_labs.labs import lab_of
+from labkit.instructor.authoring.course.walkthrough import CORRECT, SKIPPED
+from labkit.records.labs.labs import lab_of
 
 from .imperfect_learner import as_script
 from .learner import Learner

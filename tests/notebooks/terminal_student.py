@@ -14,16 +14,16 @@ from IPython.core.inputtransformer2 import TransformerManager
 
 from labkit.base.polling import wait_until
 from labkit.client.shutdown import take_down
-from labkit.judging.report import MIME_TYPE
-from labkit.lesson_labs.labs import all_labs
-from labkit.notebook.magics.grammar import substitute_text
-from labkit.recording.command_line import CommandLine
+from labkit.jupyter.magics.grammar import substitute_text
+from labkit.lessons.checks.report import MIME_TYPE
+from labkit.lessons.recording.command_line import CommandLine
+from labkit.records.labs.labs import all_labs
 
 from .conftest import ROOT
 from .imperfect_learner import open_notebook
 
 PROGRAMS = {"compose": "docker compose", "host": "labkit host", "lab": "labkit"}
-OFFER = "from labkit.notebook.magics.panel_requests import publish_terminal_cells as _offer\n"
+OFFER = "from labkit.jupyter.magics.panel_requests import publish_terminal_cells as _offer\n"
 VARIABLES = "{k: v if type(v) is int else str(v) for k, v in globals().items() if k[0] != '_'}"
 STRAY = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: stray}\n"
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from labkit.exercise.instant import local_world, run_checks
-from labkit.judging.report import Report
+from labkit.grading.handin.instant import local_world, run_checks
+from labkit.lessons.checks.report import Report
 from tests.sim.own_raft.answers import EXERCISE, MISTAKES, SOLUTIONS, edited, model
 
 pytestmark = [

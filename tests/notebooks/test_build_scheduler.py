@@ -9,11 +9,11 @@ from xml.etree import ElementTree
 import pytest
 
 from labkit.base.polling import wait_until
-from labkit.coursefiles.notebook_file import read_notebook
-from labkit.exercise.instant import local_world, run_checks
+from labkit.grading.handin.instant import local_world, run_checks
 from labkit.practice.scheduler import program, trial_cluster
 from labkit.practice.scheduler.scenarios import SCENARIOS
 from labkit.practice.scheduler.stages import control_cluster, judge_stage
+from labkit.records.course.notebook_file import read_notebook
 from labkit.views.common.frames import still
 
 from .conftest import ROOT, temporary_lab

@@ -14,13 +14,13 @@ from typing import Any
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.grading.runner import Grader
+from labkit.grading.sandbox.lab import LabFactory
+from labkit.grading.sandbox.launcher import Zygote
 from labkit.grading.self_check import run_self_check
-from labkit.judging.exercise import Exercise
-from labkit.judging.report import MIME_TYPE
-from labkit.sandbox.lab import LabFactory
-from labkit.sandbox.launcher import Zygote
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.report import MIME_TYPE
 
 from .conftest import ROOT, need_images, over_unix_sockets, remove_everything, with_tiers
 from .shops import use_shops

@@ -5,7 +5,7 @@ from itertools import takewhile
 import nbformat
 import pytest
 
-from labkit.coursecopy.learner_copy import copy_course
+from labkit.lessons.copy.learner_copy import copy_course
 from tests.support.seed import with_copy_seed
 
 from .conftest import ROOT, need_images

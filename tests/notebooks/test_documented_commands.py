@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.sandbox.temporary_lab import temporary_lab
+from labkit.grading.sandbox.temporary_lab import temporary_lab
 from labkit.views.examples import EXAMPLES
 
 from .conftest import ROOT, remove_everything

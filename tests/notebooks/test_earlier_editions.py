@@ -4,12 +4,12 @@ import json
 
 import pytest
 
-from labkit.coursefiles.editions import Editions, read_handouts
 from labkit.grading.needs import unmet_needs
 from labkit.grading.runner import Grader
 from labkit.grading.self_check import prepare_images
 from labkit.grading.submissions.discovery import find_submissions
-from labkit.judging.exercise import Exercise
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.editions import Editions, read_handouts
 
 from .conftest import ROOT, need_images
 from .test_chapters_and_exercises import factory  # noqa: F401  # a fixture

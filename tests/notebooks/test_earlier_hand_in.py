@@ -6,11 +6,11 @@ from contextlib import closing
 
 import pytest
 
-from labkit.coursecopy.copy_seed import SEED_FILE
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.gradebook import grade_cli
-from labkit.gradebook.grade_directory import GradeDirectory
 from labkit.grading.submissions.receipt import RECEIPT_FILE
+from labkit.instructor.gradebook import grade_cli
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.lessons.copy.copy_seed import SEED_FILE
+from labkit.lessons.copy.learner_copy import copy_course
 from labkit.practice.drills.incident import drill_of
 from tests.support.seed import with_copy_seed
 

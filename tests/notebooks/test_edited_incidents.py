@@ -5,9 +5,9 @@ from contextlib import closing
 
 import pytest
 
-from labkit.coursecopy.copy_seed import SEED_FILE
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.judging.report import MIME_TYPE
+from labkit.lessons.checks.report import MIME_TYPE
+from labkit.lessons.copy.copy_seed import SEED_FILE
+from labkit.lessons.copy.learner_copy import copy_course
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.incident import drill_of
 from tests.support.seed import COPY_SEED, with_copy_seed

@@ -15,12 +15,12 @@ import pytest
 from nbclient import NotebookClient
 from nbclient.exceptions import CellExecutionError
 
-from labkit.authoring.course.kernel import Kernel
 from labkit.base.polling import wait_until
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.judging.report import MIME_TYPE
-from labkit.lesson_labs.labs import all_labs
-from labkit.notebook.jupyter.workloads import lesson_workloads
+from labkit.instructor.authoring.course.kernel import Kernel
+from labkit.jupyter.server.workloads import lesson_workloads
+from labkit.lessons.checks.report import MIME_TYPE
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.records.labs.labs import all_labs
 from tests.support.seed import with_copy_seed
 
 from .conftest import ROOT, need_images, objects, over_unix_sockets, temporary_lab

@@ -12,16 +12,16 @@ from pathlib import Path
 import nbformat
 import pytest
 
-from labkit.authoring.exercise.new_edition import variants_table
-from labkit.authoring.exercise.release import release_exercise
+from labkit.base.kubeapi.programs import installed_programs
 from labkit.base.polling import wait_until
-from labkit.coursefiles.incident_files import VARIANTS_TABLE
-from labkit.judging.exercise import Exercise
-from labkit.kubeapi.programs import installed_programs
+from labkit.instructor.authoring.exercise.new_edition import variants_table
+from labkit.instructor.authoring.exercise.release import release_exercise
+from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills import session
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.incident import drill_of, evidence_key, evidence_of
 from labkit.practice.drills.incident_solution import repair_cells, script_cells
+from labkit.records.course.incident_files import VARIANTS_TABLE
 from tests.support.kustomize import need_kustomize_for
 
 from . import incidents

@@ -4,8 +4,8 @@ import subprocess
 
 import pytest
 
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.progress.store import parts_done
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.lessons.progress.store import parts_done
 
 from .learner import Learner
 from .terminal_learner import TerminalLearner

@@ -5,8 +5,8 @@ import re
 import pytest
 import yaml
 
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.lessons.tutor.chapter_checks import load_lesson
 
 from .conftest import need_images
 from .learner import Learner

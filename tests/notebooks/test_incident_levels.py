@@ -5,11 +5,11 @@ from statistics import mean
 
 import pytest
 
-from labkit.coursefiles.notebook_file import read_notebook
 from labkit.grading.runner import Grader
 from labkit.grading.self_check import prepare_images, unmet_needs
-from labkit.judging.exercise import Exercise
+from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.catalog import INCIDENTS
+from labkit.records.course.notebook_file import read_notebook
 
 from . import incidents
 from .test_chapters_and_exercises import factory  # noqa: F401  # a fixture

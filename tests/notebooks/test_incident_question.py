@@ -7,14 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from labkit.coursefiles.incident_question import ANSWER_ID
-from labkit.coursefiles.notebook_file import read_notebook
-from labkit.exercise.hint_counts import EXPLAIN, count_hint
-from labkit.gradebook.grade_directory import GradeDirectory
-from labkit.gradebook.pages.marking_page import answer_groups
-from labkit.gradebook.review_server import ReviewServer
+from labkit.grading.handin.hint_counts import EXPLAIN, count_hint
 from labkit.grading.submissions.given_cells import notebook_seed
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.pages.marking_page import answer_groups
+from labkit.instructor.gradebook.review_server import ReviewServer
 from labkit.practice.drills.incident import drill_of
+from labkit.records.course.incident_question import ANSWER_ID
+from labkit.records.course.notebook_file import read_notebook
 
 from . import incidents
 

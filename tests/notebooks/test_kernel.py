@@ -20,6 +20,6 @@ def test_an_interrupt_between_a_cell_and_its_reply_leaves_the_kernel_usable(tmp_
 
 
 def test_a_timeout_names_the_cell(tmp_path, monkeypatch):
-    monkeypatch.setattr("labkit.authoring.course.kernel._CELL_TIMEOUT_S", 1)
+    monkeypatch.setattr("labkit.instructor.authoring.course.kernel._CELL_TIMEOUT_S", 1)
     with closing(Kernel(tmp_path)) as kernel, pytest.raises(TimeoutError, match=r"sleep\(60\)"):
         kernel.run("import time; time.sleep(60)")

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.markup import source_of
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.markup import source_of
 from tests.support.seed import SEED
 
 from .conftest import need_images, with_tiers

@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from labkit.coursecopy.learner_copy import copy_course
+from labkit.lessons.copy.learner_copy import copy_course
 
 from .test_own_lab import Tab
 
@@ -51,7 +51,7 @@ WAYS_OUT = {
     "Start again": lambda tab: (tab.add("%lab again"), tab.run("cluster")),
     "a cell of another part": lambda tab: tab.run("look"),
     "absence": lambda tab: tab.add(
-        "import labkit.notebook.magics.manual_control as m; m.ABSENCE_S = 0"
+        "import labkit.jupyter.magics.manual_control as m; m.ABSENCE_S = 0"
     ),
 }
 

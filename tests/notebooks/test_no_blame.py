@@ -5,9 +5,9 @@ from contextlib import closing
 
 import pytest
 
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.course_panel import IN_SIGHT, PANEL_CELL
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.course.course_panel import IN_SIGHT, PANEL_CELL
 from tests.support.seed import COPY_SEED, with_copy_seed
 
 from .test_own_lab import CELLS, TAGS, Tab, tab  # noqa: F401 - a fixture

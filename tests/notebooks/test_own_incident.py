@@ -9,16 +9,16 @@ from pathlib import Path
 
 import pytest
 
-from labkit.authoring.exercise.new_edition import variants_table
-from labkit.authoring.exercise.template import create_exercise
-from labkit.coursecopy.copy_seed import SEED_FILE
-from labkit.coursefiles.incident_files import VARIANTS_TABLE
-from labkit.coursefiles.incident_question import ANSWER_ID
-from labkit.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.authoring.exercise.new_edition import variants_table
+from labkit.instructor.authoring.exercise.template import create_exercise
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.lessons.copy.copy_seed import SEED_FILE
 from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.incident_solution import repair_cells
 from labkit.practice.drills.variants import find_offer
-from tests.unit.authoring.test_own_incidents import THIRD, edit
+from labkit.records.course.incident_files import VARIANTS_TABLE
+from labkit.records.course.incident_question import ANSWER_ID
+from tests.unit.instructor.authoring.test_own_incidents import THIRD, edit
 
 from .conftest import ROOT, need_images
 from .terminal_student import TerminalStudent

@@ -10,13 +10,13 @@ from contextlib import closing
 
 import pytest
 
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.markup import source_of
-from labkit.lesson_labs.labs import all_labs
-from labkit.notebook.jupyter.workloads import lesson_workloads
-from labkit.outline.lesson import BLANK
-from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.journal import journal_path
+from labkit.jupyter.server.workloads import lesson_workloads
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.lessons.outline.lesson import BLANK
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.lessons.tutor.journal import journal_path
+from labkit.records.course.markup import source_of
+from labkit.records.labs.labs import all_labs
 from tests.support.releases import RELEASES
 
 from .conftest import objects, remove_everything, temporary_lab

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from labkit.coursefiles.notebook_file import notebook_text
+from labkit.records.course.notebook_file import notebook_text
 
 from .conftest import ROOT, remove_everything
 

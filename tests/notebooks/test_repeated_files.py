@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.recording import repeat
+from labkit.lessons.recording import repeat
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.busybox, pytest.mark.clean_home]
 

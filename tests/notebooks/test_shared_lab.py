@@ -13,10 +13,10 @@ import nbformat
 import pytest
 from nbclient import NotebookClient
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client import ownership
 from labkit.client.ownership import record, removal
-from labkit.coursefiles.markup import read_marks
+from labkit.records.course.markup import read_marks
 
 from .conftest import ROOT, need_images, over_unix_sockets, remove_everything
 from .decoys import Decoys, lab_api, names_in
@@ -138,7 +138,7 @@ def test_a_separate_lab_leaves_the_learners_lab_alone(
     decoys.swarm()
     require = "require_names('90', {'containers': ['db'], 'swarm': True})"
     sources = [
-        f"%load_ext labkit\nfrom labkit.notebook.magics.chapter import require_names\n{require}",
+        f"%load_ext labkit\nfrom labkit.jupyter.magics.chapter import require_names\n{require}",
         "%lab separate",
         f"{require}\n%lab chapter 90\n%docker swarm init\n%docker volume create db",
         "import labkit\nlabkit.answer('shared', 1)",

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from labkit.authoring.course.walkthrough import CORRECT, NOT_YET
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.outline.lesson import BLANK
+from labkit.instructor.authoring.course.walkthrough import CORRECT, NOT_YET
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.lessons.outline.lesson import BLANK
 
 from .conftest import temporary_lab
 from .learner import Learner

@@ -10,8 +10,8 @@ import pytest
 import yaml
 
 from labkit.client.shutdown import take_down
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.records.course.notebook_file import notebook_cell, notebook_text
 from tests.support.seed import with_copy_seed
 
 from .conftest import ROOT, need_images, temporary_lab

@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.namespaces]
 
 def test_the_tour_runs_twice_under_papermill(private_lab, tmp_path):
     (tmp_path / "work").mkdir()
-    notebook = Path(shutil.copy(ROOT / "labkit/coursecopy/tour.ipynb", tmp_path / "work"))
+    notebook = Path(shutil.copy(ROOT / "labkit/lessons/copy/tour.ipynb", tmp_path / "work"))
     expected = {
         "namespaces": r"shared with tour-sidecar",
         "layers": r"Wasted space in the image\s+8MB +/download.tar",

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from labkit.coursefiles.markup import source_of
-from labkit.outline.lesson import BLANK, learners_form
+from labkit.lessons.outline.lesson import BLANK, learners_form
+from labkit.records.course.markup import source_of
 
 from .conftest import clients
 from .kernel import Kernel
@@ -107,7 +107,7 @@ class Notebook(Kernel):
 def notebook(lab, tmp_path, monkeypatch):
     monkeypatch.setenv("LABKIT_LESSON_LABS", "off")  # one lab for all tests
     notebook = Notebook(tmp_path)
-    notebook.run("from labkit.tutor import chapter_checks, verdicts")
+    notebook.run("from labkit.lessons.tutor import chapter_checks, verdicts")
     (tmp_path / "notebooks").mkdir()
     (tmp_path / "notebooks/99-test.ipynb").write_text(json.dumps(CHAPTER))
     (tmp_path / "notebooks/99-test.checks.py").write_text(CHECKS)

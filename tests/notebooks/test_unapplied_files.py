@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from labkit.coursecopy.learner_copy import copy_course
+from labkit.lessons.copy.learner_copy import copy_course
 from tests.support.seed import with_copy_seed
 
 from .test_no_blame import open_chapter

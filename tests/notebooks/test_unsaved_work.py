@@ -8,7 +8,7 @@ from contextlib import closing
 import pytest
 
 from labkit.client.engine_api import EngineApi
-from labkit.judging.report import MIME_TYPE
+from labkit.lessons.checks.report import MIME_TYPE
 
 from .conftest import remove_everything
 from .kernel import Kernel
@@ -16,7 +16,7 @@ from .kernel import Kernel
 pytestmark = [pytest.mark.namespaces, pytest.mark.clean_home]
 
 CHECKS = """
-from labkit.judging.checks import check
+from labkit.lessons.checks.checks import check
 
 @check(title="anything")
 def anything(world):

@@ -12,19 +12,19 @@ import pytest
 from nbclient import NotebookClient
 
 from labkit.client import ownership
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.answers import answers_for
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.files import chapter_document
-from labkit.coursefiles.markup import source_of
-from labkit.exercise.hint_counts import hint_counts
-from labkit.outline.lesson import learners_form, read_lesson
+from labkit.grading.handin.hint_counts import hint_counts
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.lessons.outline.lesson import learners_form, read_lesson
+from labkit.lessons.progress import store as progress
+from labkit.lessons.progress.review import cards
+from labkit.lessons.progress.store import parts_done, steps_done, stored_predictions
+from labkit.lessons.progress.upgrade import earlier_steps
+from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.practice.project.files import catch_up
-from labkit.progress import store as progress
-from labkit.progress.review import cards
-from labkit.progress.store import parts_done, steps_done, stored_predictions
-from labkit.progress.upgrade import earlier_steps
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.records.course.answers import answers_for
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.files import chapter_document
+from labkit.records.course.markup import source_of
 from tests.support.releases import RELEASES, since
 
 from .conftest import ROOT, clients, over_unix_sockets

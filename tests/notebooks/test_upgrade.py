@@ -20,16 +20,16 @@ import nbformat
 import pytest
 from nbformat.v4 import new_code_cell, new_markdown_cell, new_notebook
 
-from labkit.authoring.course.walkthrough import Walkthrough
 from labkit.base.polling import wait_until
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import read_document
-from labkit.outline.lesson import read_lesson
-from labkit.progress.store import chosen_route, parts_done, steps_done
-from labkit.sandbox.temporary_lab import temporary_lab
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.grading.sandbox.temporary_lab import temporary_lab
+from labkit.instructor.authoring.course.walkthrough import Walkthrough
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.lessons.progress.store import chosen_route, parts_done, steps_done
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import read_document
 from tests.support.releases import EVERY_RELEASE, LAST_RELEASE, LAST_TWO, RELEASES
 from tests.support.seed import COPY_SEED, with_copy_seed
 

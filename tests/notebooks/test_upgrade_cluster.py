@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from labkit.base.polling import wait_until
-from labkit.sandbox.temporary_lab import temporary_lab
+from labkit.grading.sandbox.temporary_lab import temporary_lab
 from tests.support.releases import RELEASES
 
 from .test_upgrade import clone_at, install

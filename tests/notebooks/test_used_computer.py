@@ -9,7 +9,7 @@ import pytest
 
 from labkit.client import ensure_daemon
 from labkit.client.shutdown import take_down
-from labkit.coursefiles.editions import read_handouts
+from labkit.records.course.editions import read_handouts
 
 from .conftest import ROOT
 from .kernel import Kernel

@@ -6,8 +6,8 @@ from contextlib import closing
 
 import pytest
 
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.records.course.notebook_file import notebook_cell, notebook_text
 from tests.support.seed import with_copy_seed
 
 from .kernel import Kernel

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import chdir, closing, contextmanager
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client import ensure_daemon
 from labkit.client.ownership import removal
 from labkit.client.ownership.engine_objects import Engine

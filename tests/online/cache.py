@@ -10,9 +10,9 @@ from unittest import mock
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from labkit.base.stored_file import locked, replace_file
+from labkit.base.dockerapi.digests import digest_of, hex_of
+from labkit.base.files.stored_file import locked, replace_file
 from labkit.daemon.http.certificates import Authority
-from labkit.dockerapi.digests import digest_of, hex_of
 
 APK_KEY_NAME = "mock.rsa.pub"
 

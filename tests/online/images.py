@@ -18,13 +18,13 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from labkit.base.image_reference import parse
-from labkit.coursefiles.image_lock import LOCK_NAME, read_lock
-from labkit.dockerapi.digests import digest_of
+from labkit.base.dockerapi.digests import digest_of
+from labkit.base.dockerapi.image_reference import parse
 from labkit.host.image.platforms import architecture
 from labkit.host.image.tar.writer import TarWriter
 from labkit.host.offline.catalog import Catalog
 from labkit.host.offline.standins.common import PATH
+from labkit.records.course.image_lock import LOCK_NAME, read_lock
 from tests.online.cache import APK_KEY_NAME
 
 HERE = Path(__file__).resolve().parent

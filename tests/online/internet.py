@@ -21,9 +21,9 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from labkit.base.syscalls import CLONE_NEWNET, setns
-from labkit.coursefiles.image_lock import LOCK_NAME, format_lock, read_lock
+from labkit.base.linux.syscalls import CLONE_NEWNET, setns
 from labkit.daemon.http.tls import Subject, tls_context
+from labkit.records.course.image_lock import LOCK_NAME, format_lock, read_lock
 from tests.online.cache import Cache
 from tests.online.control import SOCKET_VARIABLE
 from tests.online.images import LOCK, PUBLISHED, ROOT, build_image

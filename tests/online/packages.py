@@ -23,11 +23,11 @@ from pathlib import Path
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import padding
 
-from labkit.coursefiles.image_lock import read_lock
 from labkit.host.image.platforms import architecture
 from labkit.host.offline.package_index.node import NodeIndex
 from labkit.host.offline.standins.apk_packages import pack
-from labkit.toolbox.samples import SAMPLES
+from labkit.lessons.toolbox.samples import SAMPLES
+from labkit.records.course.image_lock import read_lock
 from tests.online.cache import APK_KEY_NAME
 from tests.online.images import LOCK, major_version, tar_of
 

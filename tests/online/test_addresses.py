@@ -11,8 +11,8 @@ import subprocess
 
 import pytest
 
-from labkit.base.paths import LabPaths
-from labkit.base.syscalls import pidfd_open
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.syscalls import pidfd_open
 from labkit.host.isolation.outbound import TOOLS
 from tests.online.internet import GATEWAY, mock_internet
 from tests.rootless.as_user import link_programs

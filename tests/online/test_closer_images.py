@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from labkit.coursefiles.image_lock import read_lock
+from labkit.records.course.image_lock import read_lock
 from tests.online.images import FROM_PACKAGES, LOCK, PUBLISHED, ROOT, major_version
 from tests.online.internet import mock_internet
 from tests.wire.conftest import private_lab

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from labkit.base.package_index import CACHE_PACKAGES_LABEL
+from labkit.base.lab.package_index import CACHE_PACKAGES_LABEL
 from tests.online.campus_proxy import campus_proxy
 from tests.online.internet import mock_internet
 from tests.online.servers import SERVER_ADDRESS

@@ -8,8 +8,8 @@ from dataclasses import replace
 
 import pytest
 
-from labkit.coursefiles.editions import Editions
-from labkit.coursefiles.image_lock import LOCK_NAME, format_lock, read_lock
+from labkit.records.course.editions import Editions
+from labkit.records.course.image_lock import LOCK_NAME, format_lock, read_lock
 from tests.online.internet import ROOT, mock_internet
 
 pytestmark = [

@@ -5,14 +5,14 @@ import sys
 
 import pytest
 
-from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
+from labkit.records.course.notebook_file import notebook_cell, notebook_text
 from tests.online.internet import mock_internet
 from tests.online.servers import SERVER_ADDRESS
 
 pytestmark = [pytest.mark.root, pytest.mark.user_namespaces, pytest.mark.slow]
 
 CHECKS = """
-from labkit.judging.checks import check, expect
+from labkit.lessons.checks.checks import check, expect
 
 @check(title="bash is installed, and the outside is out of reach", points=1)
 def installed(world):

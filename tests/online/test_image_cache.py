@@ -15,13 +15,13 @@ pytestmark = [
 ]
 IN_LESSON = """
 import os, pathlib, sys
-from labkit.lesson_labs.labs import lab_of
+from labkit.records.labs.labs import lab_of
 from labkit.client.lesson_labs import select
 select(lab_of(sys.argv[1], pathlib.Path("/")))
 os.execv(sys.executable, [sys.executable, *sys.argv[2:]])
 """
-FETCH = "from labkit.notebook.magics.course_images import *; fetch_images(['busybox'])"
-PREFETCH = "from labkit.notebook.magics.prefetch import *; prefetch_images(['busybox'])"
+FETCH = "from labkit.jupyter.magics.course_images import *; fetch_images(['busybox'])"
+PREFETCH = "from labkit.jupyter.magics.prefetch import *; prefetch_images(['busybox'])"
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ from pathlib import Path
 import papermill
 
 import labkit
-from labkit.coursefiles.course_directory import course_files
+from labkit.records.course.course_directory import course_files
 from labkit.views.common.raster import png_of
 
 

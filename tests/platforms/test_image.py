@@ -39,7 +39,7 @@ PRIVILEGED = ("--privileged", "--user=root")
 # Podman's own seccomp profile allows user namespaces; Docker's and Binder's do not.
 UNPRIVILEGED = ("--cap-drop=ALL", "--memory=2g", f"--security-opt=seccomp={DOCKER_SECCOMP}")
 RUN_CHAPTER = """
-import pathlib, sys, papermill, labkit.coursefiles.files as course
+import pathlib, sys, papermill, labkit.records.course.files as course
 (notebook,) = course.course_files().glob(f"notebooks/{sys.argv[1]}-*.ipynb")
 result = papermill.execute_notebook(
     notebook, "/tmp/out.ipynb", parameters={"seed": 7}, engine_name="labkit",

@@ -20,7 +20,7 @@ from .conftest import ROOT, lab_variables, run
 
 pytestmark = [pytest.mark.platforms, pytest.mark.slow, pytest.mark.timeout(900)]
 
-LAUNCHERS = ("labkit.notebook.jupyter.launch", "jupyterlab")
+LAUNCHERS = ("labkit.jupyter.server.launch", "jupyterlab")
 # Jupyter writes its record just before it listens.
 RETRY = requests.adapters.Retry(connect=8, backoff_factor=0.1)
 MIXED = {

@@ -60,7 +60,7 @@ def installed(scratch: Path, source: Path) -> Path:
 
 
 def test_the_wheel_has_the_course_and_no_native_code(installed: Path) -> None:
-    assert list(installed.glob("labkit/coursefiles/builtin/notebooks/01-*.ipynb"))
+    assert list(installed.glob("labkit/records/course/builtin/notebooks/01-*.ipynb"))
     assert not list(installed.rglob("*.so"))
     assert not list(installed.rglob("labkit-shim"))
 

@@ -24,9 +24,9 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.package_index import PUBLIC_SERVERS
-from labkit.base.privileges import is_administrator
-from labkit.base.syscalls import CLONE_NEWNET, setns, unshare
+from labkit.base.lab.package_index import PUBLIC_SERVERS
+from labkit.base.linux.privileges import is_administrator
+from labkit.base.linux.syscalls import CLONE_NEWNET, setns, unshare
 from labkit.host.isolation.outbound import TOOLS
 
 ROOT = Path(__file__).parents[2]

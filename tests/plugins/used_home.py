@@ -29,7 +29,7 @@ LESSON_TESTS = (
     "notebooks",
     "system/grading/test_papermill_marks.py",
     "system/grading/test_supervised_exam.py",
-    "unit/notebook/test_lesson_terminals.py",
+    "unit/jupyter/test_lesson_terminals.py",
 )
 CONTEXT = "office"
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.uml_installation import is_confined
+from labkit.base.packages.uml_installation import is_confined
 
 MAX_WORKERS = 8  # each imports all the tests, and fills a lab with images
 CGROUP = Path("/sys/fs/cgroup")

@@ -7,11 +7,11 @@ import zipfile
 from contextlib import closing
 from pathlib import Path
 
-from labkit.authoring.course.kernel import Kernel
-from labkit.authoring.course.machine_test import ModelAnswers
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import read_notebook
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.instructor.authoring.course.kernel import Kernel
+from labkit.instructor.authoring.course.machine_test import ModelAnswers
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import read_notebook
 from tests.readme.reader import CLONE, EXERCISE, blocks
 
 

@@ -12,10 +12,10 @@ import time
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
-from labkit.authoring.course.kernel import Kernel
-from labkit.authoring.course.walkthrough import SKIPPED, Walkthrough
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.instructor.authoring.course.kernel import Kernel
+from labkit.instructor.authoring.course.walkthrough import SKIPPED, Walkthrough
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.lessons.tutor.chapter_checks import load_lesson
 from tests.differential.engines import ROOT, docker_engine
 from tests.online.control import is_behind_mock
 from tests.real_tools.targets import (

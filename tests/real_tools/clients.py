@@ -9,9 +9,9 @@ from dataclasses import replace
 from functools import partial
 from unittest import mock
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.lab import shell
-from labkit.tutor import waits
+from labkit.lessons.tutor import waits
 
 
 def _run(program, argv, *, surface, **_):
@@ -42,7 +42,7 @@ def use_kubectl():
 
     _replace_wrapper("kubectl", script)
     mock.patch("labkit.commands.kubectl.main", partial(_run, ["kubectl"])).start()
-    mock.patch("labkit.notebook.magics.kubectl._PROGRAM", ["kubectl"]).start()
+    mock.patch("labkit.jupyter.magics.kubectl._PROGRAM", ["kubectl"]).start()
 
 
 def adapt_waits(*, has_mesh):

@@ -14,8 +14,8 @@ import tempfile
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
-from labkit.authoring.course.kernel import Kernel
-from labkit.coursecopy.learner_copy import copy_course
+from labkit.instructor.authoring.course.kernel import Kernel
+from labkit.lessons.copy.learner_copy import copy_course
 from tests.differential.engines import ROOT, Engine, missing, wait_for_engine
 from tests.real_tools.__main__ import NOT_RUN, RealWalk
 from tests.real_tools.docker_nodes import copy_images

@@ -3,7 +3,7 @@
 import shutil
 import subprocess
 
-from labkit.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
+from labkit.base.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
 from tests.differential import engines
 
 DOCKER, KUBERNETES = "docker", "kubernetes"

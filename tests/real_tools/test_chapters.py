@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.lessons.tutor.chapter_checks import load_lesson
 from tests.online.internet import ROOT, mock_internet
 from tests.real_tools.__main__ import NOT_RUN
 from tests.real_tools.swarm import CHAPTERS

@@ -8,7 +8,7 @@ import errno
 import os
 import sys
 
-from labkit.base.syscalls import install_seccomp_filter
+from labkit.base.linux.syscalls import install_seccomp_filter
 
 CAPABILITIES = (
     "audit_write", "chown", "dac_override", "fowner", "fsetid", "kill", "mknod",

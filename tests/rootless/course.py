@@ -27,17 +27,17 @@ import tomllib
 import traceback
 from pathlib import Path
 
+from labkit.base.dockerapi.labels import STAND_IN_LABEL
+from labkit.base.kubeapi.programs import UPSTREAM_NEED, installed_programs
 from labkit.client import ensure_daemon
-from labkit.coursecopy.learner_copy import choose_route, copy_course
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.markup import source_of
-from labkit.dockerapi.labels import STAND_IN_LABEL
 from labkit.host.isolation.cgroups import find_layout
-from labkit.judging.report import MIME_TYPE
-from labkit.kubeapi.programs import UPSTREAM_NEED, installed_programs
-from labkit.lesson_labs.labs import all_labs
+from labkit.lessons.checks.report import MIME_TYPE
+from labkit.lessons.copy.learner_copy import choose_route, copy_course
 from labkit.practice.project.files import catch_up
 from labkit.practice.project.milestones import MILESTONES
+from labkit.records.course.course_config import load_course
+from labkit.records.course.markup import source_of
+from labkit.records.labs.labs import all_labs
 from tests.notebooks.conftest import ROOT, clients, remove_everything, temporary_lab
 from tests.notebooks.kernel import Kernel
 from tests.notebooks.learner import Learner

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import ClassVar
 
+from labkit.base.kubeapi import pods
+from labkit.base.kubeapi.timestamps import seconds_of, stamp
 from labkit.cluster.control import Outcome, Write, merged
 from labkit.cluster.control.controller import NEW
-from labkit.kubeapi import pods
-from labkit.kubeapi.timestamps import seconds_of, stamp
 
 
 def labelled(name):

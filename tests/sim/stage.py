@@ -28,6 +28,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any
 
+from labkit.base.environment.sim.disk import SimDisk
 from labkit.base.errors import LabkitError
 from labkit.cluster.raft import (
     Config,
@@ -50,7 +51,6 @@ from labkit.cluster.raft.types import (
     Vote,
     VoteReply,
 )
-from labkit.world.sim.disk import SimDisk
 
 __all__ = ["Stage", "play"]
 

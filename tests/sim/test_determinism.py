@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.environment.sim.trace import Trace, diff
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.raft_simulation.explore import PROFILES, explore, record
-from labkit.world.sim.trace import Trace, diff
 
 ROOT = Path(__file__).resolve().parents[2]
 SCRIPT = """

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from labkit.base.environment.sim.network import Link
+from labkit.base.environment.sim.rng import seeded
 from labkit.base.errors import LabkitError
 from labkit.cluster.raft_simulation.cluster import Settings
 from labkit.cluster.raft_simulation.faults import Faults
 from labkit.cluster.raft_simulation.store import Answer, StoreCluster, StoreServer, put
-from labkit.world.sim.network import Link
-from labkit.world.sim.rng import seeded
 
 MS = 1_000_000
 

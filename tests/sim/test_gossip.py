@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from labkit.base.environment.sim.network import Link
+from labkit.base.environment.sim.rng import seeded
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.cluster.gossip import Gossip, GossipOptions, GossipRecord, Member, Status, Table
 from labkit.cluster.gossip.simulation import Group, measure
 from labkit.cluster.gossip.types import Ack, Ping, PingRequest, Sync
-from labkit.world.sim.network import Link
-from labkit.world.sim.rng import seeded
 
 
 def acquainted(*others: int, **options: int) -> Gossip:

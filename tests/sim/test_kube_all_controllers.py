@@ -4,14 +4,14 @@ from collections import Counter
 
 import pytest
 
+from labkit.base.kubeapi import pods
+from labkit.base.kubeapi.conditions import is_condition_true
+from labkit.base.kubeapi.version import VERSION
 from labkit.cluster.control import Write
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.controller_manager import controllers
 from labkit.cluster.kube.kubelet.hollow import hollow_node
 from labkit.cluster.kube.simulation import admitted
-from labkit.kubeapi import pods
-from labkit.kubeapi.conditions import is_condition_true
-from labkit.kubeapi.version import VERSION
 from tests.sim.kube_kit import change, create, deployment, labelled, template
 from tests.support.simulation import simulate
 

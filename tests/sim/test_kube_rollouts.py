@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from labkit.base.kubeapi import pods
 from labkit.cluster.kube.controllers.deployment import DeploymentController
 from labkit.cluster.kube.controllers.replicaset import ReplicaSetController
 from labkit.cluster.kube.simulation import admitted
-from labkit.kubeapi import pods
 from tests.sim.kube_kit import Wellbeing, change, create, deployment
 from tests.support.simulation import simulate
 

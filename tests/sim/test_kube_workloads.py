@@ -4,6 +4,8 @@ from collections import Counter
 
 import pytest
 
+from labkit.base.kubeapi import pods
+from labkit.base.kubeapi.conditions import is_condition_true
 from labkit.cluster.control import Write
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.controllers.daemonset import DaemonSetController
@@ -15,8 +17,6 @@ from labkit.cluster.kube.controllers.owners import delete_gracefully
 from labkit.cluster.kube.controllers.replicaset import ReplicaSetController
 from labkit.cluster.kube.controllers.statefulset import StatefulSetController
 from labkit.cluster.kube.simulation import admitted
-from labkit.kubeapi import pods
-from labkit.kubeapi.conditions import is_condition_true
 from tests.sim.kube_kit import Wellbeing, change, create, deployment, labelled, template
 from tests.support.simulation import simulate
 

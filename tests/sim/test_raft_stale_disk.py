@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from labkit.base.environment.sim.rng import seeded
 from labkit.cluster.raft import RestoredDisk, Role
 from labkit.cluster.raft_simulation.cluster import Cluster, Settings
 from labkit.cluster.raft_simulation.explore import explore
-from labkit.world.sim.rng import seeded
 
 MS = 1_000_000
 

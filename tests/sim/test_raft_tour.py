@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from labkit.base.environment.sim.trace import Trace
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.raft_simulation.tour import play_tour
-from labkit.world.sim.trace import Trace
 
 ACTIONS = ["write", "write", "heal", "cut:1:2", "cut:1:3", "cut:2:3"]
 

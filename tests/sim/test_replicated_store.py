@@ -6,12 +6,12 @@ from collections import Counter
 
 import pytest
 
+from labkit.base.environment.sim.network import Network
+from labkit.base.environment.sim.rng import seeded
 from labkit.cluster.linearizability import check_keys
 from labkit.cluster.raft_simulation.cluster import Settings
 from labkit.cluster.raft_simulation.store import StoreCluster, StoreServer, put, set_up
 from labkit.cluster.store import Batch, Group, Op, Page, Written
-from labkit.world.sim.network import Network
-from labkit.world.sim.rng import seeded
 
 MS = 1_000_000
 

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.environment.sim.trace import Trace
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.raft_simulation import __main__ as command
 from labkit.cluster.raft_simulation.scenarios import SCENARIOS, play
-from labkit.world.sim.trace import Trace
 
 
 @pytest.mark.parametrize("servers", [3, 5, 7, 9])

@@ -13,8 +13,8 @@ from ipaddress import ip_address
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from labkit.base import syscalls
-from labkit.base.uml_installation import is_confined
+from labkit.base.linux import syscalls
+from labkit.base.packages.uml_installation import is_confined
 from tests.plugins.uplink import has_proxy, registries
 from tests.support.uplink_router import copy, in_background
 

@@ -2,7 +2,7 @@
 
 import os
 
-from labkit.coursecopy.copy_seed import SEED_FILE
+from labkit.lessons.copy.copy_seed import SEED_FILE
 
 SEED = int(os.environ.get("LABKIT_TEST_SEED", "1"))
 COPY_SEED = 1_000_692_000

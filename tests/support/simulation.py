@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 
+from labkit.base.environment.sim.rng import seeded
 from labkit.cluster.control.controller import Write
 from labkit.cluster.control.simulation import Admit, Check, Faults, Make, Simulation
 from labkit.cluster.control.view import View
-from labkit.world.sim.rng import seeded
 
 
 def simulate(

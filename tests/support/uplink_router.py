@@ -18,7 +18,7 @@ import threading
 from ipaddress import ip_address
 from pathlib import Path
 
-from labkit.base.syscalls import CLONE_NEWNET, setns, unshare
+from labkit.base.linux.syscalls import CLONE_NEWNET, setns, unshare
 from labkit.host.network.dns import wire
 
 GATEWAY, ADDRESS = "192.0.2.1", "192.0.2.2"

@@ -10,8 +10,8 @@ import re
 import runpy
 from pathlib import Path
 
-from labkit.authoring.course.released_ids import record_ids
-from labkit.coursefiles.course_config import load_course
+from labkit.instructor.authoring.course.released_ids import record_ids
+from labkit.records.course.course_config import load_course
 
 ROOT = Path(__file__).resolve().parents[2]
 VERSION_FILE = "labkit/base/version.py"

@@ -20,7 +20,7 @@ from collections import Counter
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
 from tests.plugins.scheduling import read_journal
 from tests.rootless.as_user import tracked_files
 from tests.support.seed import SEED

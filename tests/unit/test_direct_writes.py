@@ -4,8 +4,8 @@ import ast
 import re
 from pathlib import Path
 
-from labkit.base.lab_files import HOME, RUN
-from labkit.base.lab_state import LEARNERS_FILES
+from labkit.base.lab.lab_files import HOME, RUN
+from labkit.base.lab.lab_state import LEARNERS_FILES
 
 SOURCE = Path(__file__).parents[2] / "labkit"
 # These work within the lab's state or a sandbox, or implement the safe operations.
@@ -32,7 +32,7 @@ ALLOWED = {
         scaffold.repeat_course seeds.write_deliveries template.create_exercise
         new_edition._keep pages.add_file pages.add_text pages.convert
     """,
-    "the path is the lab's (base/lab_files.py), or in another directory of labkit's own": """
+    "the path is the lab's (base/lab/lab_files.py), or in another directory of labkit's own": """
         course_sources._download_once course_sources._load course_sources.remove_downloaded_bundles
         downloads._follow_new_lists
         downloads.download_packages exam_mode.pause_advice exam_mode.resume_advice
@@ -120,4 +120,4 @@ def test_a_reset_knows_each_name_in_the_labs_directories():
         for prefix in ("paths", r"from_environment\(\)"):
             used.update(re.findall(rf'{prefix}\.{attribute} / "([^"/]+)', source))
         assert used
-        assert not used - known - set(LEARNERS_FILES), "add it to labkit/base/lab_files.py"
+        assert not used - known - set(LEARNERS_FILES), "add it to labkit/base/lab/lab_files.py"

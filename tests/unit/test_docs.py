@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.daemon_config import KEYS
+from docs.reference import magics_page, tutorial_page, with_hours, with_signatures
+from labkit.base.lab.daemon_config import KEYS
 from labkit.cli import COMMANDS
-from labkit.judging.state.world import World
-from labkit.notebook.magics.lab import SUBCOMMANDS
-from labkit.reference import magics_page, tutorial_page, with_hours, with_signatures
+from labkit.jupyter.magics.lab import SUBCOMMANDS
+from labkit.lessons.checks.state.world import World
 from labkit.views import VIEWS
 from tests.support.public_names import PUBLIC_MODULES
 
@@ -22,12 +22,12 @@ PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *SAMPLES])
 
 
 def test_the_magics_page_matches_the_generated_reference() -> None:
-    """To update the page: `python -m labkit.reference > docs/magics.md`."""
+    """To update the page: `python -m docs.reference > docs/magics.md`."""
     assert (ROOT / "docs/magics.md").read_text(encoding="utf-8") == magics_page()
 
 
 def test_the_tutorial_is_the_tour() -> None:
-    """To update the page: `python -m labkit.reference tutorial > docs/tutorial.md`."""
+    """To update the page: `python -m docs.reference tutorial > docs/tutorial.md`."""
     assert (ROOT / "docs/tutorial.md").read_text(encoding="utf-8") == tutorial_page()
 
 
@@ -36,7 +36,7 @@ def test_the_tutorial_is_the_tour() -> None:
     [("README.md", r"(?<=\| )\d+(?= \|)", 1), ("docs/teaching.md", r"(?<=\| )\d+\.\d(?= \|)", 0.5)],
 )
 def test_the_hours_are_those_of_the_course(name: str, hours: str, rounding: float) -> None:
-    """To update the pages: `python -m labkit.reference hours README.md docs/teaching.md`.
+    """To update the pages: `python -m docs.reference hours README.md docs/teaching.md`.
 
     A few minutes can change how a sum is rounded, so the hours may be off by one such step.
     """
@@ -124,7 +124,7 @@ def test_every_exported_name_is_on_the_api_page(module: str) -> None:
 
 
 def test_the_api_page_has_the_signatures_of_the_code() -> None:
-    """To update the page: `python -m labkit.reference api docs/python-api.md`."""
+    """To update the page: `python -m docs.reference api docs/python-api.md`."""
     page = (ROOT / "docs/python-api.md").read_text(encoding="utf-8")
     assert page == with_signatures(page)
     filled = with_signatures("## `labkit`\n- `box.mkdir()`: Text.")

@@ -7,19 +7,19 @@ from pathlib import Path
 
 import pytest
 
-from labkit.authoring.course.cli import main
-from labkit.authoring.exercise.release import release_exercise
 from labkit.base.errors import Conflict
-from labkit.base.lab_files import CLAIM
-from labkit.base.paths import LabPaths
+from labkit.base.lab.lab_files import CLAIM
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.lab.reset import reset_labs
-from labkit.coursefiles import course_config
-from labkit.coursefiles.course_copy import MARK
-from labkit.gradebook import cli as gradebook_cli
-from labkit.gradebook.grade_directory import GradeDirectory
-from labkit.judging.exercise import Exercise
+from labkit.instructor.authoring.course.cli import main
+from labkit.instructor.authoring.exercise.release import release_exercise
+from labkit.instructor.gradebook import cli as gradebook_cli
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.project.files import catch_up
-from tests.unit.gradebook.test_gradebook import result
+from labkit.records.course import course_config
+from labkit.records.course.course_copy import MARK
+from tests.unit.instructor.gradebook.test_gradebook import result
 
 COURSE = 'id = "cs"\ntitle = "CS"\nfiles = {}\n[[weeks]]\nchapters = ["30-a"]\n'
 GIVEN = ["report.md", "data/a.csv", "notebooks/a.svg"]

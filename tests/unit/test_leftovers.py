@@ -8,8 +8,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import Forbidden
-from labkit.base.image_reference import parse
 from labkit.client.endpoint import read_contexts
 from labkit.commands.docker.context.real_client import write_lab_config
 from labkit.commands.docker.image.manage import pull_image

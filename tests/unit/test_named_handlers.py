@@ -15,8 +15,9 @@ import pytest
 
 import labkit
 from labkit import cli
+from labkit.cli.subcommands import ENTRIES
 from labkit.commands.grammar.tree import Tree
-from labkit.commands.subcommands import ENTRIES
+from labkit.commands.terminal import SHARED_COMMANDS
 from labkit.host.offline import catalog
 from labkit.views import VIEWS
 
@@ -25,6 +26,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 # Each module that declares a command tree, and the package that its handlers are relative to.
 COMMAND_TREES = {
+    "cli.doctor": "cli",
     "commands.compose.tables": "commands.compose",
     "commands.docker.dispatch": "commands.docker",
     "commands.kubectl.commands": "commands.kubectl",
@@ -35,14 +37,14 @@ COMMAND_TREES = {
     "commands.swarm.nodes": "commands.swarm",
     "commands.swarm.raft": "commands.swarm",
     "commands.swarm.swarm": "commands.swarm",
-    "authoring.exercise.cli": "authoring.exercise",
-    "gradebook.cli": "gradebook",
+    "instructor.authoring.exercise.cli": "instructor.authoring.exercise",
+    "instructor.gradebook.cli": "instructor.gradebook",
     "practice.drills.cli": "practice.drills",
     "practice.manual_control": "practice",
-    "exam.cli": "exam",
+    "practice.exam.cli": "practice.exam",
     "practice.project.cli": "practice.project",
-    "authoring.course.cli": "authoring.course",
-    "notebook.terminal": "notebook",
+    "instructor.authoring.course.cli": "instructor.authoring.course",
+    "jupyter.terminal": "jupyter",
 }
 
 
@@ -79,7 +81,12 @@ def test_labkit_subcommand_handlers_resolve() -> None:
 
 def test_lab_magic_handlers_resolve() -> None:
     handlers = [entry.magic.split()[0] for entry in ENTRIES.values() if entry.magic]
-    assert_all_resolve([f"labkit.notebook.magics.{handler}" for handler in handlers])
+    assert_all_resolve([f"labkit.jupyter.magics.{handler}" for handler in handlers])
+
+
+def test_a_terminal_respells_the_hints_of_exactly_the_commands_that_it_has_too() -> None:
+    shared = [name for name, entry in ENTRIES.items() if entry.terminal and entry.magic]
+    assert SHARED_COMMANDS.split() == sorted(shared)
 
 
 def test_every_command_tree_is_listed() -> None:

@@ -12,7 +12,7 @@ import pytest
 
 from labkit import views
 from labkit.base import errors
-from labkit.base.sanitize import for_terminal, replace_surrogates
+from labkit.base.output.sanitize import for_terminal, replace_surrogates
 from labkit.commands.compose.output.progress import ProgressWriter
 from labkit.commands.docker.system.events import _line as event_line
 from labkit.commands.docker.system.prune import _listing as pruned_listing
@@ -21,7 +21,7 @@ from labkit.commands.lab.capture import _LinePrinter
 from labkit.commands.progress import plain_line
 from labkit.commands.surface import BufferSurface, Table
 from labkit.daemon.common.log_setup import start_logging
-from labkit.notebook.magics.chapter import _counted
+from labkit.jupyter.magics.chapter import _counted
 
 RED = "/d\x1b[31m\x9b2J\x07\u202e"
 SPELT = r"/d\x1b[31m\x9b2J\x07\u202e"

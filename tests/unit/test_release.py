@@ -13,7 +13,7 @@ import pytest
 from labkit import __version__
 from labkit.base import source_identity
 from labkit.base.errors import Unsupported
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.source_identity import lab_identity
 from labkit.client import Client, ensure_daemon
 
@@ -32,8 +32,8 @@ def test_the_course_in_a_wheel_is_no_part_of_the_labs_identity(tmp_path, monkeyp
     monkeypatch.setattr(source_identity, "_ROOT", str(tmp_path))
     (tmp_path / "cli.py").touch()
     hidden = lab_identity()
-    (tmp_path / "coursefiles/builtin").mkdir(parents=True)
-    (tmp_path / "coursefiles/builtin/checks.py").touch()
+    (tmp_path / "records/course/builtin").mkdir(parents=True)
+    (tmp_path / "records/course/builtin/checks.py").touch()
     assert lab_identity() == hidden
 
 

@@ -99,11 +99,11 @@ def test_a_release_waits_for_the_course_on_the_real_docker_hub():
 @pytest.mark.parametrize(("status", "state", "runs"), [(0, "passed", 2), (1, "FAILED", 4)])
 def test_a_part_runs_again_after_a_failure_or_a_change_of_its_inputs(tmp_path, status, state, runs):
     part = Part("sample", f"sh -c 'echo >>{tmp_path}/runs; exit {status}'", programs=())
-    for files in ({}, {}, {"README.md": "1"}, {"labkit/cli.py": "1"}):
+    for files in ({}, {}, {"README.md": "1"}, {"labkit/cli/__init__.py": "1"}):
         run_parts.run(part, "commit", files)
     assert (tmp_path / "runs").read_text() == "\n" * runs
     assert run_parts.describe(part, files).split()[:3] == ["sample", state, "commit"]
-    assert "changed, such as labkit/cli.py" in run_parts.describe(part, {})
+    assert "changed, such as labkit/cli/__init__.py" in run_parts.describe(part, {})
 
 
 @pytest.mark.parametrize(
@@ -111,7 +111,7 @@ def test_a_part_runs_again_after_a_failure_or_a_change_of_its_inputs(tmp_path, s
     [
         ("docs/students.md", "passed", ["test[07-volumes]", "test[15-pods]"]),
         ("docs/students.md", "failed", []),
-        ("labkit/cli.py", "passed", []),
+        ("labkit/cli/__init__.py", "passed", []),
         ("notebooks/15-pods.checks.py", "failed", ["test[07-volumes]"]),
         ("exercises/07-volumes/checks.py", "passed", ["test[15-pods]"]),
         ("exercises/07-volumes/checks.py", "failed", []),

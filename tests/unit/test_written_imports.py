@@ -5,8 +5,8 @@ from importlib import import_module
 import pytest
 
 from labkit.cli import main
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.recording import cell_source
+from labkit.lessons.recording import cell_source
+from labkit.records.course.course_directory import builtin_course
 from tests.support.public_names import PUBLIC_MODULES, code_in, labkit_imports
 
 PUBLIC = {

@@ -11,7 +11,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.isolation.anchor import run_on_host, start_anchor, stop_anchor
 from labkit.host.isolation.cgroups.delegation import enter_delegated_scope
 from labkit.host.isolation.outbound import start_outbound

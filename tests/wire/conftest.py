@@ -26,11 +26,11 @@ from typing import Any
 import pytest
 
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client.shutdown import take_down
 from labkit.host.isolation.anchor import stop_anchor
 from labkit.host.isolation.cgroups import CgroupDriver
-from labkit.lesson_labs.labs import all_labs
+from labkit.records.labs.labs import all_labs
 
 ROOT = Path(__file__).resolve().parents[2]
 START_S = 60.0

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from labkit.base.polling import wait_until
-from labkit.diagnosis.diagnose import diagnose
-from labkit.diagnosis.model import parse_destination
+from labkit.client.diagnosis.diagnose import diagnose
+from labkit.client.diagnosis.model import parse_destination
 from labkit.views.connection.picture import describe
 
 RUN = "docker run -d --init --stop-timeout 0 --name"

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from labkit.diagnosis.diagnose import diagnose
-from labkit.diagnosis.practice import concerns_drill, set_unsolved_drill
+from labkit.client.diagnosis.diagnose import diagnose
+from labkit.client.diagnosis.practice import concerns_drill, set_unsolved_drill
 from labkit.practice.drills.runner import Runner
 
 from .connection_cases import check

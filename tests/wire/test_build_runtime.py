@@ -14,9 +14,9 @@ import pytest
 from labkit.base.polling import wait_until
 from labkit.checks import CheckResult, evaluate, load_checks
 from labkit.client import LabClient
-from labkit.coursefiles.notebook_file import read_notebook
-from labkit.judging.checklist import row_of
-from labkit.judging.testbed import open_testbed
+from labkit.lessons.checks.checklist import row_of
+from labkit.lessons.checks.testbed import open_testbed
+from labkit.records.course.notebook_file import read_notebook
 from labkit.views.namespaces.picture import picture
 
 from .conftest import ROOT, Lab, private_lab

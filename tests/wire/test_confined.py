@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base import syscalls
+from labkit.base.linux import syscalls
 from tests.rootless.confine import NO_NAMESPACES
 
 from .conftest import ROOT, Lab

@@ -17,9 +17,9 @@ import pytest
 
 from labkit.base.polling import wait_until
 from labkit.client import Client, LabClient
+from labkit.client.diagnosis.diagnose import diagnose, failure_of
 from labkit.commands.advice.docker import advise_on_docker
 from labkit.commands.advice.exam_mode import pause_advice, resume_advice
-from labkit.diagnosis.diagnose import diagnose, failure_of
 from labkit.views import render_static
 
 from . import connection_cases as cases

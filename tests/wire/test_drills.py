@@ -16,14 +16,14 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.kubeapi.programs import find_program
 from labkit.base.polling import wait_until
-from labkit.coursefiles.course_directory import course_files
-from labkit.exam.cli import DOMAINS, choose_tasks
 from labkit.host.isolation.idmap import has_subordinate_ids
-from labkit.judging.checklist import row_of
-from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
-from labkit.judging.state.world import World
-from labkit.kubeapi.programs import find_program
+from labkit.lessons.checks.checklist import row_of
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.lessons.checks.state.world import World
+from labkit.lessons.progress.review import cards
+from labkit.lessons.progress.store import TOPICS
 from labkit.practice.drills.assignment import judge_assignment
 from labkit.practice.drills.catalog import FAULTS, SCENARIOS
 from labkit.practice.drills.catalog.kube_requirements import ROLLED_OUT
@@ -31,8 +31,8 @@ from labkit.practice.drills.catalog.shop import COMPANIONS_RUN, PAGE
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
 from labkit.practice.drills.model import Fault, Goal
 from labkit.practice.drills.runner import Runner
-from labkit.progress.review import cards
-from labkit.progress.store import TOPICS
+from labkit.practice.exam.cli import DOMAINS, choose_tasks
+from labkit.records.course.course_directory import course_files
 from tests.online.control import is_behind_mock
 from tests.rootless.course import assert_no_stand_ins
 from tests.support.kustomize import need_kustomize_for

@@ -4,16 +4,16 @@ from contextlib import ExitStack, closing
 
 import pytest
 
+from labkit.base.kubeapi.programs import find_program
 from labkit.client.kustomize import find_kubectl
 from labkit.client.lab_selection import selected
 from labkit.client.lesson_labs import use
 from labkit.client.shutdown import take_down
-from labkit.kubeapi.programs import find_program
-from labkit.lesson_labs.drill_records import record_path
-from labkit.lesson_labs.labs import PRACTICE, lab_of
 from labkit.practice.drills.catalog import FAULTS, SCENARIOS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.runner import Runner
+from labkit.records.labs.drill_records import record_path
+from labkit.records.labs.labs import PRACTICE, lab_of
 
 from .test_drills import drill_with, eventually, passes_within
 from .test_lesson_labs import cut_power, own, run

@@ -23,9 +23,9 @@ from typing import Any, NamedTuple
 import pytest
 
 from labkit.base.polling import wait_until
+from labkit.client.diagnosis.findings import Report
 from labkit.commands.explain.survey import explain_lab
 from labkit.commands.lab import gateway
-from labkit.diagnosis.findings import Report
 from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.catalog.kube_requirements import ROLLED_OUT
 from labkit.practice.drills.catalog.shop import PAGE

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.kubeapi.programs import installed_programs
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
-from labkit.kubeapi.programs import installed_programs
-from labkit.lesson_labs.labs import LessonLab
+from labkit.records.labs.labs import LessonLab
 
 pytestmark = [
     pytest.mark.slow,
@@ -25,7 +25,7 @@ EXERCISE = Path(__file__).parents[2] / "exercises/02-running-containers"
 CHAPTER = """
 import sys
 from IPython.core.interactiveshell import InteractiveShell
-from labkit.coursefiles.files import chapter_document
+from labkit.records.course.files import chapter_document
 shell = InteractiveShell.instance(colors="nocolor")
 cells = [cell for cell in chapter_document("02")["cells"] if cell["cell_type"] == "code"]
 for cell in cells[:5]:

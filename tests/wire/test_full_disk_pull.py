@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client import Client, ensure_daemon
 from labkit.client.shutdown import take_down
 from labkit.daemon.api.registry.storage import Storage

@@ -9,11 +9,11 @@ import pytest
 
 from labkit.client import LabClient
 from labkit.commands.lab.capture import table_of
-from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
-from labkit.judging.state.errors import Missing
-from labkit.judging.state.world import World
-from labkit.toolbox.box import BoxError
-from labkit.toolbox.iproute import IPRoute
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.lessons.checks.state.errors import Missing
+from labkit.lessons.checks.state.world import World
+from labkit.lessons.toolbox.box import BoxError
+from labkit.lessons.toolbox.iproute import IPRoute
 from labkit.views import render_static
 from labkit.views.overlay.state import overlay_state
 

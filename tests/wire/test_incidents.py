@@ -5,9 +5,9 @@ import re
 
 import pytest
 
+from labkit.base.kubeapi.programs import installed_programs
 from labkit.base.polling import wait_until
 from labkit.client import LabClient
-from labkit.kubeapi.programs import installed_programs
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.incident import evidence_of

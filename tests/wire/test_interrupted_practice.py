@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 
 from labkit.base.polling import wait_until
-from labkit.exam.cli import DOMAINS, choose_tasks
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.model import BuildTask
 from labkit.practice.drills.runner import Runner
+from labkit.practice.exam.cli import DOMAINS, choose_tasks
 
 from .conftest import Lab
 from .test_drills import assert_passes, in_lab, lab, labkit

@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.cluster.control import Write
 from labkit.cluster.store.interface import Batch, Op
 from labkit.daemon.kube.apiserver.cluster import Cluster

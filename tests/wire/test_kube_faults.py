@@ -17,7 +17,7 @@ from typing import NamedTuple
 import pytest
 import yaml
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.kubectl import main
 from labkit.commands.surface import BufferSurface
 from labkit.daemon.http.certificates import Authority

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.kubeapi.programs import installed_programs
 from labkit.base.polling import wait_until
 from labkit.client.lesson_labs import use
 from labkit.client.shutdown import take_down
-from labkit.kubeapi.programs import installed_programs
 from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.model import App
 from labkit.practice.drills.runner import Runner

@@ -8,7 +8,7 @@ import shutil
 
 import pytest
 
-from labkit.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
+from labkit.base.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
 
 from .conftest import private_lab
 from .test_docker_services import until

@@ -5,8 +5,8 @@ import sys
 
 import pytest
 
+from labkit.base.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
 from labkit.base.polling import wait_until
-from labkit.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
 
 from .conftest import private_lab
 

@@ -9,11 +9,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.daemon.http.certificates import Authority
 from labkit.daemon.http.tls import Subject
-from labkit.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
 
 from .conftest import private_lab
 

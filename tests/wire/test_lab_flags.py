@@ -12,20 +12,20 @@ from labkit.cli import COMMANDS
 from .conftest import private_lab
 
 TABLES = {
-    "": ("commands.lab.daemon", "notebook.terminal", "commands.swarm.raft"),
+    "": ("cli.doctor", "commands.lab.daemon", "jupyter.terminal", "commands.swarm.raft"),
     "capture": ("commands.lab.capture",),
     "chaos": ("commands.swarm.chaos",),
-    "completion": ("completion",),
-    "exercise": ("authoring.exercise.cli",),
-    "grade": ("gradebook.grade_cli",),
-    "gradebook": ("gradebook.cli",),
+    "completion": ("cli.completion",),
+    "exercise": ("instructor.authoring.exercise.cli",),
+    "grade": ("instructor.gradebook.grade_cli",),
+    "gradebook": ("instructor.gradebook.cli",),
     "images": ("commands.lab.images",),
     "kube": ("commands.lab.kube",),
     "load": ("commands.lab.load",),
     "logs": ("commands.lab.logs",),
     "nodes": ("commands.swarm.nodes",),
-    "handin": ("exercise.hand_in",),
-    "rehearse": ("exercise.rehearsal",),
+    "handin": ("grading.handin.hand_in",),
+    "rehearse": ("grading.handin.rehearsal",),
     "swarm": ("commands.swarm.swarm",),
 }
 # In order, each with its exit code. A line that would not end by itself is one that is refused.

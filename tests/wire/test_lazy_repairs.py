@@ -5,8 +5,8 @@ import re
 
 import pytest
 
+from labkit.base.kubeapi.programs import installed_programs
 from labkit.base.polling import wait_until
-from labkit.kubeapi.programs import installed_programs
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.model import App

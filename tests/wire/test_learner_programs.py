@@ -12,7 +12,7 @@ from labkit.base.polling import wait_until
 from labkit.checks import Missing, World
 from labkit.host.isolation.cgroups import CgroupDriver
 from labkit.host.isolation.cgroups.processes import descendants
-from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
 
 from .conftest import Lab
 

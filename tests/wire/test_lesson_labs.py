@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client import LabClient, is_daemon_running
 from labkit.client.lesson_labs import discard, hold, release, use
@@ -26,9 +26,9 @@ from labkit.client.spawn import daemon_environment
 from labkit.client.trash import notice
 from labkit.commands.lab.lab_list import format_still_running, list_labs
 from labkit.commands.lab.reset import reset_labs
-from labkit.coursecopy.launcher import start_lab
-from labkit.lesson_labs.labs import all_labs, lab_of
-from labkit.tutor.journal import ChapterJournal, journal_path
+from labkit.lessons.copy.launcher import start_lab
+from labkit.lessons.tutor.journal import ChapterJournal, journal_path
+from labkit.records.labs.labs import all_labs, lab_of
 
 from .conftest import need_docker
 from .pod_kit import need_kernel

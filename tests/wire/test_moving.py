@@ -10,7 +10,7 @@ from contextlib import suppress
 
 import pytest
 
-from labkit.base.lab_state import DISK, has_state, is_state
+from labkit.base.lab.lab_state import DISK, has_state, is_state
 from labkit.base.polling import wait_until
 
 from .conftest import Lab

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 
 from .conftest import Lab, private_lab
 

@@ -210,11 +210,11 @@ def test_acknowledged_writes_and_containers_survive_kill_9_of_daemon_and_manager
 
 def _kept(member: Path) -> set[str]:
     """The keys on a member's disk. It holds the file exclusively, so that a copy is read."""
+    from labkit.base.environment.real.cipher import AesGcm
+    from labkit.base.environment.real.disk import SqliteDisk
     from labkit.cluster.raft.journal import CodedDisk, recover
     from labkit.cluster.store import Machine
     from labkit.daemon.controlplane.members.storage import SnapshotFiles
-    from labkit.world.real.cipher import AesGcm
-    from labkit.world.real.disk import SqliteDisk
 
     cipher = AesGcm((member.parent / "key").read_bytes())
     copy = member.with_name(f"{member.name}-looked-at")

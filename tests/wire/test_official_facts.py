@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from labkit.dockerapi.labels import STAND_IN_LABEL
+from labkit.base.dockerapi.labels import STAND_IN_LABEL
 from labkit.host.offline.official import FACTS
 
 from .conftest import Lab, private_lab

@@ -10,7 +10,7 @@ import pytest
 
 from labkit.base.errors import LabkitError
 from labkit.client import LabClient
-from labkit.notebook.magics.open_port import published_port
+from labkit.jupyter.magics.open_port import published_port
 
 from .conftest import Lab
 

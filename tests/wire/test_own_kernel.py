@@ -19,8 +19,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from labkit import isolation
-from labkit.base.address_ranges import userspace_subnet
 from labkit.base.errors import Unsupported
+from labkit.base.network.address_ranges import userspace_subnet
 from labkit.host.network.machine_routes import machine_routes
 from tests.wire.conftest import ROOT, private_lab
 from tests.wire.pod_kit import need_built_kernel, need_kernel

@@ -12,7 +12,7 @@ import sysconfig
 import pytest
 
 from labkit.base.polling import wait_until
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.lessons.tutor.chapter_checks import load_lesson
 
 from .conftest import ROOT
 from .pod_kit import HOME, lab_for_pods, need_built_kernel, pod
@@ -81,7 +81,7 @@ def test_a_container_in_the_pod_gets_its_memory_limit(visitor):
 def test_a_lesson_gets_a_lab_of_its_own(visitor):
     """Its daemon has ID 0, below a home that belongs to the visitor."""
     lesson = """if True:
-        from labkit.base.paths import LabPaths
+        from labkit.base.lab.paths import LabPaths
         from labkit.client import ensure_daemon
         from labkit.client.shutdown import take_down
         paths = ensure_daemon(LabPaths.from_environment().lesson("00"))

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.kubeapi.programs import find_program
+from labkit.base.kubeapi.programs import find_program
 from labkit.practice.project.check import check_project
 from labkit.practice.project.files import catch_up
 from labkit.practice.project.milestones import MILESTONES

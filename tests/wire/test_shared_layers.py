@@ -11,7 +11,7 @@ from labkit.client.lab_trash import LabTrash
 from labkit.client.lesson_labs import discard, use
 from labkit.client.shutdown import take_down
 from labkit.client.storage import list_parts
-from labkit.lesson_labs.trash import MAX_AGE_DAYS, files_in
+from labkit.records.labs.trash import MAX_AGE_DAYS, files_in
 
 from .test_lesson_labs import enter, own, run
 

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from itertools import islice
 from typing import Any
 
-from labkit.world.sim.trace import Event, Trace
+from labkit.base.environment.sim.trace import Event, Trace
 
 State = dict[str, Any]
 

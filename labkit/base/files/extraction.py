@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
-from labkit.base.directories import open_directory
+from labkit.base.files.directories import open_directory
 
 if TYPE_CHECKING:
     from tarfile import TarFile, TarInfo

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
 
 
 def hide_from_git(directory: Path) -> bool:

@@ -14,7 +14,7 @@ from functools import partial
 from itertools import count, filterfalse
 from pathlib import Path, PurePosixPath
 
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
 
 _COMPARED_DIGITS = 16  # the records of course copies and published courses hold no more
 _MAX_TEXT_BYTES = 64 << 20

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TypedDict
 
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.base.types import Json
-from labkit.kubeapi.timestamps import stamp
 
 
 class Condition(TypedDict, total=False):

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from typing import Any
 
-from labkit.kubeapi.errors import StatusError, bad_request
+from labkit.base.kubeapi.errors import StatusError, bad_request
 
 
 def patched(value: Any, operations: Any) -> Any:

@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from labkit.base.kubeapi.errors import bad_request
 from labkit.base.types import Json
-from labkit.kubeapi.errors import bad_request
 
 _REQUIREMENT = re.compile(
     r"\s*(?:(?P<absent>!)\s*(?P<gone>[^\s=!,()<>]+)"

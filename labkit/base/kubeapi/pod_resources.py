@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import defaultdict
 from fractions import Fraction
 
+from labkit.base.kubeapi.quantity import canonical, exact
 from labkit.base.types import Json
-from labkit.kubeapi.quantity import canonical, exact
 
 
 def amounts_of(owner: Json, field: str) -> dict[str, Fraction]:

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+from labkit.base.kubeapi.conditions import (
+    condition,
+    conditions_of,
+    is_condition_true,
+    with_condition,
+)
+from labkit.base.kubeapi.metadata import annotations_of, metadata_of
+from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json, JsonDict
-from labkit.kubeapi.conditions import condition, conditions_of, is_condition_true, with_condition
-from labkit.kubeapi.metadata import annotations_of, metadata_of
-from labkit.kubeapi.timestamps import seconds_of
 
 BUILT_IN_ANNOTATION = "labkit.io/built-in"
 

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 import orjson
 
 from labkit.base.errors import Unsupported
-from labkit.kubeapi.version import VERSION
+from labkit.base.kubeapi.version import VERSION
 
 _META = "io.k8s.apimachinery.pkg.apis.meta.v1."
 

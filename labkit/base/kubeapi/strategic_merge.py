@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+from labkit.base.kubeapi.errors import bad_request
+from labkit.base.kubeapi.schema_types import ANY, SchemaField, SchemaType
 from labkit.base.types import JsonDict
-from labkit.kubeapi.errors import bad_request
-from labkit.kubeapi.schema_types import ANY, SchemaField, SchemaType
 
 _ORDER = "$setElementOrder/"
 _REMOVE = "$deleteFromPrimitiveList/"

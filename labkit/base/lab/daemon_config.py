@@ -9,9 +9,9 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from labkit.base import text_files
 from labkit.base.errors import InvalidParameter
-from labkit.base.paths import LabPaths
+from labkit.base.files import text_files
+from labkit.base.lab.paths import LabPaths
 
 KEYS = frozenset(
     {

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from labkit.base.errors import Conflict
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
 
 CLAIM = ".labkit-lab"
 """The file that marks a lab's directory. Each of its lines is a path that was there before."""

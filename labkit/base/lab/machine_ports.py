@@ -12,7 +12,7 @@ import socket
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import ExitStack, suppress
 
-from labkit.base.host_socket import MachineSocket
+from labkit.base.network.host_socket import MachineSocket
 
 Port = tuple[str, int]
 """A protocol and a port number."""

@@ -1,6 +1,6 @@
 """The names by which the network, clients and the grader know the lab's package index."""
 
-from labkit.base.address_ranges import PACKAGE_INDEX
+from labkit.base.network.address_ranges import PACKAGE_INDEX
 
 ADDRESS = str(PACKAGE_INDEX.network_address)
 """On each lab host's loopback interface, in a range that the internet does not route (RFC 2544)."""

@@ -144,8 +144,8 @@ class LabPaths:
         socket paths beneath `run` would not fit into a socket address. Raises Conflict if the lab
         would overwrite a file that is there.
         """
-        from labkit.base.host_socket import HOST_SOCKET_ENV
-        from labkit.base.lab_files import HOME, RUN  # most commands find the lab running
+        from labkit.base.lab.lab_files import HOME, RUN  # most commands find the lab running
+        from labkit.base.network.host_socket import HOST_SOCKET_ENV
 
         if not _has_room_for_sockets(self.run):
             raise SystemFailure(

@@ -6,8 +6,8 @@ import json
 import os
 from contextlib import suppress
 
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
 
 START_OPTIONS = "start-options.json"
 _VARIABLES = (

@@ -10,8 +10,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from labkit.base.host_socket import HOST_SOCKET_ENV
-from labkit.base.syscalls import (
+from labkit.base.linux.syscalls import (
     CLONE_FS,
     CLONE_NEWNS,
     MS_NODEV,
@@ -23,6 +22,7 @@ from labkit.base.syscalls import (
     sync_file_system,
     unshare,
 )
+from labkit.base.network.host_socket import HOST_SOCKET_ENV
 
 _ROOT = Path("/")
 

@@ -11,7 +11,7 @@ from http import HTTPStatus
 from pathlib import Path
 
 from labkit.base.errors import Unavailable
-from labkit.base.trust import open_url
+from labkit.base.network.trust import open_url
 
 _CHUNK_BYTES = 1 << 18
 _TIMEOUT_S = 60

@@ -13,18 +13,18 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from labkit.base import uml_modules
-from labkit.base.apt_archives import Archive, open_archives, run_tool
 from labkit.base.errors import SystemFailure
-from labkit.base.stored_file import locked, replace_file
-from labkit.base.uml_installation import (
+from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.packages import uml_modules
+from labkit.base.packages.apt_archives import Archive, open_archives, run_tool
+from labkit.base.packages.uml_installation import (
     DOWNLOAD_FAILURE,
     KERNEL_PACKAGE,
     kernel_release,
     why_too_new,
 )
-from labkit.base.uml_modules import PROGRAM
-from labkit.base.unpacked_packages import UNPACKED, unpack_files
+from labkit.base.packages.uml_modules import PROGRAM
+from labkit.base.packages.unpacked_packages import UNPACKED, unpack_files
 
 _SOURCE_RECORD = "kernel-source"
 """The file in UNPACKED that names the source package of the unpacked kernel."""

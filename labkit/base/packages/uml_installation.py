@@ -15,12 +15,12 @@ import sys
 import time
 from pathlib import Path
 
-from labkit.base import uml_modules
-from labkit.base.apt_archives import MIRROR_ENV, run_tool
 from labkit.base.errors import SystemFailure
-from labkit.base.running_kernel import is_user_mode_linux
-from labkit.base.syscalls import unshare
-from labkit.base.unpacked_packages import UNPACKED
+from labkit.base.linux.running_kernel import is_user_mode_linux
+from labkit.base.linux.syscalls import unshare
+from labkit.base.packages import uml_modules
+from labkit.base.packages.apt_archives import MIRROR_ENV, run_tool
+from labkit.base.packages.unpacked_packages import UNPACKED
 
 BUILT_KERNEL = Path(sys.prefix, "lib", "labkit", "linux")
 BUILD_PROGRESS = BUILT_KERNEL.with_suffix(".progress")
@@ -36,7 +36,7 @@ WITHOUT_CONTAINERS = (
     "You can still read the chapters, pull and inspect images, and step through `%lab view raft`."
 )
 _FIRST_WITHOUT_IOMEM = (6, 19)
-_CLONE = Path(__file__).resolve().parents[2]
+_CLONE = Path(__file__).resolve().parents[3]
 _PROGRESS_MAX_AGE_S = 300
 """A build that was killed leaves its progress file behind."""
 

@@ -10,8 +10,8 @@ import sys
 import time
 from pathlib import Path
 
-from labkit.base.stored_file import replace_file
-from labkit.base.unpacked_packages import UNPACKED
+from labkit.base.files.stored_file import replace_file
+from labkit.base.packages.unpacked_packages import UNPACKED
 
 BUILDS = Path(sys.prefix, "lib", "labkit", "modules")
 """The directory with one module tree for each version of the package."""

@@ -13,8 +13,8 @@ import sysconfig
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from labkit.base.apt_archives import open_archives, run_tool
 from labkit.base.errors import SystemFailure
+from labkit.base.packages.apt_archives import open_archives, run_tool
 
 UNPACKED = Path(sys.prefix, "lib", "labkit", "packages")
 """The directory that stands for / in the packages' paths."""

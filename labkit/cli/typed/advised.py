@@ -8,16 +8,16 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.paths import LabPaths
-from labkit.base.sanitize import for_terminal
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.sanitize import for_terminal
 from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
 from labkit.commands.surface import BufferSurface
 from labkit.commands.terminal import TerminalSurface, resume_lesson
-from labkit.recording.lesson_cluster import start_lessons_cluster
+from labkit.lessons.recording.lesson_cluster import start_lessons_cluster
 
 if TYPE_CHECKING:
     from labkit.client import Client
-    from labkit.recording.command_line import CommandLine
+    from labkit.lessons.recording.command_line import CommandLine
 
 
 _NETWORK_TOOLS = frozenset({"curl", "wget", "nc", "ping", "nslookup"})
@@ -50,7 +50,7 @@ class _RecordingSurface(TerminalSurface):
 
     @property
     def shows_advice(self) -> bool:
-        from labkit.diagnosis.practice import is_diagnosis_withheld
+        from labkit.client.diagnosis.practice import is_diagnosis_withheld
 
         return self.wants_advice(0) and not is_diagnosis_withheld()
 
@@ -78,7 +78,7 @@ def _has_own_clients() -> bool:
     """Return whether `docker` and `kubectl` reach the lab, as in a terminal of JupyterLab."""
     from shutil import which
 
-    from labkit.kubeapi.programs import TERMINAL_SCRIPTS
+    from labkit.base.kubeapi.programs import TERMINAL_SCRIPTS
 
     return all(TERMINAL_SCRIPTS in (which(name) or "") for name in ("docker", "kubectl"))
 
@@ -131,7 +131,7 @@ def run_real_kubectl(program: str, line: CommandLine) -> int:
     Only its errors pass through this process. A successful query is repeated to find its hints.
     """
     from labkit.commands.kubectl.suggestions import hint_for_error
-    from labkit.recording.capture import run_program
+    from labkit.lessons.recording.capture import run_program
 
     argv = line.argv[1:]
     surface = _RecordingSurface(argv)

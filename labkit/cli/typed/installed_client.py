@@ -7,16 +7,16 @@ import signal
 import subprocess
 from collections.abc import Sequence
 
+from labkit.cli.typed.advised import run_real_kubectl
 from labkit.client.endpoint import load_config
 from labkit.client.inherited import update_implicit_values
 from labkit.client.ownership.history import opened_exercise
 from labkit.commands.terminal import resume_lesson
-from labkit.exam_journal import command_recorders
-from labkit.lesson_labs.labs import current_lab
-from labkit.recording.capture import run_program
-from labkit.recording.command_line import CommandLine
-from labkit.recording.lesson_cluster import start_lessons_cluster
-from labkit.terminal.advised import run_real_kubectl
+from labkit.lessons.recording.capture import run_program
+from labkit.lessons.recording.command_line import CommandLine
+from labkit.lessons.recording.lesson_cluster import start_lessons_cluster
+from labkit.records.exam_journal import command_recorders
+from labkit.records.labs.labs import current_lab
 
 
 def needs_own_client(program: str, argv: Sequence[str]) -> bool:

@@ -9,8 +9,8 @@ import os
 from collections.abc import Callable, Sequence
 
 from labkit.client.ownership import actor, history
-from labkit.exam_journal import STEP_VARIABLE, running_exam
-from labkit.lesson_labs.labs import current_lab
+from labkit.records.exam_journal import STEP_VARIABLE, running_exam
+from labkit.records.labs.labs import current_lab
 
 
 def run_recorded(argv: Sequence[str], run: Callable[[], int], *, is_installed: bool = False) -> int:
@@ -18,7 +18,7 @@ def run_recorded(argv: Sequence[str], run: Callable[[], int], *, is_installed: b
     if os.environ.get(STEP_VARIABLE) or any(word.startswith("__complete") for word in argv):
         return run()
     if exam := running_exam():
-        from labkit.exam.recorder import run_in_exam
+        from labkit.practice.exam.recorder import run_in_exam
 
         return run_in_exam(exam, argv, run)
     owner, directory = history.opened_exercise()
@@ -27,14 +27,14 @@ def run_recorded(argv: Sequence[str], run: Callable[[], int], *, is_installed: b
         owner, directory = history.owner_of(lab.owner), lab.directory
     if not owner or os.environ.get(history.RUN_VARIABLE) or actor.current():
         return run()
-    from labkit.recording.command_line import CommandLine
+    from labkit.lessons.recording.command_line import CommandLine
 
     line = CommandLine(argv)
     if line.only_prints or not line.is_for_lab or not (line.is_valid or is_installed):
         return run()
     from labkit.commands.terminal import resume_lesson
-    from labkit.judging.state.inventory import selected_inventory
-    from labkit.recording.typed_history import record_typed
+    from labkit.lessons.checks.state.inventory import selected_inventory
+    from labkit.lessons.recording.typed_history import record_typed
 
     resume_lesson()
     objects = selected_inventory().items.values() if is_exercise else None

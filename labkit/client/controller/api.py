@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any, Protocol
 
+from labkit.base.kubeapi.merge_patch import merge_patched
 from labkit.base.types import Json, JsonDict
 from labkit.client.kube_api import KubeError, Query
 from labkit.cluster.control import Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.kube.model_checker import KIND, RESOURCE
-from labkit.kubeapi.merge_patch import merge_patched
 
 MERGE_PATCH = "application/merge-patch+json"
 _PLURAL, _, _GROUP = RESOURCE.partition(".")

@@ -9,16 +9,16 @@ from collections.abc import Callable
 from http.client import HTTPException
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
+from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.pods import is_active, node_of
+from labkit.base.kubeapi.timestamps import micro_stamp
+from labkit.client.controller.api import MERGE_PATCH, collection_path
 from labkit.client.kube_api import KubeApi, KubeError
 from labkit.cluster.control import Object, View
 from labkit.cluster.kube.controllers.owners import key_of
 from labkit.cluster.kube.manual_control import DURATION_S, LEASE
 from labkit.cluster.kube.manual_moves import indexed_view, judge_bind, judge_create
 from labkit.cluster.kube.volumes import CLAIMS, CLASSES, VOLUMES
-from labkit.controller.api import MERGE_PATCH, collection_path
-from labkit.kubeapi.label_selector import matches
-from labkit.kubeapi.pods import is_active, node_of
-from labkit.kubeapi.timestamps import micro_stamp
 
 _RESOURCE, _NAMESPACE, _NAME = LEASE.split("/")
 _LEASES = collection_path(_RESOURCE, _NAMESPACE)

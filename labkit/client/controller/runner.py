@@ -17,13 +17,13 @@ from typing import Any, ClassVar
 
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.types import JsonDict
+from labkit.client.controller.api import collection_path, define_pod_sets, key_of, send_write
 from labkit.client.kube import KubeClient
 from labkit.client.streams import StreamResponse
 from labkit.cluster.control import Update, View, WorkQueue, Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.model_checker import RESOURCE, Reconcile
-from labkit.controller.api import collection_path, define_pod_sets, key_of, send_write
 
 _RETRY_DELAY_S = 1.0
 _IDLE_S = 0.5

@@ -6,14 +6,21 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from labkit.base.types import Json
-from labkit.diagnosis.docker_facts import Engines
-from labkit.diagnosis.docker_ports import reach_published, unpublished
-from labkit.diagnosis.hops import listener_for
-from labkit.diagnosis.model import BROWSER, Destination, Diagnosis, Sockets, is_address, is_local
-from labkit.targets.selection import DEFAULT_NODE
+from labkit.client.diagnosis.docker_facts import Engines
+from labkit.client.diagnosis.docker_ports import reach_published, unpublished
+from labkit.client.diagnosis.hops import listener_for
+from labkit.client.diagnosis.model import (
+    BROWSER,
+    Destination,
+    Diagnosis,
+    Sockets,
+    is_address,
+    is_local,
+)
+from labkit.client.targets.selection import DEFAULT_NODE
 
 if TYPE_CHECKING:
-    from labkit.diagnosis.kube_facts import Cluster
+    from labkit.client.diagnosis.kube_facts import Cluster
 
 _PUBLISHED = "published port"
 _WEB_PORTS = (80, 443, 8080, 8443)
@@ -78,8 +85,8 @@ def walk_from_browser(
 def _is_routed_host(cluster: Cluster | None, host: str) -> bool:
     if cluster is None or not cluster.is_lab:
         return False
-    from labkit.diagnosis.kube_facts import INGRESSES
-    from labkit.kubeapi.gateway_api import HTTP_ROUTES
+    from labkit.base.kubeapi.gateway_api import HTTP_ROUTES
+    from labkit.client.diagnosis.kube_facts import INGRESSES
 
     hosts = []
     for ingress in cluster.all(INGRESSES):
@@ -90,7 +97,7 @@ def _is_routed_host(cluster: Cluster | None, host: str) -> bool:
 
 
 def _entrance(result: Diagnosis, cluster: Cluster, entrance: Json, to: Destination) -> None:
-    from labkit.diagnosis.kube_walk import Walk
+    from labkit.client.diagnosis.kube_walk import Walk
 
     kind = "load balancer" if entrance["balancer"] else "node port"
     finding = f"port {to.port} leads to the {kind} of Service {entrance['service']}"
@@ -102,7 +109,7 @@ def _entrance(result: Diagnosis, cluster: Cluster, entrance: Json, to: Destinati
 
 
 def _service_clues(cluster: Cluster, to: Destination) -> str:
-    from labkit.diagnosis.kube_routes import unserved
+    from labkit.client.diagnosis.kube_routes import unserved
 
     clauses = [
         f"; Service {entrance['service']} is at localhost:{entrance['local_port']}"
@@ -137,7 +144,7 @@ def _elsewhere(
         finding = f"assuming that this machine has a route to {to.host}"
         result.unknown("route", finding, f"ip route get {to.host}")
         if cluster and to.host in cluster_addresses:
-            from labkit.diagnosis.kube_walk import Walk
+            from labkit.client.diagnosis.kube_walk import Walk
 
             Walk(cluster, address=to.host).to_address(result, to.host, to)
         elif not reach_published(result, engines, "", nodes[to.host], to):

@@ -6,8 +6,8 @@ import os
 import re
 from collections.abc import Mapping
 
-from labkit.diagnosis.docker_facts import Container, Engines
-from labkit.diagnosis.model import Diagnosis, listed
+from labkit.client.diagnosis.docker_facts import Container, Engines
+from labkit.client.diagnosis.model import Diagnosis, listed
 
 
 def check_container_settings(result: Diagnosis, engines: Engines, source: Container) -> None:

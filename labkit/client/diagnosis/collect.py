@@ -10,23 +10,29 @@ from functools import cache, cached_property, partial
 from typing import TYPE_CHECKING, Any, Self
 
 from labkit.base.errors import LabkitError, NotFound
-from labkit.base.socket_probe import Attempt, Listener, read_listeners, socket_kind, try_connection
+from labkit.base.network.socket_probe import (
+    Attempt,
+    Listener,
+    read_listeners,
+    socket_kind,
+    try_connection,
+)
 from labkit.base.types import Json
 from labkit.client import Client, ConnectFailed, LabClient
+from labkit.client.diagnosis.browser_walk import Machine
+from labkit.client.diagnosis.compose_files import read_definitions
+from labkit.client.diagnosis.docker_facts import Container, Engines, Service, services_of
+from labkit.client.diagnosis.file_facts import Files, parse_files
+from labkit.client.diagnosis.hops import Nodes
+from labkit.client.diagnosis.model import Destination, Sockets
 from labkit.client.lesson_labs import spare_ports
 from labkit.client.node_contexts import node_address
-from labkit.diagnosis.browser_walk import Machine
-from labkit.diagnosis.compose_files import read_definitions
-from labkit.diagnosis.docker_facts import Container, Engines, Service, services_of
-from labkit.diagnosis.file_facts import Files, parse_files
-from labkit.diagnosis.hops import Nodes
-from labkit.diagnosis.model import Destination, Sockets
-from labkit.targets.selection import DEFAULT_NODE, ClusterTarget, selected_cluster
+from labkit.client.targets.selection import DEFAULT_NODE, ClusterTarget, selected_cluster
 
 if TYPE_CHECKING:
+    from labkit.client.diagnosis.kube_facts import Cluster
+    from labkit.client.diagnosis.kube_kinds import Kinds
     from labkit.cluster.control import View
-    from labkit.diagnosis.kube_facts import Cluster
-    from labkit.diagnosis.kube_kinds import Kinds
 
 _CONTAINER_NAME = "io.kubernetes.container.name"
 _TIMEOUT_S = 10.0
@@ -259,7 +265,7 @@ class Facts:
             return []
         if target.is_lab:
             return list(self._from_lab(f"/v1/kube/objects/{resource}"))
-        from labkit.targets.workload_history import list_objects
+        from labkit.client.targets.workload_history import list_objects
 
         return list(list_objects(target.client, resource))
 
@@ -268,11 +274,11 @@ class Facts:
         """The selected cluster's objects that bear on connections."""
         if self.cluster_target is None:
             return None
+        from labkit.base.kubeapi.endpoint_slices import SLICES
+        from labkit.base.kubeapi.gateway_api import GATEWAY_RESOURCES, GATEWAYS
+        from labkit.client.diagnosis.kube_facts import INGRESSES, WORKLOADS, Cluster
         from labkit.cluster.control import View
         from labkit.cluster.kube.network_policy import KIND as POLICIES
-        from labkit.diagnosis.kube_facts import INGRESSES, WORKLOADS, Cluster
-        from labkit.kubeapi.endpoint_slices import SLICES
-        from labkit.kubeapi.gateway_api import GATEWAY_RESOURCES, GATEWAYS
 
         # Before the Pods: a restart between the two would otherwise show in neither.
         probes = dict(self._optional("probes")) if self.cluster_target.is_lab else {}
@@ -305,7 +311,7 @@ class Facts:
     @cached_property
     def kinds(self) -> Kinds:
         """The kinds that the selected cluster serves, as far as its definitions can be read."""
-        from labkit.diagnosis.kube_kinds import DEFINITIONS, Kinds
+        from labkit.client.diagnosis.kube_kinds import DEFINITIONS, Kinds
 
         with contextlib.suppress(LabkitError, OSError):
             return Kinds(self.objects(DEFINITIONS))
@@ -333,7 +339,7 @@ class Facts:
         return cluster
 
     def _load(self, view: View, *resources: str) -> None:
-        from labkit.diagnosis.kube_facts import key_of
+        from labkit.client.diagnosis.kube_facts import key_of
 
         for resource in resources:
             if resource in self._listed:
@@ -346,7 +352,7 @@ class Facts:
 
     def _list(self, resource: str) -> list[Json]:
         """Return a resource's objects. Those that the lab does not store come from its API."""
-        from labkit.targets.workload_history import list_objects
+        from labkit.client.targets.workload_history import list_objects
 
         definition, target = self.kinds.resources[resource], self.cluster_target
         assert target is not None

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
-from labkit.base.text_files import read_text
-from labkit.diagnosis.docker_facts import Container, Definition
+from labkit.base.files.text_files import read_text
+from labkit.client.diagnosis.docker_facts import Container, Definition
 
 _FILES_MAX = 8
 _BYTES_MAX = 256 * 1024
@@ -16,7 +16,7 @@ def read_definitions(container: Container) -> dict[str, Definition]:
     """Return the services in the files that a container's label names, or none if uncertain."""
     import yaml
 
-    from labkit.base.yaml_loader import load_document
+    from labkit.base.files.yaml_loader import load_document
 
     definitions: dict[str, Definition] = {}
     label = container.label("com.docker.compose.project.config_files")

@@ -8,18 +8,31 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
 from labkit.base.types import Json
-from labkit.diagnosis.browser_walk import walk_from_browser
-from labkit.diagnosis.client_settings import check_container_settings, check_shell_settings
-from labkit.diagnosis.collect import Facts
-from labkit.diagnosis.docker_facts import COMPOSE_SERVICE, PROJECT, STACK, SWARM_SERVICE, Container
-from labkit.diagnosis.docker_ports import reach_container
-from labkit.diagnosis.docker_walk import walk_from_container
-from labkit.diagnosis.model import BROWSER, Destination, Diagnosis, Hop, listed, parse_destination
-from labkit.diagnosis.practice import is_withheld
-from labkit.diagnosis.verdict import ATTEMPT, add_attempt
+from labkit.client.diagnosis.browser_walk import walk_from_browser
+from labkit.client.diagnosis.client_settings import check_container_settings, check_shell_settings
+from labkit.client.diagnosis.collect import Facts
+from labkit.client.diagnosis.docker_facts import (
+    COMPOSE_SERVICE,
+    PROJECT,
+    STACK,
+    SWARM_SERVICE,
+    Container,
+)
+from labkit.client.diagnosis.docker_ports import reach_container
+from labkit.client.diagnosis.docker_walk import walk_from_container
+from labkit.client.diagnosis.model import (
+    BROWSER,
+    Destination,
+    Diagnosis,
+    Hop,
+    listed,
+    parse_destination,
+)
+from labkit.client.diagnosis.practice import is_withheld
+from labkit.client.diagnosis.verdict import ATTEMPT, add_attempt
 
 if TYPE_CHECKING:
-    from labkit.diagnosis.kube_facts import Cluster
+    from labkit.client.diagnosis.kube_facts import Cluster
 
 Source = Container | Json | None
 """A container, a Pod, or None for the browser."""
@@ -74,7 +87,7 @@ def walk(facts: Facts, source: Source, to: Destination) -> Diagnosis:
         )
         check_shell_settings(result, facts.engines)
         return result
-    from labkit.diagnosis.kube_walk import walk_from_pod
+    from labkit.client.diagnosis.kube_walk import walk_from_pod
 
     return walk_from_pod(_cluster(facts), source, to)
 
@@ -118,7 +131,7 @@ def _source_hop(facts: Facts, source: Source) -> Hop | None:
     if isinstance(source, Container):
         finding, command = f"{source.title} {source.condition}", f"{source.docker} ps -a"
         return Hop("source", "ok" if source.state == "running" else "failed", finding, command)
-    from labkit.diagnosis.kube_facts import address_of, kubectl, name_of, why_unready
+    from labkit.client.diagnosis.kube_facts import address_of, kubectl, name_of, why_unready
 
     name, node = name_of(source), source["spec"].get("nodeName", "")
     command = f"{kubectl(source)} get pod {name} -o wide"
@@ -178,7 +191,7 @@ def _find_container(facts: Facts, name: str) -> Container | None:
 def _find_pod(facts: Facts, kind: str, name: str, namespace: str) -> Json | None:
     if facts.cluster is None:
         return None
-    from labkit.diagnosis.kube_facts import WORKLOADS
+    from labkit.client.diagnosis.kube_facts import WORKLOADS
 
     cluster, resources = facts.cluster, ["pods", *WORKLOADS]
     if kind:

@@ -9,10 +9,10 @@ from functools import cached_property
 from typing import NamedTuple
 
 from labkit.base.types import Json
-from labkit.diagnosis.hops import Nodes, Server
-from labkit.diagnosis.mentions import variables_of
-from labkit.diagnosis.model import Observer, Outbound, Sockets
-from labkit.targets.selection import DEFAULT_NODE
+from labkit.client.diagnosis.hops import Nodes, Server
+from labkit.client.diagnosis.mentions import variables_of
+from labkit.client.diagnosis.model import Observer, Outbound, Sockets
+from labkit.client.targets.selection import DEFAULT_NODE
 
 PROJECT, COMPOSE_SERVICE = "com.docker.compose.project", "com.docker.compose.service"
 STACK, SWARM_SERVICE = "com.docker.stack.namespace", "com.docker.swarm.service.name"

@@ -6,10 +6,10 @@ import ipaddress
 from collections.abc import Sequence
 
 from labkit.base.types import Json
-from labkit.diagnosis.docker_facts import SWARM_SERVICE, Binding, Container, Engines, Service
-from labkit.diagnosis.hops import check_backends, check_listener, check_nodes, listener_for
-from labkit.diagnosis.model import Destination, Diagnosis, is_local, listed
-from labkit.targets.selection import DEFAULT_NODE
+from labkit.client.diagnosis.docker_facts import SWARM_SERVICE, Binding, Container, Engines, Service
+from labkit.client.diagnosis.hops import check_backends, check_listener, check_nodes, listener_for
+from labkit.client.diagnosis.model import Destination, Diagnosis, is_local, listed
+from labkit.client.targets.selection import DEFAULT_NODE
 
 _PUBLISHED = "published port"
 _OBSERVED_MAX = 12

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from shlex import quote
 
 from labkit.base.types import Json
-from labkit.diagnosis.docker_facts import (
+from labkit.client.diagnosis.docker_facts import (
     COMPOSE_SERVICE,
     PROJECT,
     SWARM_SERVICE,
@@ -17,9 +17,14 @@ from labkit.diagnosis.docker_facts import (
     Engines,
     Service,
 )
-from labkit.diagnosis.docker_ports import reach_container, reach_published, reach_tasks, unpublished
-from labkit.diagnosis.hops import Server, check_backends, check_listener, fixed_addresses
-from labkit.diagnosis.model import (
+from labkit.client.diagnosis.docker_ports import (
+    reach_container,
+    reach_published,
+    reach_tasks,
+    unpublished,
+)
+from labkit.client.diagnosis.hops import Server, check_backends, check_listener, fixed_addresses
+from labkit.client.diagnosis.model import (
     Destination,
     Diagnosis,
     Sockets,
@@ -29,7 +34,7 @@ from labkit.diagnosis.model import (
     listed,
     mistaken_scheme,
 )
-from labkit.targets.selection import DEFAULT_NODE
+from labkit.client.targets.selection import DEFAULT_NODE
 
 _EMBEDDED_DNS = "127.0.0.11"
 _ICC = "com.docker.network.bridge.enable_icc"

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import NamedTuple
 
-from labkit.diagnosis.model import Diagnosis
+from labkit.client.diagnosis.model import Diagnosis
 
 _SECRET_WORD = r"(?:pass(?:word|wd|phrase)?|secret|token|credentials?|(?:api|[_-])key|[_-]pwd?)"  # noqa: S105
 _SECRET_NAME = re.compile(rf"(?i){_SECRET_WORD}|auth|private")

@@ -10,11 +10,11 @@ import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import NamedTuple
 
+from labkit.base.dockerapi.compose_labels import parse_dependencies
 from labkit.base.types import Json
-from labkit.diagnosis.docker_facts import COMPOSE_SERVICE, Container, Engines, Service
-from labkit.diagnosis.findings import Finding, ago, quoted, unix_time
-from labkit.diagnosis.model import listed
-from labkit.dockerapi.compose_labels import parse_dependencies
+from labkit.client.diagnosis.docker_facts import COMPOSE_SERVICE, Container, Engines, Service
+from labkit.client.diagnosis.findings import Finding, ago, quoted, unix_time
+from labkit.client.diagnosis.model import listed
 
 START_S = 60
 """How long an object may take to start or change, beyond the delays that its own settings allow."""

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json
-from labkit.diagnosis.health import Difference, is_recent
-from labkit.diagnosis.kube_facts import Cluster, key_of, labels_of, name_of, namespace_of
-from labkit.kubeapi.timestamps import seconds_of
+from labkit.client.diagnosis.health import Difference, is_recent
+from labkit.client.diagnosis.kube_facts import Cluster, key_of, labels_of, name_of, namespace_of
 
 
 def release_of(obj: Json) -> str:

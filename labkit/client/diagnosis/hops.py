@@ -6,9 +6,16 @@ import ipaddress
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, TypeVar
 
-from labkit.base.socket_probe import Listener
+from labkit.base.network.socket_probe import Listener
 from labkit.base.types import Json
-from labkit.diagnosis.model import Destination, Diagnosis, Sockets, is_address, is_local, listed
+from labkit.client.diagnosis.model import (
+    Destination,
+    Diagnosis,
+    Sockets,
+    is_address,
+    is_local,
+    listed,
+)
 
 T = TypeVar("T")
 _BACKENDS_MAX = 12

@@ -6,9 +6,9 @@ import time
 from collections.abc import Iterator
 
 from labkit.base.types import Json
-from labkit.diagnosis.findings import Finding, ago, quoted
-from labkit.diagnosis.kube_facts import Cluster, event_time_s, kubectl, namespace_of
-from labkit.diagnosis.traffic import CURRENT_S
+from labkit.client.diagnosis.findings import Finding, ago, quoted
+from labkit.client.diagnosis.kube_facts import Cluster, event_time_s, kubectl, namespace_of
+from labkit.client.diagnosis.traffic import CURRENT_S
 
 _HOOK_FAILED = "FailedPreStopHook"
 _ENDINGS = (_HOOK_FAILED, "Evicted", "FailedKillPod", "ExceededGracePeriod")

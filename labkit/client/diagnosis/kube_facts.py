@@ -7,21 +7,21 @@ from dataclasses import dataclass, field
 from difflib import get_close_matches
 from functools import cached_property
 
+from labkit.base.kubeapi.endpoint_slices import SLICES
+from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL
+from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.pods import has_ended, is_ready, is_terminating, node_of
+from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json
+from labkit.client.diagnosis.docker_facts import Container
+from labkit.client.diagnosis.hops import Nodes, Server
+from labkit.client.diagnosis.kube_kinds import resource_of
+from labkit.client.diagnosis.model import Observer, Outbound, listed
 from labkit.cluster.control import View
 from labkit.cluster.kube.ingress.manifests import NAMESPACE as INGRESS_NAMESPACE
 from labkit.cluster.kube.kubelet.volume_files import referenced_objects
 from labkit.cluster.kube.network_policy import KIND as POLICIES
 from labkit.cluster.kube.selectors import selector_of
-from labkit.diagnosis.docker_facts import Container
-from labkit.diagnosis.hops import Nodes, Server
-from labkit.diagnosis.kube_kinds import resource_of
-from labkit.diagnosis.model import Observer, Outbound, listed
-from labkit.kubeapi.endpoint_slices import SLICES
-from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL
-from labkit.kubeapi.label_selector import matches
-from labkit.kubeapi.pods import has_ended, is_ready, is_terminating, node_of
-from labkit.kubeapi.timestamps import seconds_of
 
 INGRESSES = "ingresses.networking.k8s.io"
 BUDGETS = "poddisruptionbudgets.policy"

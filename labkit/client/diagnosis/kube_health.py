@@ -11,12 +11,13 @@ import time
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from labkit.base.kubeapi.pods import has_ended, is_available, is_ready, is_terminating, phase
+from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json
-from labkit.cluster.kube import volumes
-from labkit.diagnosis.findings import ago, quoted
-from labkit.diagnosis.health import Difference, is_on_probation, is_recent
-from labkit.diagnosis.helm_releases import release_differences, release_of
-from labkit.diagnosis.kube_facts import (
+from labkit.client.diagnosis.findings import ago, quoted
+from labkit.client.diagnosis.health import Difference, is_on_probation, is_recent
+from labkit.client.diagnosis.helm_releases import release_differences, release_of
+from labkit.client.diagnosis.kube_facts import (
     WORKLOADS,
     Cluster,
     event_time_s,
@@ -24,10 +25,9 @@ from labkit.diagnosis.kube_facts import (
     name_of,
     why_unready,
 )
-from labkit.diagnosis.kube_waits import claim_users
-from labkit.diagnosis.model import listed
-from labkit.kubeapi.pods import has_ended, is_available, is_ready, is_terminating, phase
-from labkit.kubeapi.timestamps import seconds_of
+from labkit.client.diagnosis.kube_waits import claim_users
+from labkit.client.diagnosis.model import listed
+from labkit.cluster.kube import volumes
 
 _AWAITED = re.compile(r".*(Ready|Available|Healthy|Synced)|Established|Programmed|ScalingActive")
 """The conditions that are wanted True, and take a while to become so."""

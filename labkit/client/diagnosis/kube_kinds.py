@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from labkit.base.kubeapi.gateway_api import GATEWAY_GROUP, GATEWAY_RESOURCES
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.crd import resource_fields_of_crd
 from labkit.cluster.kube.apiserver.resources import Catalog, Resource
-from labkit.kubeapi.gateway_api import GATEWAY_GROUP, GATEWAY_RESOURCES
 
 DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
 

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
+from labkit.base.kubeapi.endpoint_slices import endpoints_in
 from labkit.base.types import Json
-from labkit.cluster.kube.ingress.manifests import NAMESPACE as INGRESS_NAMESPACE
-from labkit.cluster.kube.service_pods import slices_of
-from labkit.cluster.kube.system_pods import CLUSTER_DNS_IP
-from labkit.diagnosis.kube_facts import (
+from labkit.client.diagnosis.kube_facts import (
     WORKLOADS,
     Cluster,
     key_of,
@@ -16,9 +14,9 @@ from labkit.diagnosis.kube_facts import (
     why_no_endpoints,
     why_unready,
 )
-from labkit.diagnosis.kube_policies import policy_hop
-from labkit.diagnosis.kube_routes import unserved
-from labkit.diagnosis.model import (
+from labkit.client.diagnosis.kube_policies import policy_hop
+from labkit.client.diagnosis.kube_routes import unserved
+from labkit.client.diagnosis.model import (
     Destination,
     Diagnosis,
     alternatives,
@@ -27,7 +25,9 @@ from labkit.diagnosis.model import (
     listed,
     mistaken_scheme,
 )
-from labkit.kubeapi.endpoint_slices import endpoints_in
+from labkit.cluster.kube.ingress.manifests import NAMESPACE as INGRESS_NAMESPACE
+from labkit.cluster.kube.service_pods import slices_of
+from labkit.cluster.kube.system_pods import CLUSTER_DNS_IP
 
 _DOMAIN = "cluster.local"
 _ALIASES_MAX = 8

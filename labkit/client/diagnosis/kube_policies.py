@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from labkit.base.types import Json
+from labkit.client.diagnosis.kube_facts import Cluster, kubectl, label_text, name_of, namespace_of
+from labkit.client.diagnosis.model import Destination, Hop, listed
 from labkit.cluster.kube.network_policy import policy_verdicts
-from labkit.diagnosis.kube_facts import Cluster, kubectl, label_text, name_of, namespace_of
-from labkit.diagnosis.model import Destination, Hop, listed
 
 
 def policy_hop(

@@ -8,7 +8,10 @@ from functools import partial
 from itertools import product
 from urllib.parse import unquote
 
+from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL, GATEWAYS, HTTP_ROUTES
 from labkit.base.types import Json
+from labkit.client.diagnosis.kube_facts import INGRESSES, Cluster, kubectl, name_of, namespace_of
+from labkit.client.diagnosis.model import Destination, Diagnosis, listed
 from labkit.cluster.kube.controllers.gateway_service import service_key
 from labkit.cluster.kube.gateway.attachment import Attachments, Server, attach_routes
 from labkit.cluster.kube.gateway.listeners import gateways_of
@@ -17,9 +20,6 @@ from labkit.cluster.kube.ingress.manifests import SERVICE as INGRESS_SERVICE
 from labkit.cluster.kube.ingress.nginx import matching_host, matching_route
 from labkit.cluster.kube.ingress.routes import INGRESS_CLASS, hosts_of, is_managed_ingress
 from labkit.cluster.kube.service_pods import slices_of
-from labkit.diagnosis.kube_facts import INGRESSES, Cluster, kubectl, name_of, namespace_of
-from labkit.diagnosis.model import Destination, Diagnosis, listed
-from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL, GATEWAYS, HTTP_ROUTES
 
 Backend = tuple[Json, Json]
 """A Service and one of its ports."""

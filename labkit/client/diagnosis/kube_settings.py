@@ -5,18 +5,18 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from labkit.base.kubeapi.pods import is_ready
 from labkit.base.types import Json
+from labkit.client.diagnosis.docker_facts import Container
+from labkit.client.diagnosis.file_facts import Files
+from labkit.client.diagnosis.findings import Finding, note
+from labkit.client.diagnosis.kube_facts import CLAIMS, Cluster, kubectl, name_of, namespace_of
+from labkit.client.diagnosis.logs import last_error
+from labkit.client.diagnosis.mentions import variables_of
+from labkit.client.diagnosis.model import alternatives, listed
+from labkit.client.diagnosis.mounts import Filesystem
 from labkit.cluster.kube.kubelet.environment import text_of
 from labkit.cluster.kube.kubelet.volume_files import mount_sources, referenced_objects
-from labkit.diagnosis.docker_facts import Container
-from labkit.diagnosis.file_facts import Files
-from labkit.diagnosis.findings import Finding, note
-from labkit.diagnosis.kube_facts import CLAIMS, Cluster, kubectl, name_of, namespace_of
-from labkit.diagnosis.logs import last_error
-from labkit.diagnosis.mentions import variables_of
-from labkit.diagnosis.model import alternatives, listed
-from labkit.diagnosis.mounts import Filesystem
-from labkit.kubeapi.pods import is_ready
 
 _KINDS = {"configmaps": "ConfigMap", "secrets": "Secret", CLAIMS: "PersistentVolumeClaim"}
 _FIELDS = {"configMap": "configmaps", "secret": "secrets"}

@@ -5,11 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from labkit.base.kubeapi.label_selector import matches
 from labkit.base.types import Json
-from labkit.cluster.kube.ingress.annotations import annotation_of
-from labkit.cluster.kube.network_policy import KIND as POLICIES
-from labkit.diagnosis.findings import Finding, doubt
-from labkit.diagnosis.kube_facts import (
+from labkit.client.diagnosis.findings import Finding, doubt
+from labkit.client.diagnosis.kube_facts import (
     BUDGETS,
     WORKLOADS,
     Cluster,
@@ -18,9 +17,10 @@ from labkit.diagnosis.kube_facts import (
     name_of,
     namespace_of,
 )
-from labkit.diagnosis.model import listed
-from labkit.diagnosis.mounts import Filesystem
-from labkit.kubeapi.label_selector import matches
+from labkit.client.diagnosis.model import listed
+from labkit.client.diagnosis.mounts import Filesystem
+from labkit.cluster.kube.ingress.annotations import annotation_of
+from labkit.cluster.kube.network_policy import KIND as POLICIES
 
 _KEYED_VOLUMES = (("configMap", "configmaps", "name"), ("secret", "secrets", "secretName"))
 

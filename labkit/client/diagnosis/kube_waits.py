@@ -5,11 +5,11 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Sequence
 
+from labkit.base.kubeapi.pods import has_ended, is_built_in, is_ready, is_terminating, node_of
+from labkit.base.kubeapi.quantity import millis
 from labkit.base.types import Json
-from labkit.cluster.kube import volumes
-from labkit.cluster.kube.scheduler.node_info import pod_requests
-from labkit.diagnosis.findings import Finding, doubt, note, quoted, unix_time
-from labkit.diagnosis.kube_facts import (
+from labkit.client.diagnosis.findings import Finding, doubt, note, quoted, unix_time
+from labkit.client.diagnosis.kube_facts import (
     BUDGETS,
     CLAIMS,
     Cluster,
@@ -19,9 +19,9 @@ from labkit.diagnosis.kube_facts import (
     name_of,
     namespace_of,
 )
-from labkit.diagnosis.model import listed
-from labkit.kubeapi.pods import has_ended, is_built_in, is_ready, is_terminating, node_of
-from labkit.kubeapi.quantity import millis
+from labkit.client.diagnosis.model import listed
+from labkit.cluster.kube import volumes
+from labkit.cluster.kube.scheduler.node_info import pod_requests
 
 _GRACE_S = 5
 

@@ -5,19 +5,19 @@ from __future__ import annotations
 import ipaddress
 from dataclasses import dataclass, replace
 
-from labkit.base.address_ranges import PODS, SERVICES
+from labkit.base.kubeapi.endpoint_slices import SliceEndpoint, endpoints_at_port
+from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL
+from labkit.base.kubeapi.pods import is_ready, node_of
+from labkit.base.network.address_ranges import PODS, SERVICES
 from labkit.base.types import Json
-from labkit.cluster.kube.ingress.manifests import SERVICE as INGRESS_SERVICE
-from labkit.cluster.kube.network_policy import KIND as POLICIES
-from labkit.cluster.kube.service_pods import slices_of
-from labkit.diagnosis.hops import (
+from labkit.client.diagnosis.hops import (
     check_backends,
     check_listener,
     check_nodes,
     fixed_addresses,
     listener_for,
 )
-from labkit.diagnosis.kube_facts import (
+from labkit.client.diagnosis.kube_facts import (
     Cluster,
     address_of,
     key_of,
@@ -29,13 +29,13 @@ from labkit.diagnosis.kube_facts import (
     why_no_endpoints,
     why_unready,
 )
-from labkit.diagnosis.kube_names import Lookup
-from labkit.diagnosis.kube_policies import policy_hop
-from labkit.diagnosis.kube_routes import Backend, route_gateway, route_ingress
-from labkit.diagnosis.model import Destination, Diagnosis, is_local, listed
-from labkit.kubeapi.endpoint_slices import SliceEndpoint, endpoints_at_port
-from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL
-from labkit.kubeapi.pods import is_ready, node_of
+from labkit.client.diagnosis.kube_names import Lookup
+from labkit.client.diagnosis.kube_policies import policy_hop
+from labkit.client.diagnosis.kube_routes import Backend, route_gateway, route_ingress
+from labkit.client.diagnosis.model import Destination, Diagnosis, is_local, listed
+from labkit.cluster.kube.ingress.manifests import SERVICE as INGRESS_SERVICE
+from labkit.cluster.kube.network_policy import KIND as POLICIES
+from labkit.cluster.kube.service_pods import slices_of
 
 _LOCALHOST = "localhost is this Pod itself, and "
 _NODES = "kubectl get nodes"

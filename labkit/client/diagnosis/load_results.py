@@ -8,9 +8,9 @@ from contextlib import closing, suppress
 from labkit.base.errors import LabkitError
 from labkit.base.types import Json, JsonDict
 from labkit.client import LabClient
-from labkit.diagnosis.findings import Finding, Section, ago, note
-from labkit.diagnosis.practice import is_diagnosis_withheld
-from labkit.targets.views import load_source
+from labkit.client.diagnosis.findings import Finding, Section, ago, note
+from labkit.client.diagnosis.practice import is_diagnosis_withheld
+from labkit.client.targets.views import load_source
 
 _TIMEOUT_S = 10.0
 

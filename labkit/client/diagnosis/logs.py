@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from labkit.diagnosis.findings import shortened
+from labkit.client.diagnosis.findings import shortened
 
 LINES_READ = 200
 """How much of a log's end is searched. A stack trace can put its first error far from the end."""

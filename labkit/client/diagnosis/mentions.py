@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import pairwise
 
 from labkit.base.errors import InvalidParameter
-from labkit.diagnosis.model import (
+from labkit.client.diagnosis.model import (
     DEFAULT_PORTS,
     HOST_NAME,
     Destination,

@@ -11,7 +11,7 @@ from typing import Literal, NamedTuple
 from urllib.parse import urlsplit
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.socket_probe import Listener, authority
+from labkit.base.network.socket_probe import Listener, authority
 from labkit.base.types import Json
 
 BROWSER = "browser"

@@ -15,10 +15,10 @@ from pathlib import PurePosixPath
 from shlex import quote
 from typing import NamedTuple
 
-from labkit.diagnosis.docker_facts import Container
-from labkit.diagnosis.file_facts import READ, SEARCH, WRITE, Files, Mount, User
-from labkit.diagnosis.findings import Finding, ago, doubt, note
-from labkit.diagnosis.model import listed
+from labkit.client.diagnosis.docker_facts import Container
+from labkit.client.diagnosis.file_facts import READ, SEARCH, WRITE, Files, Mount, User
+from labkit.client.diagnosis.findings import Finding, ago, doubt, note
+from labkit.client.diagnosis.model import listed
 
 _PATHS_MAX = 6
 _ERROR = re.compile(

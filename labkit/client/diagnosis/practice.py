@@ -8,15 +8,15 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
-from labkit.exam_journal import running_exam
-from labkit.lesson_labs.drill_records import read_records
-from labkit.lesson_labs.incident_records import unsolved_incidents
-from labkit.lesson_labs.labs import current_lab
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
+from labkit.records.exam_journal import running_exam
+from labkit.records.labs.drill_records import read_records
+from labkit.records.labs.incident_records import unsolved_incidents
+from labkit.records.labs.labs import current_lab
 
 if TYPE_CHECKING:
-    from labkit.diagnosis.model import Diagnosis
+    from labkit.client.diagnosis.model import Diagnosis
 
 
 def exam_file() -> Path:

@@ -9,12 +9,12 @@ import re
 from collections.abc import Iterable, Iterator
 from itertools import product
 
+from labkit.base.kubeapi.gateway_api import GATEWAYS, HTTP_ROUTES
 from labkit.base.types import Json
+from labkit.client.diagnosis.kube_facts import Cluster, namespace_of
+from labkit.client.diagnosis.model import Destination
 from labkit.cluster.kube.controllers.gateway_service import service_key
 from labkit.cluster.kube.ingress.manifests import SERVICE as INGRESS_SERVICE
-from labkit.diagnosis.kube_facts import Cluster, namespace_of
-from labkit.diagnosis.model import Destination
-from labkit.kubeapi.gateway_api import GATEWAYS, HTTP_ROUTES
 
 Sample = tuple[Json, Destination, list[Json]]
 """The proxy's Service, a request, and the Services that are the rule's backends."""

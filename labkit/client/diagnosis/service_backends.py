@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from labkit.base.listing import abbreviate
+from labkit.base.kubeapi.endpoint_slices import SLICES, endpoints_in, group_by_service
+from labkit.base.output.listing import abbreviate
 from labkit.base.types import Json
+from labkit.client.diagnosis.kube_facts import Cluster, name_of, namespace_of
 from labkit.cluster.kube.service_pods import has_managed_endpoints
-from labkit.diagnosis.kube_facts import Cluster, name_of, namespace_of
-from labkit.kubeapi.endpoint_slices import SLICES, endpoints_in, group_by_service
 
 _BUILT_IN = {
     ("default", "kubernetes"): "the API server",

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from labkit.base.socket_probe import TIMEOUT_S, Attempt
-from labkit.diagnosis.model import Diagnosis, Hop
+from labkit.base.network.socket_probe import TIMEOUT_S, Attempt
+from labkit.client.diagnosis.model import Diagnosis, Hop
 
 ATTEMPT = "attempt"
 _TEXTS = {

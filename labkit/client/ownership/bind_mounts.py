@@ -8,8 +8,8 @@ from contextlib import closing, suppress
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
-from labkit.base.lab_state import DISK
-from labkit.base.paths import LabPaths
+from labkit.base.lab.lab_state import DISK
+from labkit.base.lab.paths import LabPaths
 from labkit.client.engine_api import EngineApi
 from labkit.client.ownership.engine_objects import Engine
 from labkit.client.ownership.lab_objects import Lab, node_engine

@@ -14,8 +14,8 @@ from labkit.client.ownership.lab_objects import Lab
 from labkit.client.streams import Response
 from labkit.client.trash import notice
 from labkit.client.trash.files import FileTrash
-from labkit.grader_mode import is_grading
-from labkit.lesson_labs.trash import TrashItem
+from labkit.records.grader_mode import is_grading
+from labkit.records.labs.trash import TrashItem
 
 if TYPE_CHECKING:
     from labkit.client.ownership.kube_objects import Cluster, Object

@@ -25,7 +25,7 @@ from labkit.client.ownership.engine_objects import (
 from labkit.client.ownership.guard import Guard, interrupt_deferred
 from labkit.client.ownership.record import OwnershipEntry
 from labkit.client.streams import Response
-from labkit.lesson_labs.labs import CHAPTER_LABEL
+from labkit.records.labs.labs import CHAPTER_LABEL
 
 if TYPE_CHECKING:
     from labkit.client.ownership.images import ImageRecorder

@@ -11,12 +11,12 @@ from types import FrameType
 from typing import Any
 
 from labkit.base.errors import LabkitError
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.client.errors import api_error
 from labkit.client.ownership import record
 from labkit.client.ownership.actor import Actor
 from labkit.client.ownership.record import OwnershipEntry
-from labkit.lesson_labs.labs import current_lab
+from labkit.records.labs.labs import current_lab
 
 
 def is_shared(place: str = "") -> bool:

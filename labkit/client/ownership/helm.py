@@ -13,14 +13,14 @@ from contextlib import closing
 from itertools import pairwise
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.paths import LabPaths
+from labkit.base.kubeapi.programs import find_program
+from labkit.base.lab.paths import LabPaths
 from labkit.client.kube_api import KubeApi
 from labkit.client.kubeconfig import read_context
 from labkit.client.ownership import record
 from labkit.client.ownership.actor import Actor, current
 from labkit.client.ownership.kube_guard import KubeGuard
 from labkit.client.ownership.kube_objects import Object
-from labkit.kubeapi.programs import find_program
 
 _CHANGES = ("install", "upgrade", "rollback", "uninstall", "delete", "del", "un")
 

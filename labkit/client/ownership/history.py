@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import SystemFailure
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client.ownership.upgrade import upgrade_marker
 
 RUN_VARIABLE = "LABKIT_CELL_RUN"

@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Any
 
 from labkit.base.errors import CommandError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client.kube_api import KubeApi, KubeError
 from labkit.client.kubeconfig import read_context
 from labkit.client.ownership.record import OwnershipEntry

@@ -8,7 +8,7 @@ from contextlib import closing, suppress
 from typing import Any
 
 from labkit.base.errors import Conflict, LabkitError, Unavailable
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client.engine_api import EngineApi, LabApi
 from labkit.client.ownership.engine_objects import (
     POD_LABEL,

@@ -10,7 +10,7 @@ from itertools import chain
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client.engine_api import EngineApi
 from labkit.client.kubeconfig import chosen_kubeconfig
 from labkit.client.ownership import record

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from urllib.parse import quote, unquote
 
 from labkit.base.errors import SystemFailure
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 
 _SUFFIX = ".jsonl"
 

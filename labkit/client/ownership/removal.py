@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from labkit.base.errors import Conflict, Forbidden, LabkitError, NotFound, Unavailable
-from labkit.base.listing import abbreviate
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.listing import abbreviate
 from labkit.base.polling import wait_until
 from labkit.client.engine_api import EngineApi
 from labkit.client.ownership import data, files, record

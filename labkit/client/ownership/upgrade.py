@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from labkit.lesson_labs.labs import current_lab
+from labkit.records.labs.labs import current_lab
 
 
 def upgrade_marker(text: str) -> str:

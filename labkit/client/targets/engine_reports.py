@@ -8,13 +8,13 @@ from collections import defaultdict
 from collections.abc import Mapping
 from typing import Any
 
+from labkit.base.dockerapi.compose_labels import parse_dependencies
+from labkit.base.dockerapi.container_states import STATES, TRANSITIONS
 from labkit.base.errors import NotFound
+from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import JsonDict
 from labkit.client import Client
-from labkit.dockerapi.compose_labels import parse_dependencies
-from labkit.dockerapi.container_states import STATES, TRANSITIONS
-from labkit.kubeapi.timestamps import seconds_of
-from labkit.targets.source import Query
+from labkit.client.targets.source import Query
 
 _EVENTS_BACK_S = 3600
 _COMPOSE = "com.docker.compose."

@@ -7,7 +7,7 @@ from datetime import datetime
 
 from labkit.base.errors import NotFound
 from labkit.client import Client, LabClient
-from labkit.targets.selection import EngineTarget
+from labkit.client.targets.selection import EngineTarget
 
 _IMAGES_MAX = 50
 

@@ -7,15 +7,15 @@ import stat
 from collections import Counter, defaultdict
 from dataclasses import dataclass
 
-from labkit.base.types import JsonDict
-from labkit.dockerapi.layer_rows import (
+from labkit.base.dockerapi.layer_rows import (
     MATCHES_MAX,
     change_weight,
     directory_totals,
     kind_of,
     path_matches,
 )
-from labkit.targets.image_archive import FileEntry, LayerIndex, absolute_path
+from labkit.base.types import JsonDict
+from labkit.client.targets.image_archive import FileEntry, LayerIndex, absolute_path
 
 WHITEOUT = ".wh."
 _OPAQUE = ".wh..wh..opq"

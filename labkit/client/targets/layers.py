@@ -10,23 +10,23 @@ import time
 from shlex import quote
 from typing import IO, cast
 
+from labkit.base.dockerapi.digests import chain_ids
+from labkit.base.dockerapi.layer_rows import history_steps, layer_row
+from labkit.base.dockerapi.mount_rows import mount_facts
+from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import NotFound, Unsupported
-from labkit.base.quantities import format_size
 from labkit.base.types import JsonDict
 from labkit.client import Client
-from labkit.dockerapi.digests import chain_ids
-from labkit.dockerapi.layer_rows import history_steps, layer_row
-from labkit.dockerapi.mount_rows import mount_facts
-from labkit.targets.image_archive import (
+from labkit.client.targets.image_archive import (
     FileEntry,
     LayerIndex,
     SavedImage,
     absolute_path,
     read_saved_image,
 )
-from labkit.targets.layer_choice import newest_name
-from labkit.targets.layer_stack import WHITEOUT, LayerStack
-from labkit.targets.source import Query
+from labkit.client.targets.layer_choice import newest_name
+from labkit.client.targets.layer_stack import WHITEOUT, LayerStack
+from labkit.client.targets.source import Query
 
 _IMAGE_BYTES_MAX = 2 * 10**9
 _CHANGES_MAX = 200

@@ -17,11 +17,14 @@ from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
 from labkit.base.errors import Conflict, NotFound
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import locked, replace_file
+from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client import Client
 from labkit.client.kube import KubeClient
+from labkit.client.targets.selection import ClusterTarget, EngineTarget
+from labkit.client.targets.source import Handler, Query
+from labkit.client.targets.workload_history import collection_path
 from labkit.load.exchange import Target
 from labkit.load.names import parse_name
 from labkit.load.run import LOADS_MAX, Load, start_load
@@ -30,9 +33,6 @@ from labkit.load.subject import (
     LoadSubject,
     ServiceSubject,
 )
-from labkit.targets.selection import ClusterTarget, EngineTarget
-from labkit.targets.source import Handler, Query
-from labkit.targets.workload_history import collection_path
 
 _T = TypeVar("_T")
 

@@ -9,7 +9,7 @@ from typing import Any, NoReturn
 
 from labkit.base.errors import SystemFailure, Unavailable
 from labkit.client import LabClient
-from labkit.targets.selection import ClusterTarget, EngineTarget, NeedsLab
+from labkit.client.targets.selection import ClusterTarget, EngineTarget, NeedsLab
 
 TIMEOUT_S = 60.0
 Query = Mapping[str, Any]

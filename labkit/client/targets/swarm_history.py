@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import time
 
+from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import JsonDict
 from labkit.client import Client
+from labkit.client.targets.source import Query
 from labkit.cluster.swarm.specs import mode_of
 from labkit.cluster.swarm.task_templates import template_image, template_version
-from labkit.kubeapi.timestamps import seconds_of
-from labkit.targets.source import Query
 
 _OVER = ("complete", "shutdown", "failed", "rejected", "remove", "orphaned")
 

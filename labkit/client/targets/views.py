@@ -8,14 +8,14 @@ from typing import Any, NamedTuple
 
 from labkit.base.errors import InvalidParameter
 from labkit.client import LabClient
-from labkit.targets.selection import (
+from labkit.client.targets.selection import (
     DEFAULT_NODE,
     ClusterTarget,
     EngineTarget,
     other_cluster,
     selected_engine,
 )
-from labkit.targets.source import TIMEOUT_S, Handler, PublicApiSource, Query
+from labkit.client.targets.source import TIMEOUT_S, Handler, PublicApiSource, Query
 
 _ENGINE_VIEWS = {
     "lifecycle": "histories go back as far as the engine's recent events",
@@ -75,7 +75,7 @@ def view_source(name: str, words: Sequence[str], lab: Callable[[], LabClient]) -
         return ViewSource(lab(), args)  # a scenario or a file shows no engine's state
     engine = selected_engine()
     if name == "layers" and engine.node == DEFAULT_NODE:
-        from labkit.targets.layer_choice import choose_layers
+        from labkit.client.targets.layer_choice import choose_layers
 
         args = choose_layers(engine, args, lab())
     if engine.node == DEFAULT_NODE:
@@ -124,16 +124,16 @@ def load_source(
             )
     if target is None:
         return ViewSource(lab(), [])
-    from labkit.targets.loads import load_routes
+    from labkit.client.targets.loads import load_routes
 
     return ViewSource(PublicApiSource(target, load_routes(target)), [], _note(target, ""))
 
 
 def engine_source(engine: EngineTarget) -> PublicApiSource:
     """Return the routes of labkit's API that any Docker Engine can supply."""
-    from labkit.targets import engine_reports
-    from labkit.targets.layers import LayerReader
-    from labkit.targets.swarm_history import SwarmPoller
+    from labkit.client.targets import engine_reports
+    from labkit.client.targets.layers import LayerReader
+    from labkit.client.targets.swarm_history import SwarmPoller
 
     client = engine.client
     client.timeout_s = TIMEOUT_S
@@ -151,7 +151,7 @@ def engine_source(engine: EngineTarget) -> PublicApiSource:
 
 def cluster_source(cluster: ClusterTarget) -> PublicApiSource:
     """Return the routes of labkit's API that any Kubernetes API server can supply."""
-    from labkit.targets.workload_history import WorkloadWatcher, list_objects
+    from labkit.client.targets.workload_history import WorkloadWatcher, list_objects
 
     def objects(query: Query) -> Any:
         return list_objects(cluster.client, query.get("resource", "pods"))

@@ -10,19 +10,19 @@ import time
 from itertools import zip_longest
 
 from labkit.base.errors import NotFound
+from labkit.base.kubeapi.gateway_api import GATEWAY_RESOURCES
+from labkit.base.kubeapi.timestamps import seconds_of
+from labkit.base.kubeapi.workloads import WORKLOADS
 from labkit.base.types import JsonDict
 from labkit.client.kube import KubeClient
 from labkit.client.kube_api import KubeError
+from labkit.client.targets.informer import Informer, WatchEvent, revision_of
+from labkit.client.targets.source import Query
 from labkit.cluster.control import Update, View
 from labkit.cluster.kube.apiserver.registry.related import KINDS
 from labkit.cluster.kube.apiserver.registry.timeline import newest_workload, past_of
 from labkit.cluster.kube.apiserver.registry.watch_history import ChangeOrigin, WatchHistory
 from labkit.cluster.kube.apiserver.resources import Catalog, Resource
-from labkit.kubeapi.gateway_api import GATEWAY_RESOURCES
-from labkit.kubeapi.timestamps import seconds_of
-from labkit.kubeapi.workloads import WORKLOADS
-from labkit.targets.informer import Informer, WatchEvent, revision_of
-from labkit.targets.source import Query
 
 _FORBIDDEN, _NOT_FOUND = 403, 404
 _CONTROLLER_MANAGER = "kube-controller-manager"

@@ -1,1 +1,1 @@
-"""The trash of files, and the notice of what went to any trash. See `lesson_labs/trash.py`."""
+"""The trash of files, and the notice of what went to any trash. See `records/labs/trash.py`."""

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import Path
 
-from labkit.base.written_files import WrittenFiles
+from labkit.base.files.written_files import WrittenFiles
 from labkit.client.trash.files import FileTrash
-from labkit.lesson_labs.trash import TrashItem
+from labkit.records.labs.trash import TrashItem
 
 
 def trash_files(

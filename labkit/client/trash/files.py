@@ -10,11 +10,11 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from labkit.base.lab_state import AS_OWNER
-from labkit.base.paths import LabPaths
+from labkit.base.lab.lab_state import AS_OWNER
+from labkit.base.lab.paths import LabPaths
 from labkit.client.trash import notice
-from labkit.coursefiles.course_copy import STATE, copy_around, hide_trash_from_git
-from labkit.lesson_labs.trash import MAX_AGE_DAYS, TrashDirectory, TrashItem, copy_whole
+from labkit.records.course.course_copy import STATE, copy_around, hide_trash_from_git
+from labkit.records.labs.trash import MAX_AGE_DAYS, TrashDirectory, TrashItem, copy_whole
 
 
 class FileTrash(TrashDirectory):

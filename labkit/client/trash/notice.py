@@ -9,9 +9,9 @@ import atexit
 import sys
 from typing import TextIO
 
-from labkit.base.listing import abbreviate
-from labkit.base.sanitize import for_terminal
-from labkit.lesson_labs.trash import TrashItem
+from labkit.base.output.listing import abbreviate
+from labkit.base.output.sanitize import for_terminal
+from labkit.records.labs.trash import TrashItem
 
 _pending: list[TrashItem] = []
 _dropped: list[str] = []

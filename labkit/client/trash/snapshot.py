@@ -16,11 +16,11 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from labkit.base.listing import abbreviate
-from labkit.base.stored_file import locked, replace_file
+from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.output.listing import abbreviate
 from labkit.client.trash import notice
 from labkit.client.trash.files import FileTrash
-from labkit.lesson_labs.trash import files_in
+from labkit.records.labs.trash import files_in
 
 _OUTPUT_BYTES_MAX = 1 << 19
 """A larger file, such as an image archive, is copied only if it was changed between two cells."""

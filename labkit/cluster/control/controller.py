@@ -10,8 +10,8 @@ import dataclasses
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol, TypeAlias
 
+from labkit.base.kubeapi.merge_patch import merge_patched
 from labkit.cluster.control.view import IndexOf, Update, View
-from labkit.kubeapi.merge_patch import merge_patched
 
 NEW = 0
 """The value of `based_on` for a create: the object must not exist yet."""

@@ -11,10 +11,10 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeAlias
 
+from labkit.base.environment.interfaces import Rng
 from labkit.cluster.control.controller import NEW, Controller, Write, merged
 from labkit.cluster.control.view import Object, Update, View
 from labkit.cluster.control.workqueue import Decision, WorkQueue
-from labkit.world.interfaces import Rng
 
 Make: TypeAlias = Callable[[], Mapping[str, Controller]]
 Check: TypeAlias = Callable[[View], None]

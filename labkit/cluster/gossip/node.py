@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any
 
+from labkit.base.environment.interfaces import Rng
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.gossip.broadcast_queue import BroadcastQueue, retransmit_limit
 from labkit.cluster.gossip.table import GossipRecord, Table
@@ -26,7 +27,6 @@ from labkit.cluster.gossip.types import (
     Status,
     Sync,
 )
-from labkit.world.interfaces import Rng
 
 
 @dataclass(frozen=True, slots=True)

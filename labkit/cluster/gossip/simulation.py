@@ -6,11 +6,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
+from labkit.base.environment.sim.loop import Loop
+from labkit.base.environment.sim.network import Link, Network
+from labkit.base.environment.sim.rng import seeded
 from labkit.cluster.gossip.node import Gossip, GossipOptions
 from labkit.cluster.gossip.types import Member, Status
-from labkit.world.sim.loop import Loop
-from labkit.world.sim.network import Link, Network
-from labkit.world.sim.rng import seeded
 
 MS = 1_000_000
 SECOND = 1000 * MS

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from labkit.base.kubeapi.timestamps import micro_stamp
 from labkit.cluster.control import Object, Write
 from labkit.cluster.control.controller import NEW
-from labkit.kubeapi.timestamps import micro_stamp
 
 DURATION_S = 1
 """The lease duration. Kubernetes uses 15 s; here a lost leader is replaced within two seconds."""

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import ClassVar
 
+from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.cluster.control import Controller, Outcome, Update, View, Write
 from labkit.cluster.control.controller import Reconciled
 from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.leader_election import lease_key
-from labkit.kubeapi.timestamps import seconds_of
 
 LEASE = lease_key("labkit-manual-control")
 DURATION_S = 10

@@ -4,6 +4,7 @@ each is judged afterwards, in the recorded state before it.
 
 from __future__ import annotations
 
+from labkit.base.kubeapi.pods import is_terminating
 from labkit.base.types import JsonDict
 from labkit.cluster.control import View
 from labkit.cluster.control.view import kind_of
@@ -11,7 +12,6 @@ from labkit.cluster.kube.apiserver.registry.watch_history import WatchHistory
 from labkit.cluster.kube.controllers.owners import controller_key
 from labkit.cluster.kube.manual_control import LEASE
 from labkit.cluster.kube.manual_moves import Judgement, indexed_view, judge_delete
-from labkit.kubeapi.pods import is_terminating
 
 _REPLICA_SETS = "replicasets.apps"
 

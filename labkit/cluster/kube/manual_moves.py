@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from labkit.base.kubeapi.pods import is_active, is_terminating, node_of
 from labkit.base.types import Json
 from labkit.cluster.control import Object, View, Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.kube.controllers.owners import claim_children
 from labkit.cluster.kube.controllers.replicaset import ReplicaSetController
 from labkit.cluster.kube.scheduler.controller import Scheduler, explain_scheduling
-from labkit.kubeapi.pods import is_active, is_terminating, node_of
 
 
 class Judgement(NamedTuple):

@@ -11,14 +11,14 @@ import ipaddress
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
+from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.metadata import labels_of
+from labkit.base.kubeapi.pods import has_ended, node_of
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Update, View
 from labkit.cluster.control.controller import Event
 from labkit.cluster.control.view import kind_of
 from labkit.cluster.kube.system_pods import CLUSTER_DNS_IP
-from labkit.kubeapi.label_selector import matches
-from labkit.kubeapi.metadata import labels_of
-from labkit.kubeapi.pods import has_ended, node_of
 
 KIND = "networkpolicies.networking.k8s.io"
 _DNS_PEER = ("kube-system", {"k8s-app": "kube-dns"}, CLUSTER_DNS_IP)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from labkit.base.kubeapi.label_selector import matches_expressions
 from labkit.base.types import Json
-from labkit.kubeapi.label_selector import matches_expressions
 
 
 def selector_of(workload: Json) -> Json | None:

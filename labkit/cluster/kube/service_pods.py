@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from labkit.base.kubeapi.endpoint_slices import SLICES, service_of
+from labkit.base.kubeapi.metadata import labels_of
+from labkit.base.kubeapi.pods import has_ended, is_ready, is_ready_for_traffic, is_terminating
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Object, Update, View
-from labkit.kubeapi.endpoint_slices import SLICES, service_of
-from labkit.kubeapi.metadata import labels_of
-from labkit.kubeapi.pods import has_ended, is_ready, is_ready_for_traffic, is_terminating
 
 _HEADLESS_LABEL = "service.kubernetes.io/headless"
 

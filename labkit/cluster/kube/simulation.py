@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.cluster.control import Object
-from labkit.kubeapi.timestamps import stamp
 
 
 def admitted(value: Any, known: Object | None, revision: int, now: float) -> Any:

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from labkit.base.kubeapi.pods import BUILT_IN_ANNOTATION
 from labkit.base.types import Json, JsonDict
-from labkit.kubeapi.pods import BUILT_IN_ANNOTATION
 
 CLUSTER_DNS_IP = "10.96.0.10"
 """The address of the cluster's DNS Service, at which every node's own server listens."""

@@ -12,7 +12,10 @@ import re
 import textwrap
 from collections.abc import Callable, Iterator, Mapping
 
-from labkit.base.sanitize import for_terminal
+from labkit.base.kubeapi import errors
+from labkit.base.kubeapi.endpoint_slices import SLICES
+from labkit.base.kubeapi.metadata import annotations_of, controller_of, labels_of
+from labkit.base.output.sanitize import for_terminal
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import View, merged
 from labkit.cluster.kube.apiserver.admission.pod_security import check_security_labels
@@ -26,9 +29,6 @@ from labkit.cluster.kube.controllers.endpoint_slices import MANAGED_BY_LABEL, SL
 from labkit.cluster.kube.controllers.statefulset import revision_label
 from labkit.cluster.kube.system_pods import COREFILE_KEY, DNS_LABELS
 from labkit.cluster.kube.volumes import VOLUME_ROOT, VOLUMES, provisioned_directory
-from labkit.kubeapi import errors
-from labkit.kubeapi.endpoint_slices import SLICES
-from labkit.kubeapi.metadata import annotations_of, controller_of, labels_of
 
 FORMAT_VERSION = 1
 """The version of today's objects. A store without a version is of release 0.10.0 or earlier.

@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
+from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.metadata import annotations_of, is_owned_by
+from labkit.base.kubeapi.quantity import amount
 from labkit.base.types import Json
 from labkit.cluster.control import View
-from labkit.kubeapi.label_selector import matches
-from labkit.kubeapi.metadata import annotations_of, is_owned_by
-from labkit.kubeapi.quantity import amount
 
 CLAIMS, VOLUMES = "persistentvolumeclaims", "persistentvolumes"
 CLASSES = "storageclasses.storage.k8s.io"

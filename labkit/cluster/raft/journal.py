@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
+from labkit.base.environment.interfaces import Cipher, Disk
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.blobs import dumps, loads
 from labkit.cluster.raft.effects import Effects
@@ -23,7 +24,6 @@ from labkit.cluster.raft.types import (
     Snapshot,
     SnapshotData,
 )
-from labkit.world.interfaces import Cipher, Disk
 
 if TYPE_CHECKING:
     from labkit.cluster.raft.node import Node

@@ -21,8 +21,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
+from labkit.base.environment.real.clock import MonotonicClock
 from labkit.cluster.raft_simulation.explore import PROFILES, Outcome, explore, record
-from labkit.world.real.clock import MonotonicClock
 
 CHUNK = 4
 

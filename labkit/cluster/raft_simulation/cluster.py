@@ -6,6 +6,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
+from labkit.base.environment.interfaces import Rng
+from labkit.base.environment.sim.loop import Loop
+from labkit.base.environment.sim.network import Link, Network
 from labkit.base.errors import LabkitError
 from labkit.cluster.raft.journal import Recovered
 from labkit.cluster.raft.node import Node
@@ -13,9 +16,6 @@ from labkit.cluster.raft.state import UNCONFIRMED, Options
 from labkit.cluster.raft.types import Config, Entry, Message, NodeId, ReadReady, Role
 from labkit.cluster.raft_simulation.safety import Judge
 from labkit.cluster.raft_simulation.server import Server
-from labkit.world.interfaces import Rng
-from labkit.world.sim.loop import Loop
-from labkit.world.sim.network import Link, Network
 
 MS = 1_000_000
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from labkit.base.environment.sim.network import Link
+from labkit.base.environment.sim.rng import seeded
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.raft.state import Options
 from labkit.cluster.raft_simulation.cluster import Cluster, Settings
 from labkit.cluster.raft_simulation.server import Server
-from labkit.world.sim.network import Link
-from labkit.world.sim.rng import seeded
 
 _MS = 1_000_000
 _ELECTION_TICKS = 20

@@ -7,6 +7,10 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from labkit.base.environment.interfaces import Rng
+from labkit.base.environment.sim.network import Link
+from labkit.base.environment.sim.rng import seeded
+from labkit.base.environment.sim.trace import Trace
 from labkit.cluster.linearizability import check_keys
 from labkit.cluster.raft.errors import InvariantViolated
 from labkit.cluster.raft.state import Options
@@ -15,10 +19,6 @@ from labkit.cluster.raft_simulation.cluster import Cluster, Settings
 from labkit.cluster.raft_simulation.faults import ALL_KINDS, Faults
 from labkit.cluster.raft_simulation.safety import Violation
 from labkit.cluster.raft_simulation.tracing import TracedCluster
-from labkit.world.interfaces import Rng
-from labkit.world.sim.network import Link
-from labkit.world.sim.rng import seeded
-from labkit.world.sim.trace import Trace
 
 SECOND = 1_000_000_000
 

@@ -9,6 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
+from labkit.base.environment.interfaces import Rng
+from labkit.base.environment.sim.network import Link
+from labkit.base.environment.sim.trace import Trace
 from labkit.cluster.raft.node import Node
 from labkit.cluster.raft.state import Options
 from labkit.cluster.raft.types import NO_NODE, Append, AppendReply, Message, NodeId, Vote
@@ -16,9 +19,6 @@ from labkit.cluster.raft_simulation.cluster import MS, Settings
 from labkit.cluster.raft_simulation.safety import Judge
 from labkit.cluster.raft_simulation.server import Server
 from labkit.cluster.raft_simulation.tracing import TracedCluster, TracedServer
-from labkit.world.interfaces import Rng
-from labkit.world.sim.network import Link
-from labkit.world.sim.trace import Trace
 
 Bug = Callable[[Node, Message], Message | None]
 """A function that returns the message as the faulty server treats it, or None if it is unaffected.

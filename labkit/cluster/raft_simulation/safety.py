@@ -17,10 +17,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, Protocol
 
+from labkit.base.environment.sim.disk import SimDisk
 from labkit.cluster.raft import journal
 from labkit.cluster.raft.node import Node
 from labkit.cluster.raft.types import Entry, EntryKind, NodeId, Role, Snapshot
-from labkit.world.sim.disk import SimDisk
 
 
 class CheckedServer(Protocol):

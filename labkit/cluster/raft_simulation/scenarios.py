@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from labkit.base.environment.sim.network import Link
+from labkit.base.environment.sim.rng import seeded
+from labkit.base.environment.sim.trace import Trace
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.raft.state import Options
 from labkit.cluster.raft_simulation.cluster import Settings
 from labkit.cluster.raft_simulation.server import Server
 from labkit.cluster.raft_simulation.tracing import TracedCluster
-from labkit.world.sim.network import Link
-from labkit.world.sim.rng import seeded
-from labkit.world.sim.trace import Trace
 
 MS = 1_000_000
 SIZES = range(3, 10)

@@ -6,6 +6,10 @@ import ast
 from collections.abc import Callable, Iterable
 from typing import Any, Protocol
 
+from labkit.base.environment.interfaces import Rng
+from labkit.base.environment.sim.disk import SimDisk
+from labkit.base.environment.sim.loop import Loop
+from labkit.base.environment.sim.network import Network
 from labkit.cluster.raft import journal
 from labkit.cluster.raft.effects import Effects
 from labkit.cluster.raft.errors import BadMessage
@@ -21,10 +25,6 @@ from labkit.cluster.raft.types import (
     Snapshot,
 )
 from labkit.cluster.raft_simulation.safety import Judge
-from labkit.world.interfaces import Rng
-from labkit.world.sim.disk import SimDisk
-from labkit.world.sim.loop import Loop
-from labkit.world.sim.network import Network
 
 
 class ServerSettings(Protocol):

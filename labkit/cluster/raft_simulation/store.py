@@ -8,6 +8,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
+from labkit.base.environment.interfaces import Rng
+from labkit.base.environment.sim.rng import seeded
 from labkit.base.errors import LabkitError
 from labkit.cluster.linearizability import Operation, check_keys
 from labkit.cluster.raft.effects import Effects
@@ -21,8 +23,6 @@ from labkit.cluster.store.codec import Group, pack_group
 from labkit.cluster.store.errors import is_definite
 from labkit.cluster.store.interface import Batch, Op, Page, Written
 from labkit.cluster.store.replica import Replica
-from labkit.world.interfaces import Rng
-from labkit.world.sim.rng import seeded
 
 MS = 1_000_000
 Answer = Written | Page | LabkitError

@@ -12,14 +12,14 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import NamedTuple
 
+from labkit.base.environment.sim.network import Link
+from labkit.base.environment.sim.rng import seeded
+from labkit.base.environment.sim.trace import Event, Trace
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.raft.state import Options
 from labkit.cluster.raft_simulation.cluster import Settings
 from labkit.cluster.raft_simulation.server import Server
 from labkit.cluster.raft_simulation.tracing import TracedCluster
-from labkit.world.sim.network import Link
-from labkit.world.sim.rng import seeded
-from labkit.world.sim.trace import Event, Trace
 
 _MS = 1_000_000
 _SETTINGS = Settings(

@@ -13,6 +13,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from labkit.base.environment.interfaces import Rng
+from labkit.base.environment.sim.network import Link, Network
+from labkit.base.environment.sim.trace import Trace
 from labkit.cluster.raft.effects import Effects
 from labkit.cluster.raft.encoding import summarize_message
 from labkit.cluster.raft.node import Node
@@ -20,9 +23,6 @@ from labkit.cluster.raft.status import picture
 from labkit.cluster.raft.types import Message, NodeId
 from labkit.cluster.raft_simulation.cluster import Cluster, Settings
 from labkit.cluster.raft_simulation.server import Server
-from labkit.world.interfaces import Rng
-from labkit.world.sim.network import Link, Network
-from labkit.world.sim.trace import Trace
 
 
 def visible(server: Server) -> dict[str, Any]:

@@ -16,7 +16,7 @@ from enum import IntEnum
 from functools import lru_cache
 from typing import Any, ClassVar, TypeAlias
 
-from labkit.base.address_ranges import OVERLAY_POOL
+from labkit.base.network.address_ranges import OVERLAY_POOL
 from labkit.base.types import Json
 from labkit.cluster.swarm.states import TaskState
 

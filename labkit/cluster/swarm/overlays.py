@@ -12,8 +12,8 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from labkit.base.address_ranges import OVERLAY_POOL, RESERVED, least_routed
 from labkit.base.errors import Conflict, Forbidden, Unsupported
+from labkit.base.network.address_ranges import OVERLAY_POOL, RESERVED, least_routed
 from labkit.base.types import Json
 from labkit.cluster.control import Object, View, Write
 from labkit.cluster.control.controller import NEW

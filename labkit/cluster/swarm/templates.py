@@ -7,8 +7,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from labkit.base import gotemplate
 from labkit.base.errors import InvalidParameter
+from labkit.base.go import template as gotemplate
 from labkit.base.types import Json
 from labkit.cluster.swarm.objects import EMPTY, Node, Task
 

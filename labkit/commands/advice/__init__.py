@@ -4,7 +4,7 @@ A rule applies only if the typed line, the output or the state of the engine or 
 went wrong. An unknown mistake gets no advice. Rules only read, and never change a command's output.
 
 During an exercise's incident, each entry point runs only the rules that it lists as being about the
-typed line. Any other rule, and so any new one, is withheld: see `diagnosis/practice.py`.
+typed line. Any other rule, and so any new one, is withheld: see `client/diagnosis/practice.py`.
 """
 
 from labkit.base.errors import LabkitError

@@ -12,7 +12,7 @@ from pathlib import Path
 from shlex import quote
 
 from labkit.base.errors import LabkitError
-from labkit.base.text_files import decode
+from labkit.base.files.text_files import decode
 from labkit.commands.advice.packages import explain_offline_package
 from labkit.commands.advice.processes import Process, explain_failure, missing_program
 from labkit.commands.advice.typed_line import TypedLine, closest

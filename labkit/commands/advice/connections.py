@@ -6,16 +6,16 @@ from collections.abc import Sequence
 from shlex import quote
 
 from labkit.base.types import Json
+from labkit.client.diagnosis.collect import Facts
+from labkit.client.diagnosis.diagnose import Source, confirm, find_source, walk
+from labkit.client.diagnosis.docker_facts import Container
+from labkit.client.diagnosis.mentions import after_failure, may_name_destination
+from labkit.client.diagnosis.model import Destination
+from labkit.client.diagnosis.practice import concerns_drill, is_advice_paused, names_drill
+from labkit.client.diagnosis.traffic import container_traffic, traffic_findings
+from labkit.client.diagnosis.verdict import ATTEMPT
+from labkit.client.targets.selection import DEFAULT_NODE
 from labkit.commands.advice.evidence import EngineEvidence
-from labkit.diagnosis.collect import Facts
-from labkit.diagnosis.diagnose import Source, confirm, find_source, walk
-from labkit.diagnosis.docker_facts import Container
-from labkit.diagnosis.mentions import after_failure, may_name_destination
-from labkit.diagnosis.model import Destination
-from labkit.diagnosis.practice import concerns_drill, is_advice_paused, names_drill
-from labkit.diagnosis.traffic import container_traffic, traffic_findings
-from labkit.diagnosis.verdict import ATTEMPT
-from labkit.targets.selection import DEFAULT_NODE
 
 _DESTINATIONS_MAX = 4
 

@@ -11,6 +11,11 @@ from pathlib import Path
 from shlex import join, quote
 
 from labkit.base.types import Json
+from labkit.client.diagnosis.collect import Facts
+from labkit.client.diagnosis.docker_facts import Container
+from labkit.client.diagnosis.findings import unix_time
+from labkit.client.diagnosis.mounts import container_filesystem, path_errors
+from labkit.client.diagnosis.practice import names_drill
 from labkit.commands.advice.connections import explain_attempts, explain_connection
 from labkit.commands.advice.endings import describe_code, ending_of
 from labkit.commands.advice.evidence import EngineEvidence
@@ -19,11 +24,6 @@ from labkit.commands.advice.stale_images import explain_stale_container
 from labkit.commands.advice.stale_settings import ComposeFiles, changed_env_files
 from labkit.commands.advice.typed_line import TypedLine, closest
 from labkit.commands.compose.labels import CONFIG_HASH, SERVICE
-from labkit.diagnosis.collect import Facts
-from labkit.diagnosis.docker_facts import Container
-from labkit.diagnosis.findings import unix_time
-from labkit.diagnosis.mounts import container_filesystem, path_errors
-from labkit.diagnosis.practice import names_drill
 
 _AT_ONCE_S = 5.0
 _RECENT_S = 60.0

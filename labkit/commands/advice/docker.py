@@ -11,6 +11,7 @@ from pathlib import Path
 from shlex import join, quote
 from typing import TYPE_CHECKING
 
+from labkit.client.diagnosis.practice import is_advice_paused, is_in_incident
 from labkit.commands.advice import RuleGuard
 from labkit.commands.advice.builds import explain_build, read_build, remark_on_dockerfile
 from labkit.commands.advice.compose import (
@@ -54,7 +55,6 @@ from labkit.commands.compose.labels import SERVICE
 from labkit.commands.docker import COMMANDS
 from labkit.commands.docker.connection import config_override, select_client
 from labkit.commands.grammar.flags import FlagError, parse_flags
-from labkit.diagnosis.practice import is_advice_paused, is_in_incident
 
 if TYPE_CHECKING:
     from labkit.client import Client

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from labkit.base.stored_file import replace_file
-from labkit.diagnosis.practice import exam_file
+from labkit.base.files.stored_file import replace_file
+from labkit.client.diagnosis.practice import exam_file
 
 
 def pause_advice(until: int) -> None:

@@ -15,11 +15,11 @@ from shlex import quote
 from typing import Protocol
 
 from labkit.base.types import Json
+from labkit.client.diagnosis.practice import is_diagnosis_withheld
 from labkit.client.kube import KubeClient
 from labkit.commands.advice import RuleGuard
 from labkit.commands.advice.pod_endings import explain_crash, explain_kill
 from labkit.commands.surface import Surface
-from labkit.diagnosis.practice import is_diagnosis_withheld
 
 
 class Call(Protocol):
@@ -354,7 +354,12 @@ def _service_hint(call: Call, service: Json) -> str | None:
 
 
 def _no_endpoints_hint(call: Call, service: Json) -> str:
-    from labkit.diagnosis.kube_facts import cluster_of, kubectl, namespace_of, why_no_endpoints
+    from labkit.client.diagnosis.kube_facts import (
+        cluster_of,
+        kubectl,
+        namespace_of,
+        why_no_endpoints,
+    )
 
     pods = call.client.get(f"/api/v1/namespaces/{namespace_of(service)}/pods")["items"]
     finding, command = why_no_endpoints(cluster_of(pods), service, None)

@@ -9,6 +9,9 @@ from collections.abc import Callable, Sequence
 from itertools import takewhile
 from shlex import join, quote
 
+from labkit.base.kubeapi.gateway_api import GATEWAY_RESOURCES, INSTALL_HINT
+from labkit.client.diagnosis.mentions import may_name_destination, variables_of
+from labkit.client.diagnosis.practice import is_in_incident
 from labkit.commands.advice import RuleGuard
 from labkit.commands.advice.connections import explain_pod_connection, explain_removed_pod
 from labkit.commands.advice.messages import first_match
@@ -21,9 +24,6 @@ from labkit.commands.advice.typed_line import (
     closest,
     explain_missing_file,
 )
-from labkit.diagnosis.mentions import may_name_destination, variables_of
-from labkit.diagnosis.practice import is_in_incident
-from labkit.kubeapi.gateway_api import GATEWAY_RESOURCES, INSTALL_HINT
 
 _Kubectl = Callable[[Sequence[str]], str]
 """A function that runs kubectl and returns its standard output."""

@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Collection
 from difflib import get_close_matches
 
-from labkit.base.listing import join_names
+from labkit.base.output.listing import join_names
 from labkit.commands.advice.messages import first_match
 from labkit.commands.advice.typed_line import closest
 

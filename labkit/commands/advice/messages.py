@@ -12,9 +12,9 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from shlex import quote
 
+from labkit.client.diagnosis.practice import is_in_incident
 from labkit.commands.advice.typed_line import closest
-from labkit.diagnosis.practice import is_in_incident
-from labkit.exam_journal import running_exam
+from labkit.records.exam_journal import running_exam
 
 # `{0}` and `{1}` are the pattern's groups; `{near}` is the closest existing name.
 ADVICE: tuple[tuple[str, str, str], ...] = (

@@ -28,7 +28,7 @@ def explain_offline_package(output: str) -> str | None:
 
 
 def _offline_managers() -> list[str]:
-    from labkit.diagnosis.collect import Facts
+    from labkit.client.diagnosis.collect import Facts
 
     with RuleGuard(), Facts() as facts:
         return facts.offline_managers()

@@ -9,9 +9,9 @@ from datetime import UTC, datetime
 from shlex import join
 
 from labkit.base.types import Json
+from labkit.client.diagnosis.findings import quoted
 from labkit.commands.advice.endings import describe_code
 from labkit.commands.advice.processes import Process, explain_failure
-from labkit.diagnosis.findings import quoted
 
 Read = Callable[[str], str]
 """A function that returns the body of a GET request to the API server."""

@@ -30,7 +30,7 @@ def host_network(words: Sequence[str]) -> str | None:
     """Return where a server listens that was started on the lab's `host` network."""
     if not {"host", "--network=host", "--net=host"} & set(words):
         return None
-    from labkit.targets.selection import selected_engine
+    from labkit.client.targets.selection import selected_engine
 
     flags = _flags(words)
     networks = [*flags.get("network", ()), *flags.get("net", ())]

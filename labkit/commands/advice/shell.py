@@ -5,11 +5,11 @@ from __future__ import annotations
 import os
 import re
 
+from labkit.client.diagnosis.mentions import in_command
+from labkit.client.diagnosis.practice import is_in_incident
 from labkit.commands.advice.connections import explain_from_machine
 from labkit.commands.advice.evidence import EngineEvidence, networks_of
-from labkit.diagnosis.mentions import in_command
-from labkit.diagnosis.practice import is_in_incident
-from labkit.exam_journal import running_exam
+from labkit.records.exam_journal import running_exam
 
 _CONNECTS = re.compile(r"\s*(?:sudo +)?(curl|wget|ping|nc|telnet|redis-cli|psql|mysql)\s")
 _RUNS_ELSEWHERE = re.compile(r"\s*(?:sudo +)?(docker|kubectl|labkit|minikube|ssh)\b")

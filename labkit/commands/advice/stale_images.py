@@ -10,10 +10,10 @@ from collections.abc import Sequence
 from itertools import islice
 from pathlib import Path
 
+from labkit.base.dockerapi.build_sources import FILES_MAX, list_changes
 from labkit.base.types import Json
 from labkit.commands.advice.evidence import EngineEvidence
 from labkit.commands.compose.labels import CONFIG_HASH
-from labkit.dockerapi.build_sources import FILES_MAX, list_changes
 
 _BYTES_MAX = 16 << 20
 _UPLOAD_NS = 10 * 10**9

@@ -11,14 +11,14 @@ from pathlib import Path
 from shlex import join, quote
 
 from labkit.base.errors import LabkitError
-from labkit.base.text_files import read_text
+from labkit.base.files.text_files import read_text
 from labkit.base.types import Json
+from labkit.client.diagnosis.docker_facts import Container
+from labkit.client.diagnosis.findings import Finding, note, unix_time
+from labkit.client.diagnosis.mentions import variables_of
+from labkit.client.diagnosis.model import listed
 from labkit.commands.compose import labels
 from labkit.commands.compose_file.model import Project, ProjectOptions
-from labkit.diagnosis.docker_facts import Container
-from labkit.diagnosis.findings import Finding, note, unix_time
-from labkit.diagnosis.mentions import variables_of
-from labkit.diagnosis.model import listed
 
 _BYTES_MAX = 256 * 1024
 _KEPT = "A container keeps its settings, even when it restarts"

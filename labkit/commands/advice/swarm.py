@@ -11,6 +11,8 @@ from shlex import quote
 
 from labkit.base.types import Json
 from labkit.client import Client
+from labkit.client.diagnosis.findings import quoted
+from labkit.client.diagnosis.practice import names_drill
 from labkit.client.node_contexts import node_address, node_contexts
 from labkit.commands.advice.builds import read_start
 from labkit.commands.advice.containers import explain_exit
@@ -20,8 +22,6 @@ from labkit.commands.advice.messages import first_match
 from labkit.commands.advice.processes import Process, explain_failure
 from labkit.commands.advice.typed_line import TypedLine, closest
 from labkit.commands.docker.swarm.routing import managers_elsewhere
-from labkit.diagnosis.findings import quoted
-from labkit.diagnosis.practice import names_drill
 
 _NODES_MAX = 10
 _MESSAGES = (

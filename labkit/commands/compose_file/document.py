@@ -12,8 +12,8 @@ from typing import Any
 
 import yaml
 
-from labkit.base.text_files import describe_unusual_whitespace, describe_yaml_cause
-from labkit.base.yaml_loader import json_as_yaml
+from labkit.base.files.text_files import describe_unusual_whitespace, describe_yaml_cause
+from labkit.base.files.yaml_loader import json_as_yaml
 from labkit.commands.compose_file.nodes import ComposeFileError, Mark, Node, Source
 
 TEXT_LIMIT = 4 << 20

@@ -15,8 +15,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from labkit.base.dockerapi.quantities import format_duration, parse_bytes, parse_duration_ns
 from labkit.base.errors import InvalidParameter
-from labkit.base.quantities import format_duration, parse_bytes, parse_duration_ns
 from labkit.commands.compose_file.nodes import ComposeFileError, Node, nearest, node_of
 
 

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import decode
+from labkit.base.files.text_files import decode
 from labkit.commands.compose_file.document import TEXT_LIMIT
 from labkit.commands.compose_file.dotenv import read_variables
 from labkit.commands.compose_file.model import ProjectOptions

@@ -6,7 +6,7 @@ import posixpath
 import re
 from typing import Any
 
-from labkit.base.quantities import parse_duration_ns
+from labkit.base.dockerapi.quantities import parse_duration_ns
 from labkit.commands.compose_file import short_syntax
 from labkit.commands.compose_file.collection_kinds import ListOf, MapOf, RecordKind
 from labkit.commands.compose_file.kinds import (

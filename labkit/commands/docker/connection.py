@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 
 if TYPE_CHECKING:
     from labkit.client import Client

@@ -6,7 +6,7 @@ import ipaddress
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.commands.docker.formatter.rows import (
     NETWORKS,
     listing_template,

@@ -2,5 +2,5 @@
 
 `subjects` turns the question into the keys of objects, and `survey` visits these and what they
 depend on. The other modules have the rules, which look for causes in one object each. Whether an
-object is healthy does not depend on them: `labkit.diagnosis.health` decides that.
+object is healthy does not depend on them: `labkit.client.diagnosis.health` decides that.
 """

@@ -7,6 +7,42 @@ import time
 from collections.abc import Iterator, Sequence
 from shlex import join, quote
 
+from labkit.base.dockerapi.compose_labels import parse_dependencies
+from labkit.client.diagnosis.docker_facts import SWARM_SERVICE, Container, Engines, docker_command
+from labkit.client.diagnosis.docker_ports import reach_binding
+from labkit.client.diagnosis.docker_walk import walk_from_container
+from labkit.client.diagnosis.findings import (
+    Finding,
+    Section,
+    ago,
+    doubt,
+    note,
+    quoted,
+    secret_values,
+    unix_time,
+)
+from labkit.client.diagnosis.health import Difference, has_just_restarted, project_differences
+from labkit.client.diagnosis.logs import LINES_READ, last_error, last_lines, log_excerpt
+from labkit.client.diagnosis.mentions import in_variables
+from labkit.client.diagnosis.model import (
+    BROWSER,
+    Destination,
+    Diagnosis,
+    is_local,
+    is_public_name,
+    listed,
+)
+from labkit.client.diagnosis.mounts import container_filesystem, path_errors, paths_to_read
+from labkit.client.diagnosis.traffic import (
+    CURRENT_S,
+    DESTINATIONS_MAX,
+    Traffic,
+    attempts_in,
+    container_traffic,
+    traffic_findings,
+    untried_findings,
+)
+from labkit.client.targets.selection import DEFAULT_NODE
 from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
 from labkit.commands.advice.containers import describe_exit, explain_exit
 from labkit.commands.advice.endings import describe_code, health_check_output
@@ -27,35 +63,6 @@ from labkit.commands.explain.programs import (
 )
 from labkit.commands.explain.slips import likely_slips
 from labkit.commands.explain.throttling import throttling
-from labkit.diagnosis.docker_facts import SWARM_SERVICE, Container, Engines, docker_command
-from labkit.diagnosis.docker_ports import reach_binding
-from labkit.diagnosis.docker_walk import walk_from_container
-from labkit.diagnosis.findings import (
-    Finding,
-    Section,
-    ago,
-    doubt,
-    note,
-    quoted,
-    secret_values,
-    unix_time,
-)
-from labkit.diagnosis.health import Difference, has_just_restarted, project_differences
-from labkit.diagnosis.logs import LINES_READ, last_error, last_lines, log_excerpt
-from labkit.diagnosis.mentions import in_variables
-from labkit.diagnosis.model import BROWSER, Destination, Diagnosis, is_local, is_public_name, listed
-from labkit.diagnosis.mounts import container_filesystem, path_errors, paths_to_read
-from labkit.diagnosis.traffic import (
-    CURRENT_S,
-    DESTINATIONS_MAX,
-    Traffic,
-    attempts_in,
-    container_traffic,
-    traffic_findings,
-    untried_findings,
-)
-from labkit.dockerapi.compose_labels import parse_dependencies
-from labkit.targets.selection import DEFAULT_NODE
 
 _SHIM_DIED = "shim died"
 """The engine's error for a container that ran, and whose exit it could not observe."""

@@ -4,24 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from labkit.base.kubeapi.gateway_api import GATEWAY_CLASSES, GATEWAYS
+from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.pods import has_ended, is_ready, is_terminating, node_of
+from labkit.base.kubeapi.workloads import WORKLOADS as OWNING_RESOURCES
 from labkit.base.types import Json
-from labkit.cluster.kube.ingress.routes import INGRESS_CLASS, is_managed_ingress
-from labkit.cluster.kube.network_policy import KIND as POLICIES
-from labkit.commands.advice import RuleGuard
-from labkit.commands.explain.context import Context
-from labkit.commands.explain.pods import examine_pod
-from labkit.commands.explain.swarm import MACHINES
-from labkit.diagnosis.collect import APPLICATION_RESOURCES, Facts
-from labkit.diagnosis.findings import Finding, Section, doubt, note, quoted, unsettled
-from labkit.diagnosis.health import is_recent
-from labkit.diagnosis.helm_releases import release_keys, release_of
-from labkit.diagnosis.kube_departed import (
+from labkit.client.diagnosis.collect import APPLICATION_RESOURCES, Facts
+from labkit.client.diagnosis.findings import Finding, Section, doubt, note, quoted, unsettled
+from labkit.client.diagnosis.health import is_recent
+from labkit.client.diagnosis.helm_releases import release_keys, release_of
+from labkit.client.diagnosis.kube_departed import (
     departed_pods,
     departed_warnings,
     describe_warning,
     unowned_endings,
 )
-from labkit.diagnosis.kube_facts import (
+from labkit.client.diagnosis.kube_facts import (
     WORKLOADS,
     Cluster,
     is_system,
@@ -31,11 +29,11 @@ from labkit.diagnosis.kube_facts import (
     name_of,
     namespace_of,
 )
-from labkit.diagnosis.kube_health import is_starting, last_transition_s, object_differences
-from labkit.diagnosis.kube_kinds import resource_of
-from labkit.diagnosis.kube_routes import ingress_requests
-from labkit.diagnosis.kube_slips import empty_selection, ingress_rewrites, route_rewrites
-from labkit.diagnosis.kube_waits import (
+from labkit.client.diagnosis.kube_health import is_starting, last_transition_s, object_differences
+from labkit.client.diagnosis.kube_kinds import resource_of
+from labkit.client.diagnosis.kube_routes import ingress_requests
+from labkit.client.diagnosis.kube_slips import empty_selection, ingress_rewrites, route_rewrites
+from labkit.client.diagnosis.kube_waits import (
     condition,
     last_warning,
     refused_drain,
@@ -43,12 +41,14 @@ from labkit.diagnosis.kube_waits import (
     stuck_workload,
     unbound_claim,
 )
-from labkit.diagnosis.kube_walk import Walk
-from labkit.diagnosis.model import Destination, Diagnosis, alternatives, listed
-from labkit.kubeapi.gateway_api import GATEWAY_CLASSES, GATEWAYS
-from labkit.kubeapi.label_selector import matches
-from labkit.kubeapi.pods import has_ended, is_ready, is_terminating, node_of
-from labkit.kubeapi.workloads import WORKLOADS as OWNING_RESOURCES
+from labkit.client.diagnosis.kube_walk import Walk
+from labkit.client.diagnosis.model import Destination, Diagnosis, alternatives, listed
+from labkit.cluster.kube.ingress.routes import INGRESS_CLASS, is_managed_ingress
+from labkit.cluster.kube.network_policy import KIND as POLICIES
+from labkit.commands.advice import RuleGuard
+from labkit.commands.explain.context import Context
+from labkit.commands.explain.pods import examine_pod
+from labkit.commands.explain.swarm import MACHINES
 
 _PODS_MAX = 4
 _PASSIVE = ("configmaps", "secrets", "namespaces", "nodes", POLICIES)

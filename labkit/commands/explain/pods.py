@@ -8,7 +8,61 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 
 from labkit.base.errors import LabkitError
+from labkit.base.kubeapi.crash_loop import RESTART_REASONS
+from labkit.base.kubeapi.pods import grace_s as grace_period_s
+from labkit.base.kubeapi.pods import has_ended, is_ready, node_of
 from labkit.base.types import Json
+from labkit.client.diagnosis.docker_facts import Container
+from labkit.client.diagnosis.findings import (
+    Finding,
+    Section,
+    note,
+    quoted,
+    secret_values,
+)
+from labkit.client.diagnosis.hops import check_listener
+from labkit.client.diagnosis.kube_facts import (
+    CLAIMS,
+    Cluster,
+    address_of,
+    is_system,
+    kubectl,
+    name_of,
+    namespace_of,
+    why_unready,
+)
+from labkit.client.diagnosis.kube_health import (
+    ProbeFailure,
+    has_just_restarted,
+    is_refusal,
+    may_be_starting,
+    probe_failures,
+)
+from labkit.client.diagnosis.kube_settings import (
+    missing_references,
+    pod_filesystem,
+    secrets_of,
+    service_link_findings,
+    unexpanded_references,
+    variable_findings,
+)
+from labkit.client.diagnosis.kube_slips import pod_slips, unused_claim
+from labkit.client.diagnosis.kube_waits import last_warning, unscheduled
+from labkit.client.diagnosis.kube_walk import walk_from_pod
+from labkit.client.diagnosis.logs import LINES_READ, last_lines, log_excerpt
+from labkit.client.diagnosis.mentions import in_variables
+from labkit.client.diagnosis.model import Destination, Diagnosis, is_local, is_public_name, listed
+from labkit.client.diagnosis.mounts import path_errors, paths_to_read
+from labkit.client.diagnosis.traffic import (
+    DESTINATIONS_MAX,
+    Traffic,
+    attempts_in,
+    pod_traffic,
+    search_domains,
+    traffic_findings,
+    untried_findings,
+)
+from labkit.client.targets.selection import DEFAULT_NODE
 from labkit.cluster.kube.volumes import claim_names_of
 from labkit.commands.advice.endings import describe_code
 from labkit.commands.advice.evidence import RULE_LINES
@@ -24,60 +78,6 @@ from labkit.commands.explain.programs import (
     rebuilt_image,
 )
 from labkit.commands.explain.throttling import throttling
-from labkit.diagnosis.docker_facts import Container
-from labkit.diagnosis.findings import (
-    Finding,
-    Section,
-    note,
-    quoted,
-    secret_values,
-)
-from labkit.diagnosis.hops import check_listener
-from labkit.diagnosis.kube_facts import (
-    CLAIMS,
-    Cluster,
-    address_of,
-    is_system,
-    kubectl,
-    name_of,
-    namespace_of,
-    why_unready,
-)
-from labkit.diagnosis.kube_health import (
-    ProbeFailure,
-    has_just_restarted,
-    is_refusal,
-    may_be_starting,
-    probe_failures,
-)
-from labkit.diagnosis.kube_settings import (
-    missing_references,
-    pod_filesystem,
-    secrets_of,
-    service_link_findings,
-    unexpanded_references,
-    variable_findings,
-)
-from labkit.diagnosis.kube_slips import pod_slips, unused_claim
-from labkit.diagnosis.kube_waits import last_warning, unscheduled
-from labkit.diagnosis.kube_walk import walk_from_pod
-from labkit.diagnosis.logs import LINES_READ, last_lines, log_excerpt
-from labkit.diagnosis.mentions import in_variables
-from labkit.diagnosis.model import Destination, Diagnosis, is_local, is_public_name, listed
-from labkit.diagnosis.mounts import path_errors, paths_to_read
-from labkit.diagnosis.traffic import (
-    DESTINATIONS_MAX,
-    Traffic,
-    attempts_in,
-    pod_traffic,
-    search_domains,
-    traffic_findings,
-    untried_findings,
-)
-from labkit.kubeapi.crash_loop import RESTART_REASONS
-from labkit.kubeapi.pods import grace_s as grace_period_s
-from labkit.kubeapi.pods import has_ended, is_ready, node_of
-from labkit.targets.selection import DEFAULT_NODE
 
 _TIMED_OUT = re.compile(r"deadline exceeded|timed out|i/o timeout|timeout: ")
 _STARTING = ("ContainerCreating", "PodInitializing")

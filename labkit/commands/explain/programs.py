@@ -5,15 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
+from labkit.client.diagnosis.docker_facts import Container
+from labkit.client.diagnosis.findings import Finding, doubt, note, quoted, unix_time
+from labkit.client.diagnosis.logs import last_error, log_excerpt
+from labkit.client.diagnosis.model import listed
+from labkit.client.diagnosis.mounts import Filesystem, PathError
+from labkit.client.diagnosis.traffic import Traffic
+from labkit.client.targets.selection import DEFAULT_NODE
 from labkit.commands.advice.stale_images import explain_stale_image
 from labkit.commands.explain.context import ADDED, Context
-from labkit.diagnosis.docker_facts import Container
-from labkit.diagnosis.findings import Finding, doubt, note, quoted, unix_time
-from labkit.diagnosis.logs import last_error, log_excerpt
-from labkit.diagnosis.model import listed
-from labkit.diagnosis.mounts import Filesystem, PathError
-from labkit.diagnosis.traffic import Traffic
-from labkit.targets.selection import DEFAULT_NODE
 
 _REWRITTEN = re.compile(r"/(tmp|run|etc|dev|var(?!/www))\b|.*(/\.|\.(pyc|log|pid|lock)$)")
 """The paths of an image that programs and their entrypoints change as a matter of course."""

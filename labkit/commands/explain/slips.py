@@ -6,10 +6,10 @@ import re
 from collections.abc import Iterator
 from difflib import get_close_matches
 
+from labkit.client.diagnosis.docker_facts import SWARM_SERVICE, Container
+from labkit.client.diagnosis.findings import Finding, doubt
+from labkit.client.diagnosis.model import listed
 from labkit.commands.explain.context import Context
-from labkit.diagnosis.docker_facts import SWARM_SERVICE, Container
-from labkit.diagnosis.findings import Finding, doubt
-from labkit.diagnosis.model import listed
 
 _PATH = re.compile(r"""(['"])(/[^'"\n]+)\1|(?<![^\s=(\[])(/\S+)""")
 _PUNCTUATION = "/.,:;!?)]'\""

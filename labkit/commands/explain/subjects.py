@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from labkit.client.diagnosis.collect import APPLICATION_RESOURCES, Facts
+from labkit.client.diagnosis.docker_facts import SWARM_SERVICE
 from labkit.commands.compose.labels import CONFIG_HASH, PROJECT, SERVICE
 from labkit.commands.explain.swarm import MACHINES
-from labkit.diagnosis.collect import APPLICATION_RESOURCES, Facts
-from labkit.diagnosis.docker_facts import SWARM_SERVICE
 
 _DOCKER_KINDS = ("container", "task", "service", "project", "stack", "image", "volume", "network")
 _INDIRECT = ("image", "volume", "network", "release")
@@ -65,8 +65,8 @@ def _kube_subjects(facts: Facts, resources: Sequence[str]) -> Iterator[Subject]:
 def _removed_pods(facts: Facts) -> Iterator[Subject]:
     """Yield the Pods of which only warnings are left. Those events stand for them."""
     if facts.whole_cluster:
-        from labkit.diagnosis.kube_departed import departed_warnings
-        from labkit.diagnosis.kube_facts import key_of, namespace_of
+        from labkit.client.diagnosis.kube_departed import departed_warnings
+        from labkit.client.diagnosis.kube_facts import key_of, namespace_of
 
         for warning in departed_warnings(facts.whole_cluster):
             name = warning["involvedObject"]["name"]

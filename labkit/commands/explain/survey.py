@@ -10,6 +10,14 @@ from functools import partial
 from typing import NamedTuple, TypeVar
 
 from labkit.base.errors import LabkitError, NotFound
+from labkit.client.diagnosis.collect import Facts
+from labkit.client.diagnosis.diagnose import diagnose
+from labkit.client.diagnosis.docker_facts import Container
+from labkit.client.diagnosis.findings import Finding, Report, Section, conceal, mask_secrets
+from labkit.client.diagnosis.health import Difference, container_differences, service_differences
+from labkit.client.diagnosis.load_results import with_last_load
+from labkit.client.diagnosis.model import BROWSER, Destination, listed
+from labkit.client.diagnosis.traffic import Traffic, container_traffic, pod_traffic
 from labkit.commands.advice import NO_EVIDENCE, RuleGuard
 from labkit.commands.explain.containers import (
     compare_project,
@@ -21,14 +29,6 @@ from labkit.commands.explain.context import Context
 from labkit.commands.explain.subjects import all_keys, find_keys, subjects
 from labkit.commands.explain.swarm import MACHINES, compare_swarm, examine_machines, examine_service
 from labkit.commands.unexpected import log_internal_error
-from labkit.diagnosis.collect import Facts
-from labkit.diagnosis.diagnose import diagnose
-from labkit.diagnosis.docker_facts import Container
-from labkit.diagnosis.findings import Finding, Report, Section, conceal, mask_secrets
-from labkit.diagnosis.health import Difference, container_differences, service_differences
-from labkit.diagnosis.load_results import with_last_load
-from labkit.diagnosis.model import BROWSER, Destination, listed
-from labkit.diagnosis.traffic import Traffic, container_traffic, pod_traffic
 
 _OBJECTS_MAX = 200
 _T = TypeVar("_T")
@@ -197,8 +197,8 @@ class _Survey:
         obj = cluster.view.value(key) if cluster else None
         if cluster is None or obj is None:
             return None
+        from labkit.client.diagnosis.kube_health import object_differences
         from labkit.commands.explain.kube import examine_object
-        from labkit.diagnosis.kube_health import object_differences
 
         if cluster.unreadable:
             self._report.unexamined.append(f"{listed(cluster.unreadable)}, which cannot be listed")
@@ -245,7 +245,7 @@ class _Survey:
         for pod in cluster.view.every("pods"):
             if has_failed(pod.value["metadata"]["uid"], pod_traffic(cluster, pod.value)):
                 yield pod.key
-        from labkit.diagnosis.kube_facts import key_of
+        from labkit.client.diagnosis.kube_facts import key_of
 
         for service in cluster.view.every("services"):
             keys = {key_of("pods", pod) for pod in cluster.pods_of(service.value)}

@@ -7,12 +7,10 @@ import time
 from collections.abc import Iterator, Sequence
 
 from labkit.base.types import Json
-from labkit.commands.advice.swarm import explain_task
-from labkit.commands.explain.context import Context
-from labkit.diagnosis.docker_facts import Engines, Service, docker_command
-from labkit.diagnosis.docker_ports import reach_tasks
-from labkit.diagnosis.findings import Finding, Section, doubt, note, quoted, unix_time
-from labkit.diagnosis.health import (
+from labkit.client.diagnosis.docker_facts import Engines, Service, docker_command
+from labkit.client.diagnosis.docker_ports import reach_tasks
+from labkit.client.diagnosis.findings import Finding, Section, doubt, note, quoted, unix_time
+from labkit.client.diagnosis.health import (
     ENDED_TASK_STATES,
     Difference,
     completed_tasks,
@@ -25,7 +23,9 @@ from labkit.diagnosis.health import (
     swarm_differences,
     wanted_replicas,
 )
-from labkit.diagnosis.model import BROWSER, Destination, Diagnosis, listed
+from labkit.client.diagnosis.model import BROWSER, Destination, Diagnosis, listed
+from labkit.commands.advice.swarm import explain_task
+from labkit.commands.explain.context import Context
 
 MACHINES = "machines/"
 _TASKS_MAX, _LOOP_S = 3, 30

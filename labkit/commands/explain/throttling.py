@@ -5,9 +5,9 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 
+from labkit.client.diagnosis.docker_facts import Container
+from labkit.client.diagnosis.findings import Finding, Section, doubt, note
 from labkit.commands.explain.context import Context
-from labkit.diagnosis.docker_facts import Container
-from labkit.diagnosis.findings import Finding, Section, doubt, note
 
 _SAMPLE_S = 0.3
 _DEFAULT_PERIOD_US = 100_000

@@ -14,9 +14,9 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from labkit.base.dockerapi.quantities import parse_bytes, parse_cpus, parse_duration_ns
 from labkit.base.errors import InvalidParameter
-from labkit.base.go_strconv import go_quote, parse_bool, parse_int, parse_uint
-from labkit.base.quantities import parse_bytes, parse_cpus, parse_duration_ns
+from labkit.base.go.strconv import go_quote, parse_bool, parse_int, parse_uint
 
 Validators = Mapping[str, Callable[[str], Any]]
 

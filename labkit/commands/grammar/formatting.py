@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError
-from labkit.base.gotemplate import (
+from labkit.base.go.template import (
     Template,
     TemplateError,
     TemplateSyntaxError,
@@ -15,7 +15,7 @@ from labkit.base.gotemplate import (
     parse,
     render,
 )
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.commands.surface import Table
 
 if TYPE_CHECKING:

@@ -14,14 +14,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.commands.grammar.flags import FlagError, FlagHelp, Flags, parse_flags
 from labkit.commands.grammar.tree import Command, help_text
 from labkit.commands.kubectl.commands import GLOBAL, command_tree, find_command, normalize_args
 from labkit.commands.kubectl.real_client import hint_for_flag
 
 if TYPE_CHECKING:
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
     from labkit.commands.surface import Surface
 
 __all__ = ["command_tree", "main", "needs_terminal"]
@@ -193,8 +193,8 @@ def _main(
 
         hint_for_warnings(call)
     if call.images and surface.shows_advice:
+        from labkit.client.targets.selection import is_lab_server
         from labkit.commands.unpushed_images import note_unpushed_images
-        from labkit.targets.selection import is_lab_server
 
         if is_lab_server(paths, call.client.context.server):
             note_unpushed_images(call.images, "kube", surface)

@@ -10,19 +10,19 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.quantities import parse_duration_ns
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.quantities import parse_duration_ns
-from labkit.base.sanitize import for_terminal
+from labkit.base.kubeapi.merge_patch import merge_patched
+from labkit.base.output.sanitize import for_terminal
 from labkit.client.kube import KubeClient
 from labkit.client.kube_api import DEFAULT_TIMEOUT_S
 from labkit.client.kubeconfig import read_context
 from labkit.client.obstacle import Obstacle, read_obstacle
 from labkit.commands.kubectl.discovery import Kind, ResourceRef, RestMapper
 from labkit.commands.kubectl.dry_run import DryRun
-from labkit.kubeapi.merge_patch import merge_patched
 
 if TYPE_CHECKING:
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
     from labkit.commands.grammar.flags import Flags
     from labkit.commands.surface import Surface
 
@@ -87,7 +87,7 @@ class Call:
     @cached_property
     def _obstacle(self) -> Obstacle | None:
         from labkit.client.engine_api import LabApi
-        from labkit.targets.selection import is_lab_server
+        from labkit.client.targets.selection import is_lab_server
 
         if not is_lab_server(self.paths, self.client.context.server):
             return None

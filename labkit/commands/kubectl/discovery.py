@@ -205,8 +205,8 @@ class RestMapper:
             hint = (
                 f"did you mean kind: {similar[0].kind} with apiVersion: {similar[0].api_version}?"
             )
-        from labkit.diagnosis.practice import is_diagnosis_withheld
-        from labkit.kubeapi.gateway_api import GATEWAY_GROUP, INSTALL_HINT
+        from labkit.base.kubeapi.gateway_api import GATEWAY_GROUP, INSTALL_HINT
+        from labkit.client.diagnosis.practice import is_diagnosis_withheld
 
         groups = {served.api_version.partition("/")[0] for served in self}
         if str(api).startswith(f"{GATEWAY_GROUP}/") and GATEWAY_GROUP not in groups:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import Enum
 
 from labkit.base.errors import CommandError
-from labkit.base.go_strconv import parse_bool
+from labkit.base.go.strconv import parse_bool
 
 
 class DryRun(Enum):

@@ -12,13 +12,13 @@ from dataclasses import replace
 from pathlib import Path
 
 from labkit.base.errors import CommandError
-from labkit.base.text_files import read_text
+from labkit.base.files.text_files import read_text
 from labkit.base.types import JsonDict
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.discovery import Kind
 from labkit.commands.kubectl.serialization import as_json, as_yaml, read_yaml
 from labkit.commands.kubectl.updates import path_of
-from labkit.exam_journal import STEP_VARIABLE, note
+from labkit.records.exam_journal import STEP_VARIABLE, note
 
 EDIT_FORMAT = '-o, --output string | The format to edit in: yaml or json (default "yaml")\n'
 _HEADER = "# Edit the object and save. Saving without changes cancels the edit.\n"

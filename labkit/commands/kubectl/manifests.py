@@ -92,7 +92,7 @@ def _read_sources(call: Call, name: str) -> Iterator[tuple[str, bytes]]:
     if name.startswith(("http://", "https://")):
         from urllib.error import URLError
 
-        from labkit.base.trust import open_url
+        from labkit.base.network.trust import open_url
 
         try:
             with open_url(name, timeout_s=30) as response:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.lab.shell import run_shell
 from labkit.commands.surface import Surface
 from labkit.commands.terminal import TerminalSurface

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.pods import is_ready_for_traffic
 from labkit.base.types import JsonDict
 from labkit.commands.kubectl.call import Call
-from labkit.kubeapi.pods import is_ready_for_traffic
 
 _DEFAULT_CONTAINER_ANNOTATION = "kubectl.kubernetes.io/default-container"
 

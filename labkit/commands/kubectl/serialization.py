@@ -10,8 +10,8 @@ from typing import Any
 import yaml
 
 from labkit.base.errors import CommandError
-from labkit.base.text_files import decode, describe_yaml_error
-from labkit.base.yaml_loader import is_number, load_documents
+from labkit.base.files.text_files import decode, describe_yaml_error
+from labkit.base.files.yaml_loader import is_number, load_documents
 
 _AMBIGUOUS_SCALAR = re.compile(r"(?:y|Y|n|N|[-+]?[0-9][0-9_]*(?::[0-5]?[0-9])+(?:\.[0-9_]*)?)\Z")
 

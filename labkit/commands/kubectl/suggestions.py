@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from functools import cache
 
 from labkit.base.errors import CommandError, LabkitError
+from labkit.client.diagnosis.practice import is_advice_paused, is_diagnosis_withheld, is_in_incident
 from labkit.commands.advice.kube_objects import hint_for_message
 from labkit.commands.advice.manifests import explain_manifest, explain_unknown_fields
 from labkit.commands.advice.pod_endings import explain_millibytes
@@ -14,7 +15,6 @@ from labkit.commands.advice.typed_line import read_line
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.commands import GLOBAL, command_tree, normalize_args
 from labkit.commands.kubectl.openapi import fields_at
-from labkit.diagnosis.practice import is_advice_paused, is_diagnosis_withheld, is_in_incident
 
 _STRICT = re.compile(r'(\w+) in version "[^"]*" cannot be handled as a \1: strict decoding error: ')
 _UNKNOWN = re.compile(r'unknown field "([^"]+)"')

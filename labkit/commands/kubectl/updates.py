@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.merge_patch import merge_patched
 from labkit.base.types import JsonDict
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.discovery import Kind
@@ -16,7 +17,6 @@ from labkit.commands.kubectl.printers.formats import (
     is_object_format,
     without_managed_fields,
 )
-from labkit.kubeapi.merge_patch import merge_patched
 
 STRATEGIC = "application/strategic-merge-patch+json"
 MERGE = "application/merge-patch+json"

@@ -19,7 +19,7 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import unquote
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.lab.report import redact
 
 USER, HOST, DIRECTORY, _ADDRESS = "[user]", "[host]", "[directory]", "[address]"

@@ -14,10 +14,10 @@ from io import BytesIO
 from pathlib import Path
 from typing import IO
 
+from labkit.base.dockerapi.digests import REPO_DIGEST_ANNOTATION, digest_of, hex_of
+from labkit.base.dockerapi.image_reference import Reference
 from labkit.base.errors import InvalidParameter, NotFound
-from labkit.base.image_reference import Reference
 from labkit.client import Client
-from labkit.dockerapi.digests import REPO_DIGEST_ANNOTATION, digest_of, hex_of
 
 _JSON_BYTES_MAX = 8 << 20
 _CHUNK_BYTES = 1 << 20

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
@@ -108,7 +108,7 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "
 
 def _require_lab(target: str, operation: str) -> None:
     """Raise NeedsLab if the pods or containers to capture are not the lab's."""
-    from labkit.targets.selection import other_cluster, require_lab_engine
+    from labkit.client.targets.selection import other_cluster, require_lab_engine
 
     if target != "pods":
         require_lab_engine(operation)

@@ -12,12 +12,12 @@ import shutil
 from pathlib import Path
 from shlex import quote
 
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
+from labkit.base.kubeapi.programs import TERMINAL_SCRIPTS, program_search_path, tools_directory
+from labkit.base.lab.paths import LabPaths
 from labkit.client.endpoint import IMPLICIT_HOST_VARIABLE
 from labkit.commands.lab.shell import exec_line, exec_python
-from labkit.exam_journal import JOURNAL, marker_file
-from labkit.kubeapi.programs import TERMINAL_SCRIPTS, program_search_path, tools_directory
+from labkit.records.exam_journal import JOURNAL, marker_file
 
 _RUN_INSTALLED = "from labkit import cli; sys.exit(cli.run_installed(sys.argv[1], sys.argv[2:]))"
 _NO_HELM = "echo 'helm is not installed: labkit tools install helm' >&2; exit 127\n"

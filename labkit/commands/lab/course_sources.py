@@ -6,17 +6,17 @@ import hashlib
 from contextlib import closing
 from pathlib import Path
 
+from labkit.base.dockerapi.image_reference import DEFAULT_DOMAIN
 from labkit.base.errors import InvalidParameter, LabkitError, Unavailable, Unsupported
-from labkit.base.image_reference import DEFAULT_DOMAIN
-from labkit.base.paths import LabPaths
-from labkit.base.start_options import start_option
-from labkit.base.stored_file import locked
+from labkit.base.files.stored_file import locked
+from labkit.base.lab.paths import LabPaths
+from labkit.base.lab.start_options import start_option
 from labkit.client import Client, LabClient
 from labkit.commands.progress import show_progress
 from labkit.commands.surface import Surface
-from labkit.coursefiles.course_directory import course_settings
-from labkit.coursefiles.image_lock import LockedImage, course_lock
-from labkit.coursefiles.image_sources import parse_sources
+from labkit.records.course.course_directory import course_settings
+from labkit.records.course.image_lock import LockedImage, course_lock
+from labkit.records.course.image_sources import parse_sources
 
 _BUNDLE_BYTES_MAX = 8 << 30
 
@@ -81,7 +81,7 @@ def _downloads() -> Path:
 
 def _download_once(url: str, surface: Surface) -> Path:
     """Return a copy of a bundle, which is downloaded again after the lock has changed."""
-    from labkit.base.download import download
+    from labkit.base.network.download import download
 
     url_key = hashlib.sha256(url.encode()).hexdigest()[:16]
     lock_key = hashlib.sha256(course_lock().read_bytes()).hexdigest()[:16]

@@ -1,4 +1,4 @@
-"""`labkit up`, `down`, `status`, `reset`, `doctor` and `env`: managing the lab's daemon."""
+"""`labkit up`, `down`, `status`, `reset` and `env`: managing the lab's daemon."""
 
 from __future__ import annotations
 
@@ -9,12 +9,11 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, Unavailable
-from labkit.base.paths import LabPaths
-from labkit.base.start_options import record_start_options
-from labkit.commands.grammar.dispatch import CommandLineError, dispatch, one_of
+from labkit.base.lab.paths import LabPaths
+from labkit.base.lab.start_options import record_start_options
+from labkit.commands.grammar.dispatch import dispatch, one_of
 from labkit.commands.grammar.flags import Validators
 from labkit.commands.grammar.tree import Call, Command, Tree
-from labkit.commands.subcommands import MACHINE_TEST, load_handler
 
 if TYPE_CHECKING:
     from labkit.commands.surface import Surface
@@ -109,22 +108,6 @@ TABLE = Tree(
 """,
         ),
         Command(
-            "doctor",
-            "[OPTIONS] [PART...]",
-            "Check which features this machine supports and how to fix what is missing\n\nWith "
-            "--course, it runs the workshop's model answers and grades an exercise, in a temporary "
-            "lab in TMPDIR. Your labs and your progress are not touched. That takes about ten "
-            "minutes; a PART, such as 04, 04.1 or exercise, selects less. Exits with 1 if a part "
-            "fails, or if none can run.",
-            "daemon:doctor",
-            operands=(0, None),
-            flags="""
---course            | Run lessons on this machine, and write a report without personal data
---json              | Print JSON for use in scripts
--o, --output string | With --course: write to this file instead of labkit-report-DATE-TIME.txt
-""",
-        ),
-        Command(
             "env",
             "[OPTIONS] [LAB]",
             'Print shell lines that point docker at the lab\n\nUse them with: eval "$(labkit env)"'
@@ -199,7 +182,7 @@ def up(call: Call) -> None:
         lab_status = call.client.json("GET", "/v1/status")
     except Unavailable:
         # The daemon listens before its start-up checks have finished.
-        from labkit.base.disk_space import has_room
+        from labkit.base.files.disk_space import has_room
         from labkit.client.daemon_log import last_error
 
         reason = last_error(paths).removeprefix("cannot serve: ")
@@ -310,24 +293,6 @@ def _format_status(lab_status: dict[str, Any]) -> str:
         if not limit["holds"]
     ]
     return "\n".join(lines) + "\n"
-
-
-def doctor(call: Call) -> int:
-    """Run `labkit doctor`. Return 1 if a required feature is missing."""
-    from labkit.commands.lab.doctor import diagnose, format_findings
-
-    if call.flags["course"]:
-        test_machine, _ = load_handler("labkit", MACHINE_TEST)
-        return test_machine(call)
-    if call.args or call.flags["output"]:
-        argument = repr(call.args[0]) if call.args else "--output"
-        raise CommandLineError(f"{argument} needs --course", hint="labkit doctor --help", code=2)
-    findings = diagnose(LabPaths.from_environment())
-    if call.flags["json"]:
-        call.surface.out(json.dumps(findings, indent=2) + "\n")
-    else:
-        call.surface.out(format_findings(findings))
-    return 0 if all(finding["ok"] or not finding.get("required") for finding in findings) else 1
 
 
 def env(call: Call) -> None:

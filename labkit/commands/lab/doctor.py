@@ -8,7 +8,7 @@ from dataclasses import asdict
 from typing import Any
 
 from labkit.base.errors import SystemFailure, Unavailable
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.version import __version__
 from labkit.client import LabClient, ensure_daemon
 from labkit.client.daemon_log import last_error

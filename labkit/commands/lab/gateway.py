@@ -5,12 +5,12 @@ from __future__ import annotations
 import time
 
 from labkit.base.errors import CommandError
-from labkit.base.paths import LabPaths
+from labkit.base.kubeapi.gateway_api import CONTROLLER_NAME, GATEWAY_GROUP, GATEWAY_RESOURCES
+from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client.kube_api import KubeApi, KubeError
 from labkit.client.kubeconfig import read_context
 from labkit.commands.lab.gateway_crds import APPROVAL, definitions
-from labkit.kubeapi.gateway_api import CONTROLLER_NAME, GATEWAY_GROUP, GATEWAY_RESOURCES
 
 GATEWAY_CLASS = "nginx"
 _DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"

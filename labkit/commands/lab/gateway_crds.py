@@ -9,9 +9,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from labkit.base.types import JsonDict
-from labkit.commands.lab.gateway_descriptions import with_descriptions
-from labkit.kubeapi.gateway_api import (
+from labkit.base.kubeapi.gateway_api import (
     DURATION_PATTERN,
     GATEWAY_CLASSES,
     GATEWAY_GROUP,
@@ -22,6 +20,8 @@ from labkit.kubeapi.gateway_api import (
     REDIRECT_WITH_BACKEND,
     REFERENCE_GRANTS,
 )
+from labkit.base.types import JsonDict
+from labkit.commands.lab.gateway_descriptions import with_descriptions
 
 APPROVAL = {"api-approved.kubernetes.io": "unapproved, labkit's subset of the Gateway API"}
 """The annotation that a CRD in a k8s.io group needs. Upstream's definitions replace its value."""

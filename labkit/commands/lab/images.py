@@ -11,14 +11,14 @@ from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.disk_space import has_room
+from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.paths import LabPaths
-from labkit.base.quantities import format_size
+from labkit.base.files.disk_space import has_room
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.output_file import output_file, validate_output_path
-from labkit.coursefiles.image_lock import course_lock, read_lock
+from labkit.records.course.image_lock import course_lock, read_lock
 
 if TYPE_CHECKING:
     from labkit.commands.surface import Surface

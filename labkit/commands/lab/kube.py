@@ -9,14 +9,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.cell_phase import phase
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.programs import DIRECTORY_VARIABLE, program_search_path
+from labkit.base.output.cell_phase import phase
 from labkit.commands.browser_links import link_urls
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.flags import Validators
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.swarm.nodes import mounts_option
-from labkit.kubeapi.programs import DIRECTORY_VARIABLE, program_search_path
 
 if TYPE_CHECKING:
     from labkit.client import Client, LabClient
@@ -112,7 +112,7 @@ _VALIDATORS: Validators = dict.fromkeys(("control-planes", "hollow", "nodes"), w
 
 def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "labkit kube") -> int:
     """Run `kube …`. The daemon is contacted only if the command line is valid."""
-    from labkit.targets.selection import other_cluster
+    from labkit.client.targets.selection import other_cluster
 
     with contextlib.suppress(CommandError):  # these commands need no valid kubeconfig
         if words and not {"-h", "--help"} & set(words) and (cluster := other_cluster()):

@@ -7,13 +7,13 @@ import sys
 from pathlib import Path
 from typing import Any
 
+from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
-from labkit.base.quantities import format_size
-from labkit.base.sanitize import for_terminal
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.sanitize import for_terminal
 from labkit.client.spawn import is_daemon_running
 from labkit.client.storage import free_bytes, list_parts
-from labkit.lesson_labs.labs import all_labs
+from labkit.records.labs.labs import all_labs
 
 
 def list_labs(paths: LabPaths) -> list[dict[str, Any]]:

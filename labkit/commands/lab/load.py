@@ -14,15 +14,15 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.load_report import show_causes, show_result
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
+    from labkit.client.targets.running_load import RunningLoad
     from labkit.commands.surface import Surface
-    from labkit.targets.running_load import RunningLoad
 
 
 _POLL_S = 0.25
@@ -61,10 +61,10 @@ losses occurred, 1 if there were others, and 2 if the run was inconclusive.""",
 
 def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "labkit") -> int:
     """Run one command line. Raises LabkitError with a hint for what cannot be done."""
-    from labkit.targets.disturbances.run import disturb, parse_disturbances
-    from labkit.targets.running_load import RunningLoad, subject_name
-    from labkit.targets.selection import current_namespace
-    from labkit.targets.views import load_source
+    from labkit.client.targets.disturbances.run import disturb, parse_disturbances
+    from labkit.client.targets.running_load import RunningLoad, subject_name
+    from labkit.client.targets.selection import current_namespace
+    from labkit.client.targets.views import load_source
 
     words = list(words)
     separator = words.index("--") if "--" in words else len(words)

@@ -8,11 +8,12 @@ from dataclasses import replace
 from pathlib import Path
 from shlex import quote
 
+from labkit.base.dockerapi.image_reference import Reference, parse
+from labkit.base.dockerapi.labels import STAND_IN_LABEL
+from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import CommandError, LabkitError, NotFound, Unavailable
-from labkit.base.image_reference import Reference, parse
-from labkit.base.paths import LabPaths
-from labkit.base.quantities import format_size
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client import Client, LabClient, ensure_daemon, ownership
 from labkit.client.packages import cache_packages
@@ -20,7 +21,7 @@ from labkit.commands.docker.image.manage import pull_image
 from labkit.commands.docker.registry.credentials import auth_header
 from labkit.commands.lab.course_sources import fetch_from_course
 from labkit.commands.surface import BufferSurface, Surface
-from labkit.coursefiles.image_lock import (
+from labkit.records.course.image_lock import (
     LockedImage,
     course_lock,
     find_locked,
@@ -28,8 +29,7 @@ from labkit.coursefiles.image_lock import (
     lock_key,
     read_lock,
 )
-from labkit.dockerapi.labels import STAND_IN_LABEL
-from labkit.lesson_labs.labs import current_lab
+from labkit.records.labs.labs import current_lab
 
 
 def fetch_image(

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from labkit.base.errors import NotFound
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 from urllib.parse import quote
 
+from labkit.base.dockerapi.quantities import format_binary_size
 from labkit.base.errors import Conflict, InvalidParameter
-from labkit.base.quantities import format_binary_size
 from labkit.base.types import Json, JsonDict
 from labkit.commands.docker.container.stats import memory_usage
 from labkit.commands.grammar.dispatch import parse_command_line

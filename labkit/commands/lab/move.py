@@ -9,17 +9,17 @@ from functools import partial
 from pathlib import Path
 from signal import SIGTERM
 
-from labkit.base import move_error
 from labkit.base.errors import CommandError
-from labkit.base.lab_files import HOME
-from labkit.base.lab_state import DISK, MOVED, has_state, is_state
-from labkit.base.paths import LabPaths
-from labkit.base.syscalls import die_with_parent
+from labkit.base.lab import move_error
+from labkit.base.lab.lab_files import HOME
+from labkit.base.lab.lab_state import DISK, MOVED, has_state, is_state
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.syscalls import die_with_parent
 from labkit.client.shutdown import take_down
 from labkit.client.spawn import daemon_environment
 from labkit.commands.grammar.tree import Call
 from labkit.commands.lab.daemon import confirm
-from labkit.lesson_labs.labs import all_labs
+from labkit.records.labs.labs import all_labs
 
 _KERNELS = {"own": "a kernel of its own", "machine": "the machine's kernel"}
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 from contextlib import closing
 
 from labkit.base.errors import LabkitError
-from labkit.base.lab_state import ASKED, REPAIR_LOG
-from labkit.base.paths import LabPaths
-from labkit.base.sanitize import for_terminal
+from labkit.base.lab.lab_state import ASKED, REPAIR_LOG
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.sanitize import for_terminal
 from labkit.client import LabClient, ensure_daemon, is_daemon_running
 from labkit.client.shutdown import take_down
 from labkit.commands.grammar.tree import Call
 from labkit.commands.surface import Surface
-from labkit.lesson_labs.labs import all_labs
+from labkit.records.labs.labs import all_labs
 
 _REPAIR_WAIT_S = 3600.0  # it reads every image
 

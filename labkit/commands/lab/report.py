@@ -17,16 +17,16 @@ from importlib import metadata
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
-from labkit.base.lab_state import REPAIR_LOG
-from labkit.base.paths import LabPaths
-from labkit.base.sanitize import for_terminal
+from labkit.base.lab.lab_state import REPAIR_LOG
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.sanitize import for_terminal
 from labkit.base.version import __version__
 from labkit.client import Client, is_daemon_running
 from labkit.commands.grammar.tree import Call
 from labkit.commands.lab.doctor import diagnose, format_findings
 from labkit.commands.lab.lab_list import format_labs, list_labs
 from labkit.commands.output_file import validate_output_path, write_output
-from labkit.lesson_labs.labs import LessonLab, all_labs
+from labkit.records.labs.labs import LessonLab, all_labs
 
 _PACKAGES = (
     "jupyterlab",

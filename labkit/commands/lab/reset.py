@@ -6,14 +6,14 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from labkit.base.lab_state import LEARNERS_FILES
-from labkit.base.listing import abbreviate
-from labkit.base.paths import LabPaths
-from labkit.base.quantities import format_size
-from labkit.base.sanitize import for_terminal
+from labkit.base.dockerapi.quantities import format_size
+from labkit.base.lab.lab_state import LEARNERS_FILES
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.listing import abbreviate
+from labkit.base.output.sanitize import for_terminal
 from labkit.client.shutdown import remove_lab, take_down
 from labkit.client.storage import find_parts, free_bytes, remove_parts
-from labkit.lesson_labs.labs import all_labs
+from labkit.records.labs.labs import all_labs
 
 _MAX_NAMED = 8
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from typing import Any
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client import Client, LabClient, is_daemon_running
 from labkit.client.shutdown import take_down
 from labkit.client.version_skew import find_version_skew

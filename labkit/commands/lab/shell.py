@@ -20,7 +20,7 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import IO, Protocol
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 
 _CHUNK = 1 << 16
 _MAIN = "from labkit.cli import main; sys.argv[1:1] = {}; sys.exit(main())"

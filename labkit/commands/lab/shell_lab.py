@@ -6,11 +6,11 @@ import os
 from shlex import quote
 
 from labkit.base.errors import SystemFailure
-from labkit.base.paths import LabPaths
+from labkit.base.kubeapi.programs import TERMINAL_SCRIPTS
+from labkit.base.lab.paths import LabPaths
 from labkit.client.lab_selection import changes_since, current_name
 from labkit.client.lesson_variables import values_on_entering, values_on_leaving
 from labkit.commands.lab.client_scripts import write_scripts
-from labkit.kubeapi.programs import TERMINAL_SCRIPTS
 
 LAB_VARIABLE = "LABKIT_LAB"
 """The name of a shell's lab, for its prompt. It selects nothing."""

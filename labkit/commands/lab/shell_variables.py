@@ -8,16 +8,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client import LabClient, ensure_daemon, inherited
 from labkit.client.endpoint import IMPLICIT_HOST_VARIABLE, chosen_host, defaults_to_lab
 from labkit.client.lab_selection import OWN, changes_since, find_lab, name_here, selected, selection
 from labkit.client.node_contexts import node_contexts
+from labkit.client.targets.selection import selected_engine
 from labkit.commands.docker.context.real_client import hides_own_config, write_lab_config
 from labkit.commands.lab.shell_lab import assignments, entering_lines, leaving_lines
 from labkit.commands.terminal import resume_lesson
-from labkit.lesson_labs.labs import current_lab
-from labkit.targets.selection import selected_engine
+from labkit.records.labs.labs import current_lab
 
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call

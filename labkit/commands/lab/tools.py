@@ -15,14 +15,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
 
-from labkit.base.download import download
 from labkit.base.errors import InvalidParameter, SystemFailure, Unavailable, Unsupported
-from labkit.base.stored_file import locked
+from labkit.base.files.stored_file import locked
+from labkit.base.kubeapi.programs import find_program, tools_directory
+from labkit.base.network.download import download
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.surface import Surface
 from labkit.commands.terminal import TerminalSurface
-from labkit.kubeapi.programs import find_program, tools_directory
 
 TABLE = Command(
     "",

@@ -5,11 +5,11 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 
+from labkit.base.dockerapi.quantities import format_age, format_size
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError, NotFound, SystemFailure
-from labkit.base.lab_state import DISK
-from labkit.base.paths import LabPaths
-from labkit.base.quantities import format_age, format_size
-from labkit.base.sanitize import for_terminal
+from labkit.base.lab.lab_state import DISK
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.sanitize import for_terminal
 from labkit.client.lab_trash import LabTrash
 from labkit.client.ownership.lab_objects import Lab
 from labkit.client.spawn import ensure_daemon
@@ -19,8 +19,14 @@ from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.surface import Surface, Table
 from labkit.commands.terminal import TerminalSurface
-from labkit.coursefiles.course_copy import current_copy
-from labkit.lesson_labs.trash import MAX_AGE_DAYS, MAX_BYTES, TrashItem, files_in, volume_trash_path
+from labkit.records.course.course_copy import current_copy
+from labkit.records.labs.trash import (
+    MAX_AGE_DAYS,
+    MAX_BYTES,
+    TrashItem,
+    files_in,
+    volume_trash_path,
+)
 
 _LIMITS = (
     f"Items stay for {MAX_AGE_DAYS} days. Above {format_size(MAX_BYTES)} of files or of volumes, "

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import closing
 
-from labkit.base.cell_phase import phase
 from labkit.base.errors import CommandError, Conflict, LabkitError, Unsupported
+from labkit.base.output.cell_phase import phase
 from labkit.client import Client, LabClient, ensure_daemon
 from labkit.client.node_contexts import node_address
 from labkit.commands import docker_cli

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from labkit.base.cell_phase import phase
 from labkit.base.errors import InvalidParameter
-from labkit.base.node_platform import DEFAULT_PLATFORM
+from labkit.base.lab.node_platform import DEFAULT_PLATFORM
+from labkit.base.output.cell_phase import phase
 from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.surface import Table

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.cell_phase import phase
+from labkit.base.output.cell_phase import phase
 from labkit.commands.grammar.dispatch import CommandLineError, dispatch, one_of, whole_number
 from labkit.commands.grammar.flags import Validators
 from labkit.commands.grammar.tree import Call, Command, Tree

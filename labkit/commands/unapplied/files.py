@@ -12,17 +12,17 @@ from contextlib import closing, suppress
 from pathlib import Path
 
 from labkit.client import Client
+from labkit.client.diagnosis.docker_facts import Container
+from labkit.client.diagnosis.findings import Finding, Section, unix_time
+from labkit.client.diagnosis.model import listed
+from labkit.client.diagnosis.practice import is_advice_paused, names_drill
+from labkit.client.targets.selection import DEFAULT_NODE, selected_cluster
 from labkit.commands.advice import NO_EVIDENCE, RuleGuard
 from labkit.commands.advice.evidence import EngineEvidence
 from labkit.commands.advice.stale_images import changed_since_build
 from labkit.commands.advice.stale_settings import ComposeFiles
 from labkit.commands.compose import labels
 from labkit.commands.unapplied.manifests import Manifests, changed_at
-from labkit.diagnosis.docker_facts import Container
-from labkit.diagnosis.findings import Finding, Section, unix_time
-from labkit.diagnosis.model import listed
-from labkit.diagnosis.practice import is_advice_paused, names_drill
-from labkit.targets.selection import DEFAULT_NODE, selected_cluster
 
 
 def unapplied_manifests(directory: Path) -> list[Section]:

@@ -18,16 +18,16 @@ from shlex import join
 from typing import Any
 
 from labkit.base.errors import CommandError, LabkitError
+from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import Json
+from labkit.client.diagnosis.findings import Finding, Section, unix_time
+from labkit.client.diagnosis.model import listed
 from labkit.client.kube import KubeClient
 from labkit.commands.advice import NO_EVIDENCE
 from labkit.commands.kubectl.discovery import RestMapper
 from labkit.commands.kubectl.manifests import objects_in
 from labkit.commands.kubectl.serialization import read_yaml
 from labkit.commands.kubectl.three_way_merge import LAST_APPLIED, merge_key
-from labkit.diagnosis.findings import Finding, Section, unix_time
-from labkit.diagnosis.model import listed
-from labkit.kubeapi.quantity import exact
 
 _FILES_MAX = 100
 _BYTES_MAX = 256 * 1024

@@ -17,7 +17,7 @@ import time
 from pathlib import Path
 
 from labkit.base.errors import LabkitError, SystemFailure
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.source_identity import lab_identity
 from labkit.base.version import __version__
 from labkit.daemon.common.sockets import is_listening

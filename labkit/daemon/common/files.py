@@ -9,7 +9,7 @@ from pathlib import Path
 
 def remove_directory(folder: Path) -> None:
     """Remove a tree without ever following a link out of it."""
-    from labkit.base.directories import open_directory
+    from labkit.base.files.directories import open_directory
     from labkit.host.image.confined_fs import remove_tree
 
     with contextlib.suppress(FileNotFoundError):

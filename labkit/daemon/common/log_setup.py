@@ -12,7 +12,7 @@ import os
 import re
 from pathlib import Path
 
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 
 _BYTES_MAX = 2_000_000
 _FILES_KEPT = 3

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import Unsupported
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 
 if TYPE_CHECKING:
     from labkit.host.isolation.findings import Finding, Probe

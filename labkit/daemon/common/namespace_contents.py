@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
 from typing import Any
 
-from labkit.base import syscalls
+from labkit.base.linux import syscalls
 from labkit.base.types import JsonDict
 from labkit.host.isolation.cgroups.layout import parse_mount_targets
 from labkit.host.network.netlink.rtnetlink import list_links

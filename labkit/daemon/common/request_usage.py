@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 
 from aiohttp import web
 
-from labkit.base.changes import CHANGES
 from labkit.base.errors import NotFound
-from labkit.base.paths import LabPaths
-from labkit.base.usage import USAGE
+from labkit.base.lab.changes import CHANGES
+from labkit.base.lab.paths import LabPaths
+from labkit.base.lab.usage import USAGE
 
 if TYPE_CHECKING:
     from aiohttp.typedefs import Handler

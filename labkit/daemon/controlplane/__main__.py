@@ -21,8 +21,8 @@ from importlib import import_module
 
 from labkit.base.bytecode import enable_bytecode_cache
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.base.heap import keep_heap_trimmed
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.heap import keep_heap_trimmed
 from labkit.base.tasks import supervise
 from labkit.daemon.common.log_setup import start_logging
 from labkit.daemon.controlplane.context import Context

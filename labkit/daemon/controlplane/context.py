@@ -10,9 +10,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.changes import CHANGES
 from labkit.base.errors import Conflict
-from labkit.base.paths import LabPaths
+from labkit.base.lab.changes import CHANGES
+from labkit.base.lab.paths import LabPaths
 from labkit.base.tasks import TaskFailure, failing_tasks, supervise
 from labkit.base.types import JsonDict
 from labkit.daemon.controlplane.directory import ClusterDirectory

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from labkit.base.errors import Conflict, SystemFailure
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.base.source_identity import lab_identity
 from labkit.base.types import JsonDict

@@ -16,6 +16,8 @@ from itertools import chain, islice
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
+from labkit.base.environment.interfaces import Cipher
+from labkit.base.environment.real.disk import DiskFull, SqliteDisk
 from labkit.base.errors import LabkitError, Unavailable
 from labkit.base.tasks import supervise
 from labkit.cluster.blobs import dumps, loads
@@ -24,8 +26,6 @@ from labkit.cluster.store.interface import Batch, Change, Changes, Page, Written
 from labkit.cluster.store.keyspace import Keyspace, check
 from labkit.cluster.store.state_machine import Capture
 from labkit.daemon.controlplane.watchers import Watchers
-from labkit.world.interfaces import Cipher
-from labkit.world.real.disk import DiskFull, SqliteDisk
 
 _NO_SPACE = "etcdserver: mvcc: database space exceeded"
 """The well-known message of etcd for a full disk."""

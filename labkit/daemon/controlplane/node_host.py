@@ -9,8 +9,8 @@ import socket
 from typing import Self
 
 from labkit.base.errors import Unavailable
-from labkit.base.paths import LabPaths
-from labkit.base.syscalls import pidfd_open
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.syscalls import pidfd_open
 from labkit.daemon.controlplane.pidfd import wait_for_exit
 from labkit.host.isolation.anchor import find_anchor, should_be_running
 from labkit.host.network.namespaces import NamespaceWorker

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import IO, NamedTuple
 
 from labkit.base.errors import SystemFailure
-from labkit.base.syscalls import pidfd_open, pidfd_send_signal
+from labkit.base.linux.syscalls import pidfd_open, pidfd_send_signal
 from labkit.daemon.controlplane.directory import ClusterDirectory
 
 START_S = 60.0

@@ -16,7 +16,6 @@ import shutil
 import time
 from typing import IO, TYPE_CHECKING, Any
 
-from labkit.base.changes import CHANGES
 from labkit.base.errors import (
     Conflict,
     LabkitError,
@@ -25,12 +24,13 @@ from labkit.base.errors import (
     Unavailable,
     Unsupported,
 )
-from labkit.base.paths import LabPaths
+from labkit.base.lab.changes import CHANGES
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.syscalls import pidfd_open
+from labkit.base.packages.uml_installation import OTHER_MACHINE
 from labkit.base.source_identity import lab_identity
-from labkit.base.syscalls import pidfd_open
 from labkit.base.tasks import TaskFailure, supervise
 from labkit.base.types import JsonDict
-from labkit.base.uml_installation import OTHER_MACHINE
 from labkit.daemon.controlplane.client import ask
 from labkit.daemon.controlplane.context import PULSE_S
 from labkit.daemon.controlplane.directory import ClusterDirectory

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator, Iterable, Sequence
 
-from labkit.base.changes import CHANGES
 from labkit.base.errors import LabkitError
+from labkit.base.lab.changes import CHANGES
 from labkit.cluster.store.interface import Change, Changes
 from labkit.cluster.store.keyspace import Keyspace
 from labkit.cluster.store.watch import Feed, Reader

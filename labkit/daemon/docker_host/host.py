@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.paths import LabPaths
-from labkit.base.publish_on import publish_addresses
-from labkit.base.shared_packages import link_shared_packages
+from labkit.base.lab.paths import LabPaths
+from labkit.base.lab.publish_on import publish_addresses
+from labkit.base.lab.shared_packages import link_shared_packages
 from labkit.daemon.api.packages.server import PackageIndex, authority_certificate
 from labkit.daemon.docker_host.hollow_runtime import HollowRuntime
 from labkit.daemon.docker_host.image_cache import blob_link_stores, open_cache, protect_shared_files

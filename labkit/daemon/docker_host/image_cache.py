@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.daemon.uml.kernel_selection import MACHINE, OWN_HOME, inside
 from labkit.host.image.store.cache import ImageCache
 from labkit.host.isolation.node_root import make_read_only

@@ -9,7 +9,7 @@ from contextlib import closing
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.image.save_load import save
 from labkit.host.image.store.image_store import ImageStore
 

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from labkit.base.syscalls import memfd_create
+from labkit.base.linux.syscalls import memfd_create
 
 _NO_CHECK_TIME = 0x200000
 """X509_V_FLAG_NO_CHECK_TIME, for which the ssl module has no name."""

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from ipaddress import IPv4Network
 from typing import TYPE_CHECKING
 
-from labkit.base import address_ranges as ranges
+from labkit.base.network import address_ranges as ranges
 from labkit.host.isolation.findings import Finding
 from labkit.host.network.machine_routes import machine_routes
 

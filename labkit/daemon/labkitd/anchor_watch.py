@@ -13,8 +13,8 @@ import time
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
-from labkit.base.syscalls import pidfd_open
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.syscalls import pidfd_open
 
 if TYPE_CHECKING:
     from labkit.host.isolation.spec import HostNamespaces

@@ -18,8 +18,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, Unsupported
-from labkit.base.ids import new_id
 from labkit.daemon.common.daemonize import process_start_ticks
 
 if TYPE_CHECKING:
@@ -182,7 +182,7 @@ class BoxRegistry:
         box_dir = self.folder(box_id)
         if not box_dir.is_dir():
             return
-        from labkit.base.directories import open_directory
+        from labkit.base.files.directories import open_directory
         from labkit.host.image.confined_fs import remove_tree
 
         parent = open_directory(box_dir.parent)

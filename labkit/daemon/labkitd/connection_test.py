@@ -17,8 +17,8 @@ from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError, NotFound, Unavailable
-from labkit.base.package_index import ADDRESS, PYPI_SERVERS
-from labkit.base.trust import client_context
+from labkit.base.lab.package_index import ADDRESS, PYPI_SERVERS
+from labkit.base.network.trust import client_context
 from labkit.daemon.api.packages.server import authority_certificate
 from labkit.daemon.http.call import run_shielded
 from labkit.host.engine.process.package_access import machine_certificates

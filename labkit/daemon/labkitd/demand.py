@@ -10,11 +10,11 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from labkit.base.available_memory import available_bytes, total_bytes
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.available_memory import available_bytes, total_bytes
 from labkit.daemon.common.sockets import bound_name
 from labkit.daemon.uml.kernel_selection import MACHINE, inside
-from labkit.lesson_labs.budget import Demand
+from labkit.records.labs.budget import Demand
 
 MEASURE_EVERY_S = 10.0
 _CPU_WINDOW_S = 60.0

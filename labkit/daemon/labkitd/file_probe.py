@@ -104,7 +104,7 @@ def _regular_files(
 
 
 def read_files(engine: Engine, container: Container, paths: Sequence[str]) -> JsonDict:
-    """Return the fields of `labkit.diagnosis.file_facts.Files`. Blocks; raises OSError."""
+    """Return the fields of `labkit.client.diagnosis.file_facts.Files`. Blocks; raises OSError."""
     root = engine.ports.snapshots.root_spec(container.id)
     store = engine.ports.images
     image_layers = store.layer_paths(store.get(container.definition.image_id))[::-1]
@@ -168,7 +168,7 @@ class _View:
         return self._own, path
 
     def compare(self, mount: MountRecord) -> JsonDict:
-        """Return the fields of `labkit.diagnosis.file_facts.Mount`."""
+        """Return the fields of `labkit.client.diagnosis.file_facts.Mount`."""
         row: JsonDict = {"kind": mount.kind, "source": mount.name or mount.source}
         row |= {"target": mount.target, "is_writable": mount.writable}
         if mount.kind == "volume":

@@ -8,10 +8,10 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
-from labkit.base.directories import open_directory
-from labkit.base.disk_space import has_room
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
+from labkit.base.files.directories import open_directory
+from labkit.base.files.disk_space import has_room
+from labkit.base.lab.paths import LabPaths
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout, make_whiteout, set_opaque
 from labkit.host.isolation.findings import Finding
 from labkit.host.isolation.single_id import refuses_owners

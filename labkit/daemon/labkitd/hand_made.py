@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
 
 _ENGINES_LINK = re.compile(r"veth[0-9a-f]{7}|br-[0-9a-f]{12}|docker(0|_gwbridge)")
 

@@ -13,10 +13,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError
-from labkit.base.lab_files import HOME
-from labkit.base.lab_state import is_state
-from labkit.base.machine_ports import MACHINE_PORTS
-from labkit.base.paths import LabPaths
+from labkit.base.lab.lab_files import HOME
+from labkit.base.lab.lab_state import is_state
+from labkit.base.lab.machine_ports import MACHINE_PORTS
+from labkit.base.lab.paths import LabPaths
 from labkit.base.tasks import failing_tasks
 from labkit.base.types import JsonDict
 from labkit.daemon.common.files import remove_directory

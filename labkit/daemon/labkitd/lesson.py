@@ -15,20 +15,20 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Protocol
 
-from labkit.base.available_memory import available_bytes
 from labkit.base.errors import LabkitError, Unavailable
-from labkit.base.machine_ports import MACHINE_PORTS, Port
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.machine_ports import MACHINE_PORTS, Port
+from labkit.base.lab.paths import LabPaths
+from labkit.base.lab.usage import USAGE
+from labkit.base.linux.available_memory import available_bytes
 from labkit.base.tasks import supervise
-from labkit.base.usage import USAGE
 from labkit.daemon.common.request_usage import last_request_file
 from labkit.daemon.labkitd import demand
 from labkit.daemon.uml.kernel_selection import inside
 from labkit.host.engine.containers.suspension import workload_of
 from labkit.host.engine.reports.startup import is_starting
-from labkit.lesson_labs.budget import Budget, Demand, labs_to_stop, shared_budget
-from labkit.lesson_labs.labs import all_labs
+from labkit.records.labs.budget import Budget, Demand, labs_to_stop, shared_budget
+from labkit.records.labs.labs import all_labs
 
 if TYPE_CHECKING:
     from labkit.base.types import JsonDict
@@ -281,7 +281,7 @@ class Lesson:
 
     async def _wait_for_services(self) -> None:
         """Wait for the nodes' rules, which follow a pod's readiness with a delay."""
-        from labkit.kubeapi.conditions import is_condition_true
+        from labkit.base.kubeapi.conditions import is_condition_true
 
         cluster = await self._lab.kubernetes()
         while True:

@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING
 
 from aiohttp import web
 
-from labkit.base import uml_modules
+from labkit.base.dockerapi.firewall_routes import needs_firewall
+from labkit.base.packages import uml_modules
+from labkit.base.packages.uml_installation import lacks_modules
 from labkit.base.tasks import supervise
-from labkit.base.uml_installation import lacks_modules
 from labkit.daemon.uml.kernel_selection import inside
-from labkit.dockerapi.firewall_routes import needs_firewall
 
 if TYPE_CHECKING:
     from collections.abc import Callable

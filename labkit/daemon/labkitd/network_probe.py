@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError, Unavailable
-from labkit.base.socket_probe import (
+from labkit.base.network.socket_probe import (
     TIMEOUT_S,
     Attempt,
     Listener,
@@ -53,7 +53,7 @@ class NetworkProbe:
         self._owner = engine.table.find(owner) if mode == "container" else container
 
     async def observe(self) -> JsonDict:
-        """Return the fields of `labkit.diagnosis.model.Sockets`. Raises Unavailable."""
+        """Return the fields of `labkit.client.diagnosis.model.Sockets`. Raises Unavailable."""
         try:
             listeners = [
                 listener._replace(is_v6_only=await self._is_v6_only(listener))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from labkit.base.port_argument import port_in
+from labkit.base.network.port_argument import port_in
 from labkit.base.types import JsonDict
 from labkit.host.engine.networks.addresses import labels_of
 from labkit.host.network.overlay.underlay import GATEWAY, address_of

@@ -18,8 +18,8 @@ from collections.abc import Mapping
 
 from aiohttp import web
 
-from labkit.base.heap import keep_heap_trimmed
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.heap import keep_heap_trimmed
 from labkit.base.tasks import supervise
 from labkit.daemon.api.docker import build_docker_app
 from labkit.daemon.common.machine import Machine

@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.privileges import has_no_new_privs
-from labkit.base.uml_installation import WITHOUT_CONTAINERS, firewall_advice
-from labkit.base.uml_modules import build_percent
+from labkit.base.linux.privileges import has_no_new_privs
+from labkit.base.packages.uml_installation import WITHOUT_CONTAINERS, firewall_advice
+from labkit.base.packages.uml_modules import build_percent
 from labkit.daemon.common.sockets import is_listening
 from labkit.daemon.labkitd.file_system_check import examine_file_system
 from labkit.daemon.uml import report
@@ -21,7 +21,7 @@ from labkit.host.isolation.single_id import UID_MAP, has_single_id, refuses_owne
 from labkit.host.isolation.spec import ResourceLimits
 
 if TYPE_CHECKING:
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
     from labkit.daemon.common.machine import Machine
     from labkit.daemon.labkitd.boxes import BoxRegistry
     from labkit.host.engine.engine import Engine

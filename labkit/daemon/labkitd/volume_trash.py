@@ -16,12 +16,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from labkit.base.directories import open_directory
-from labkit.base.paths import LabPaths
+from labkit.base.files.directories import open_directory
+from labkit.base.lab.paths import LabPaths
 from labkit.host.image.confined_fs import discard_tree
 from labkit.host.image.layers.walk import TreeEntry, walk
 from labkit.host.isolation.node_root import is_initial_file
-from labkit.lesson_labs.trash import TrashDirectory, TrashItem, copy_whole, volume_trash_path
+from labkit.records.labs.trash import TrashDirectory, TrashItem, copy_whole, volume_trash_path
 
 _ANONYMOUS_NAME_LENGTH = 64
 

@@ -7,7 +7,7 @@ import os
 import secrets
 from contextlib import suppress
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 
 
 def cluster_identity(paths: LabPaths) -> tuple[str, list[str]]:

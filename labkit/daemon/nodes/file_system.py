@@ -19,7 +19,7 @@ from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.daemon.controlplane.json_file import write_json
 from labkit.host.image.store.layer_pool import LayerPool

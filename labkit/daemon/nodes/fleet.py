@@ -15,9 +15,9 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
-from labkit.base.image_reference import parse
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.daemon.controlplane.directory import CONTROL
 from labkit.daemon.controlplane.json_file import write_json
 from labkit.daemon.controlplane.members.admin import MemberAdmin, RemoteMemberAdmin

@@ -20,7 +20,8 @@ from urllib.parse import urlencode
 import aiohttp
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, Unavailable
-from labkit.base.paths import LabPaths
+from labkit.base.kubeapi.temporary_node import TEMPORARY_LABEL
+from labkit.base.lab.paths import LabPaths
 from labkit.base.tasks import supervise
 from labkit.base.types import JsonDict
 from labkit.daemon.controlplane.supervisor import ControlProcess, ControlProcesses
@@ -37,7 +38,6 @@ from labkit.daemon.nodes.registry import HOLLOW_MAX, REAL_MAX, Nodes
 from labkit.daemon.nodes.upgrade_kubernetes import RECORD_VERSION, upgrade_record
 from labkit.daemon.workloads.images import Images, SharedImageCache
 from labkit.host.isolation.node_root import NodeMount
-from labkit.kubeapi.temporary_node import TEMPORARY_LABEL
 
 if TYPE_CHECKING:
     from labkit.daemon.docker_host.host import Host

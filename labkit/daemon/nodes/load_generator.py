@@ -16,7 +16,7 @@ from labkit.base.errors import (
     Unavailable,
     Unsupported,
 )
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
 from labkit.base.types import JsonDict
 from labkit.daemon.common.machine import DEFAULT_NODE
 from labkit.load.names import parse_name

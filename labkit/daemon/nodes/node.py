@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from aiohttp import web
 
 from labkit.base.errors import Conflict
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.daemon.nodes.file_system import NodeFileSystem
 from labkit.host.network.overlay.underlay import address_of

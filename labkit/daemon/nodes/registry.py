@@ -14,8 +14,8 @@ from itertools import count as count_from
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
-from labkit.base.node_platform import DEFAULT_PLATFORM
-from labkit.base.paths import LabPaths
+from labkit.base.lab.node_platform import DEFAULT_PLATFORM
+from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.daemon.controlplane.json_file import write_json
 from labkit.daemon.nodes.node import Node, NodeRecord

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, LabkitError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.daemon.controlplane.directory import CONTROL
 from labkit.daemon.controlplane.json_file import write_json

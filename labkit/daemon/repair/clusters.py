@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from dataclasses import asdict
 from pathlib import Path
 
+from labkit.base.environment.real.cipher import AesGcm
 from labkit.base.errors import LabkitError
-from labkit.base.node_platform import DEFAULT_PLATFORM
+from labkit.base.lab.node_platform import DEFAULT_PLATFORM
 from labkit.daemon.controlplane.json_file import write_json
 from labkit.daemon.controlplane.members.keys import Locked, read_key
 from labkit.daemon.controlplane.members.storage import check_storage
@@ -19,7 +20,6 @@ from labkit.daemon.repair.damage import MEMBERSHIP, Damage, Remedy, host_directo
 from labkit.daemon.repair.integrity import read_object
 from labkit.daemon.repair.lost_and_found import LostAndFound, keep_as_volume
 from labkit.host.network.overlay.underlay import address_of
-from labkit.world.real.cipher import AesGcm
 
 _NEXT_STEPS = {
     "mounts.json": "Share directories with the node again with: labkit nodes mount",

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from labkit.base.errors import SystemFailure
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.daemon.controlplane.directory import ClusterDirectory
 from labkit.daemon.repair.integrity import (
     database_problem,

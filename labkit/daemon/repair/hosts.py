@@ -13,9 +13,9 @@ from collections.abc import Iterator
 from contextlib import closing, suppress
 from pathlib import Path
 
-from labkit.base.ids import short_id
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
+from labkit.base.dockerapi.ids import short_id
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
 from labkit.daemon.docker_host.host import shared_images
 from labkit.daemon.docker_host.image_cache import open_cache
 from labkit.daemon.repair.damage import Damage, host_directories

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from labkit.base.errors import SystemFailure
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.daemon.repair import clusters, hosts
 from labkit.daemon.repair.damage import Damage, Remedy, damage_error, find_damage, host_directories
 from labkit.daemon.repair.lost_and_found import LostAndFound

@@ -13,15 +13,15 @@ import sys
 from collections.abc import Callable
 from contextlib import suppress
 
+from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import LabkitError, SystemFailure
-from labkit.base.ids import new_id
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.image.confined_fs import discard_tree
 from labkit.host.image.store.blobs import BlobStore
 from labkit.host.image.store.cache import ImageCache
 from labkit.host.image.store.restore import layers_with_blobs
 from labkit.host.isolation import idmap
-from labkit.lesson_labs.disk_usage import grader_store, measure_home
+from labkit.records.labs.disk_usage import grader_store, measure_home
 
 
 def _shrink_grader(own: LabPaths) -> None:

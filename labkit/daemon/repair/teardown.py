@@ -12,9 +12,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.privileges import is_administrator
 from labkit.base.polling import wait_until
-from labkit.base.privileges import is_administrator
 from labkit.daemon.common.daemonize import take_lock
 from labkit.daemon.controlplane.directory import ClusterDirectory
 from labkit.daemon.controlplane.spawn import end_process

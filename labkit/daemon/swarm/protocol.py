@@ -26,8 +26,8 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from labkit.base.kubeapi.merge_patch import merge_patched
 from labkit.cluster.swarm.objects import Assignment, TaskStatus, from_plain, to_plain
-from labkit.kubeapi.merge_patch import merge_patched
 
 AGENT_PATH = "/agent"
 STREAM_PATH = "/agent/streams/"

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from labkit.base import syscalls as sc
+from labkit.base.linux import syscalls as sc
 from labkit.base.types import JsonDict
 from labkit.daemon.testbed import inspection
 from labkit.daemon.testbed.jobs import Job

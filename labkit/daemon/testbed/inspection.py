@@ -13,7 +13,7 @@ from itertools import islice
 from pathlib import Path
 from typing import TypeVar
 
-from labkit.base import syscalls as sc
+from labkit.base.linux import syscalls as sc
 from labkit.base.types import JsonDict
 from labkit.daemon.common.namespace_contents import interface_address
 from labkit.daemon.common.procfs import namespaces_of, proc_field, read_proc

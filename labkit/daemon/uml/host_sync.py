@@ -18,7 +18,7 @@ import time
 from pathlib import Path
 
 from labkit.base.errors import SystemFailure
-from labkit.base.lab_state import DISK
+from labkit.base.lab.lab_state import DISK
 from labkit.daemon.uml.relay import Relay
 
 STATUS_TARGET = "machine"

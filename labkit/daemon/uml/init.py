@@ -24,9 +24,9 @@ from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
 
-from labkit.base.host_socket import HOST_SOCKET_ENV
-from labkit.base.hostfs import mount_hostfs
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.hostfs import mount_hostfs
+from labkit.base.network.host_socket import HOST_SOCKET_ENV
 from labkit.daemon.common.sockets import listen_unix
 from labkit.daemon.uml import host_sync, kernel_selection, mounts, slirp
 from labkit.daemon.uml.kernel_selection import MACHINE
@@ -163,7 +163,7 @@ def _run_relay(
                     work.ended(waited[1])
 
     def forward_request() -> None:
-        # Clients send their request immediately (labkit.base.host_socket).
+        # Clients send their request immediately (labkit.base.network.host_socket).
         connection = listener.accept()[0]
         relay.forward(connection, connection.recv(_REQUEST_BYTES).decode())
 

@@ -11,10 +11,10 @@ import fcntl
 import subprocess
 import sys
 
-from labkit.base import move_error
-from labkit.base.lab_state import COPYING, DISK, has_state
-from labkit.base.paths import LabPaths
-from labkit.base.syscalls import die_with_parent
+from labkit.base.lab import move_error
+from labkit.base.lab.lab_state import COPYING, DISK, has_state
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.syscalls import die_with_parent
 from labkit.daemon.uml.kernel import find_kernel
 from labkit.daemon.uml.kernel_selection import Missing
 

@@ -13,8 +13,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from labkit.base.errors import SystemFailure, Unsupported
-from labkit.base.syscalls import memfd_create
-from labkit.base.uml_installation import (
+from labkit.base.linux.syscalls import memfd_create
+from labkit.base.packages.uml_installation import (
     OTHER_MACHINE,
     installation_advice,
     installed_kernel,
@@ -22,7 +22,7 @@ from labkit.base.uml_installation import (
     why_impossible,
     why_too_new,
 )
-from labkit.base.unpacked_packages import find_system_program
+from labkit.base.packages.unpacked_packages import find_system_program
 
 MEMFD = "memfd"
 """The boot parameter that native/kernel/memory.patch adds to the kernel."""

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.lab_state import ASKED, COPIED, MOVED
+from labkit.base.lab.lab_state import ASKED, COPIED, MOVED
 
 INSIDE = "LABKIT_OWN_KERNEL"
 """The environment variable that gives labkitd the reason why it runs in a UML kernel."""

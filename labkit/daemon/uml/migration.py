@@ -17,11 +17,11 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from labkit.base import move_error
 from labkit.base.errors import Conflict, LabkitError, SystemFailure, Unsupported
-from labkit.base.lab_state import AS_OWNER, COPIED, DISK, MOVED, has_state
-from labkit.base.paths import LabPaths
-from labkit.base.syscalls import die_with_parent, memfd_create
+from labkit.base.lab import move_error
+from labkit.base.lab.lab_state import AS_OWNER, COPIED, DISK, MOVED, has_state
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.syscalls import die_with_parent, memfd_create
 from labkit.daemon.common import daemonize
 from labkit.daemon.uml import migration_commit
 from labkit.daemon.uml.supervisor import start

@@ -11,8 +11,8 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from labkit.base.ids import new_id
-from labkit.base.lab_state import AS_OWNER, ASKED, COPIED, DISK, MOVED, is_state
+from labkit.base.dockerapi.ids import new_id
+from labkit.base.lab.lab_state import AS_OWNER, ASKED, COPIED, DISK, MOVED, is_state
 
 ARRIVING, _ARRIVED, _SETTLING, _REPLACED = (
     f"move.{step}" for step in ("arriving", "arrived", "settling", "replaced")

@@ -19,13 +19,18 @@ import threading
 from collections.abc import Iterator
 from pathlib import Path
 
-from labkit.base import uml_modules
-from labkit.base.available_memory import compiler_jobs
-from labkit.base.disk_space import require_free_space
 from labkit.base.errors import LabkitError, SystemFailure, Unsupported
-from labkit.base.uml_download import download_kernel_source
-from labkit.base.uml_installation import installation_advice, rebuild_advice
-from labkit.base.unpacked_packages import LAUNCHERS, UNPACKED, find_system_program, unpack_packages
+from labkit.base.files.disk_space import require_free_space
+from labkit.base.linux.available_memory import compiler_jobs
+from labkit.base.packages import uml_modules
+from labkit.base.packages.uml_download import download_kernel_source
+from labkit.base.packages.uml_installation import installation_advice, rebuild_advice
+from labkit.base.packages.unpacked_packages import (
+    LAUNCHERS,
+    UNPACKED,
+    find_system_program,
+    unpack_packages,
+)
 
 TOOLS = {"bc": "bc", "bison": "bison", "flex": "flex", "patch": "patch", "xz": "xz-utils"}
 """The programs that the build needs beside make and a compiler, with their packages."""

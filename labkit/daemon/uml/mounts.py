@@ -8,12 +8,11 @@ import shlex
 import shutil
 from pathlib import Path
 
-from labkit.base import uml_modules
-from labkit.base.hostfs import mount_hostfs
-from labkit.base.package_index import KINDS
-from labkit.base.paths import LESSON_RECORD, LabPaths
-from labkit.base.stored_file import replace_file
-from labkit.base.syscalls import (
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.package_index import KINDS
+from labkit.base.lab.paths import LESSON_RECORD, LabPaths
+from labkit.base.linux.hostfs import mount_hostfs
+from labkit.base.linux.syscalls import (
     MS_BIND,
     MS_NODEV,
     MS_NOSUID,
@@ -24,7 +23,8 @@ from labkit.base.syscalls import (
     mount,
     umount,
 )
-from labkit.base.unpacked_packages import find_system_program
+from labkit.base.packages import uml_modules
+from labkit.base.packages.unpacked_packages import find_system_program
 from labkit.daemon.uml.kernel_selection import MACHINE, OWN_HOME
 from labkit.daemon.uml.upgrade import upgrade_disk
 

@@ -8,7 +8,11 @@ from __future__ import annotations
 
 import sys
 
-from labkit.base.uml_installation import installation_advice, installed_kernel, why_impossible
+from labkit.base.packages.uml_installation import (
+    installation_advice,
+    installed_kernel,
+    why_impossible,
+)
 from labkit.daemon.uml.kernel_selection import is_chosen, requested_kernel
 
 

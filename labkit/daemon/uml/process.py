@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import IO
 
 from labkit.base.errors import Unsupported
-from labkit.base.syscalls import (
+from labkit.base.linux.syscalls import (
     die_with_parent,
     disable_aslr,
     drop_all_capabilities,

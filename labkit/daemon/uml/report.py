@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from labkit.base.lab_state import COPIED, DISK, has_state
+from labkit.base.lab.lab_state import COPIED, DISK, has_state
 from labkit.daemon.uml.kernel_selection import MACHINE, inside
 from labkit.host.isolation.findings import Finding
 

@@ -14,10 +14,10 @@ import subprocess
 from collections.abc import Iterable
 from pathlib import Path
 
-from labkit.base.address_ranges import userspace_subnet
+from labkit.base.linux.syscalls import loopback_up
+from labkit.base.network.address_ranges import userspace_subnet
+from labkit.base.packages.unpacked_packages import LAUNCHERS, UNPACKED
 from labkit.base.polling import wait_until
-from labkit.base.syscalls import loopback_up
-from labkit.base.unpacked_packages import LAUNCHERS, UNPACKED
 from labkit.host.network.netlink import rtnetlink
 from labkit.host.network.netlink.sockets import NetlinkSocket
 

@@ -15,11 +15,11 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import IO
 
-from labkit.base import move_error
-from labkit.base.directories import open_directory
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure, Unsupported
-from labkit.base.lab_state import is_state
-from labkit.base.syscalls import sync_file_system
+from labkit.base.files.directories import open_directory
+from labkit.base.lab import move_error
+from labkit.base.lab.lab_state import is_state
+from labkit.base.linux.syscalls import sync_file_system
 from labkit.host.image.confined_fs import remove_tree
 from labkit.host.image.layers.tree_stream import Owners, receive_tree, send_tree
 from labkit.host.image.layers.walk import TreeEntry, walk

@@ -21,14 +21,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.address_ranges import userspace_subnet
-from labkit.base.available_memory import available_bytes
 from labkit.base.errors import LabkitError, SystemFailure, Unsupported
-from labkit.base.lab_state import ASKED, DISK
-from labkit.base.paths import LabPaths
-from labkit.base.syscalls import is_in_memory, memfd_create, pidfd_open
-from labkit.base.uml_installation import installation_advice
-from labkit.base.unpacked_packages import find_system_program
+from labkit.base.lab.lab_state import ASKED, DISK
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.available_memory import available_bytes
+from labkit.base.linux.syscalls import is_in_memory, memfd_create, pidfd_open
+from labkit.base.network.address_ranges import userspace_subnet
+from labkit.base.packages.uml_installation import installation_advice
+from labkit.base.packages.unpacked_packages import find_system_program
 from labkit.daemon.uml import initial_disk, kernel, kernel_selection, slirp
 from labkit.daemon.uml.host_sync import HostStatusReporter
 from labkit.daemon.uml.listeners import accept, open_listener

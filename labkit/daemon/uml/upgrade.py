@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from labkit.base.syscalls import MS_REMOUNT, mount
+from labkit.base.linux.syscalls import MS_REMOUNT, mount
 
 
 def upgrade_disk(home: Path) -> None:

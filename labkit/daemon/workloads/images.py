@@ -86,8 +86,8 @@ class Images:
 
     async def prefer_locked(self, name: str) -> None:
         """Give a free name to the course's locked image, if the lab has it or can pull it."""
-        from labkit.base.image_reference import parse
-        from labkit.coursefiles.image_lock import course_lock, find_locked, read_lock
+        from labkit.base.dockerapi.image_reference import parse
+        from labkit.records.course.image_lock import course_lock, find_locked, read_lock
 
         store, reference = self._shelf.store, parse(name).with_default_tag()
         with suppress(LabkitError):  # a pull of the name then builds a stand-in, or gives a reason
@@ -119,7 +119,7 @@ class Images:
 
     def _fetch(self, reference: str) -> bool:
         """Copy an image from another host of the lab; return False if none has it."""
-        from labkit.base.image_reference import parse
+        from labkit.base.dockerapi.image_reference import parse
         from labkit.host.image.store import lending
 
         local, shared = self._store, self._shelf.store

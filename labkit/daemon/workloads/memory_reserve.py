@@ -10,9 +10,9 @@ import os
 import time
 from collections.abc import Callable
 
-from labkit.base.available_memory import available_bytes
+from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import InvalidParameter, Unavailable
-from labkit.base.quantities import parse_bytes
+from labkit.base.linux.available_memory import available_bytes
 
 _DEFAULT_BYTES = 192 << 20
 """Above the kubelet's eviction threshold, so that a started pod is not evicted at once."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import InvalidParameter
-from labkit.base.image_reference import parse
 from labkit.daemon.workloads.images import find_newest
 
 if TYPE_CHECKING:

@@ -1,15 +1,15 @@
 """The student's side of an exercise: `%check`, `%hint`, rehearsing and handing in.
 
-A student sees two scores from the same checks (`labkit.judging`). Check (`instant`) reads the
-student's own lab, so it counts work however it was done, but it earns nothing. The mark comes from
-a replay of the notebook in a new lab (`labkit.grading.replay`). Hand in runs that replay on the
-student's machine, so that a difference shows while the student can still correct it.
+A student sees two scores from the same checks (`labkit.lessons.checks`). Check (`instant`) reads
+the student's own lab, so it counts work however it was done, but it earns nothing. The mark comes
+from a replay of the notebook in a new lab (`labkit.grading.replay`). Hand in runs that replay on
+the student's machine, so that a difference shows while the student can still correct it.
 
 For example, a student creates a volume in a cell, later overwrites that cell, and mounts the volume
 in another. Check shows 4 of 4. At Hand in:
 
 1. JupyterLab offers to add cells for the commands that were typed in a terminal
-   (`labkit.recording`). Here there are none.
+   (`labkit.lessons.recording`). Here there are none.
 2. `hand_in` packs the notebook and its files into a zip file (`packing`). Its receipt records the
    last Check (`last_check`).
 3. The grader replays that file (`rehearsal.grade_archive`), and gives 3 of 4. The receipt gets that
@@ -20,6 +20,6 @@ in another. Check shows 4 of 4. At Hand in:
    student agrees, hands in again.
 
 Nothing is sent: the student uploads the file. The instructor replays it again, with the hidden
-checks too (`labkit.gradebook`). If that still earns less than Check did, the submission is listed
-for review, and the instructor chooses between the two scores.
+checks too (`labkit.instructor.gradebook`). If that still earns less than Check did, the submission
+is listed for review, and the instructor chooses between the two scores.
 """

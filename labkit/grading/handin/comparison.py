@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from labkit.grading.reports.student_view import StudentView
-from labkit.judging.report import describe_points, name_cell
-from labkit.judging.report_json import Points, ReportJson
+from labkit.lessons.checks.report import describe_points, name_cell
+from labkit.lessons.checks.report_json import Points, ReportJson
 
 _ADVICE = (
     "The grader runs the saved cells from top to bottom in an empty lab. Save the notebook, and "

@@ -10,7 +10,7 @@ from labkit.base.errors import LabkitError
 from labkit.client import inherited
 from labkit.client.lab_selection import selected
 from labkit.client.lesson_labs import use
-from labkit.lesson_labs.labs import LessonLab, all_labs, current_lab, is_enabled
+from labkit.records.labs.labs import LessonLab, all_labs, current_lab, is_enabled
 
 
 @contextmanager

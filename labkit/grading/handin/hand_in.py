@@ -13,26 +13,18 @@ from dataclasses import asdict, replace
 from pathlib import Path
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, SystemFailure, Unavailable
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface
-from labkit.coursefiles.editions import edition_folder
-from labkit.coursefiles.judged_by import recorded_edition, with_record
-from labkit.coursefiles.notebook_file import (
-    Attachment,
-    parse_notebook,
-    read_notebook,
-)
-from labkit.exercise import instant
-from labkit.exercise.exercise_lab import exercise_lab
-from labkit.exercise.hand_in_summary import HandIn
-from labkit.exercise.hint_counts import hint_counts
-from labkit.exercise.last_check import last_check, remember_check
-from labkit.exercise.own_additions import GradedNotebook, sources_by_id, without_harmful_cells
-from labkit.exercise.packing import Work, collect_work, secret_in, with_variants
-from labkit.grader_mode import is_grading
 from labkit.grading.exercise_lookup import find_exercise
+from labkit.grading.handin import instant
+from labkit.grading.handin.exercise_lab import exercise_lab
+from labkit.grading.handin.hand_in_summary import HandIn
+from labkit.grading.handin.hint_counts import hint_counts
+from labkit.grading.handin.last_check import last_check, remember_check
+from labkit.grading.handin.own_additions import GradedNotebook, sources_by_id, without_harmful_cells
+from labkit.grading.handin.packing import Work, collect_work, secret_in, with_variants
 from labkit.grading.replay.progress import report_progress, showing_progress
 from labkit.grading.replay.receipts import visible_score
 from labkit.grading.reports.result import Result
@@ -40,12 +32,20 @@ from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.grading.submissions.original import original_exercise
 from labkit.grading.submissions.receipt import PROGRESS_FILE, RECEIPT_FILE, Receipt
 from labkit.grading.submissions.written import written_answers, written_questions
-from labkit.judging.checks import hidden_points
-from labkit.judging.exercise import Exercise
-from labkit.judging.report import Report
-from labkit.progress.export import progress_to_send
-from labkit.progress.store import record_mark
-from labkit.recording.exercise_history import ExerciseHistory
+from labkit.lessons.checks.checks import hidden_points
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.report import Report
+from labkit.lessons.progress.export import progress_to_send
+from labkit.lessons.progress.store import record_mark
+from labkit.lessons.recording.exercise_history import ExerciseHistory
+from labkit.records.course.editions import edition_folder
+from labkit.records.course.judged_by import recorded_edition, with_record
+from labkit.records.course.notebook_file import (
+    Attachment,
+    parse_notebook,
+    read_notebook,
+)
+from labkit.records.grader_mode import is_grading
 
 TABLE = Command(
     "",
@@ -212,7 +212,7 @@ def _collect(path: Path, exercise: Exercise) -> Work:
 def _grade(archive: bytes, exercise: Exercise) -> Result:
     if os.uname().sysname != "Linux":
         raise Unavailable("the grader's sandbox needs Linux")
-    from labkit.exercise.rehearsal import grade_archive
+    from labkit.grading.handin.rehearsal import grade_archive
 
     return grade_archive(archive, exercise)[0]
 

@@ -8,10 +8,10 @@ from pathlib import Path
 from textwrap import indent
 
 from labkit.grading.reports.result_json import CellDifference, FailedCell, GradedCheck
-from labkit.judging.card import Card, Remark, RequirementRow
-from labkit.judging.checklist import describe_losses
-from labkit.judging.checks import Verdict
-from labkit.judging.report import (
+from labkit.lessons.checks.card import Card, Remark, RequirementRow
+from labkit.lessons.checks.checklist import describe_losses
+from labkit.lessons.checks.checks import Verdict
+from labkit.lessons.checks.report import (
     Report,
     Unsaved,
     describe_points,

@@ -11,10 +11,10 @@ from contextlib import suppress
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
-from labkit.coursefiles.course_copy import STATE, copy_around
-from labkit.exercise.upgrade_hint_counts import upgrade_hint_counts
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
+from labkit.grading.handin.upgrade_hint_counts import upgrade_hint_counts
+from labkit.records.course.course_copy import STATE, copy_around
 
 EXPLAIN = "%explain"
 """The key of the diagnoses that a student asked for during an incident."""

@@ -15,37 +15,37 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.base.paths import LabPaths
-from labkit.cells.execution import extension_of, has_extension
+from labkit.base.lab.paths import LabPaths
 from labkit.client import kustomize
-from labkit.coursefiles.answers import answers_for
-from labkit.coursefiles.editions import Editions, edition_folder
-from labkit.coursefiles.exercise_settings import read_exercise_settings
-from labkit.coursefiles.markup import OPTIONAL
-from labkit.exercise.hint_counts import count_hint
-from labkit.exercise.kept_points import with_kept_points
-from labkit.exercise.last_check import last_check
-from labkit.exercise.stop_losses import with_stop_losses
-from labkit.exercise.stuck_rollouts import with_stuck_rollouts
-from labkit.grader_mode import is_grading
+from labkit.client.targets.selection import selected_engine
 from labkit.grading.exercise_lookup import find_exercise
-from labkit.judging.checklist import Checklist
-from labkit.judging.checks import Check, evaluate, hidden_points, load_checks
-from labkit.judging.fingerprint import judged_by
-from labkit.judging.report import Report, run_all
-from labkit.judging.state.bounded_http import (
+from labkit.grading.handin.hint_counts import count_hint
+from labkit.grading.handin.kept_points import with_kept_points
+from labkit.grading.handin.last_check import last_check
+from labkit.grading.handin.stop_losses import with_stop_losses
+from labkit.grading.handin.stuck_rollouts import with_stuck_rollouts
+from labkit.lessons.cells.execution import extension_of, has_extension
+from labkit.lessons.checks.checklist import Checklist
+from labkit.lessons.checks.checks import Check, evaluate, hidden_points, load_checks
+from labkit.lessons.checks.fingerprint import judged_by
+from labkit.lessons.checks.report import Report, run_all
+from labkit.lessons.checks.state.bounded_http import (
     BoundedHttpClient,
     connect_unix,
 )
-from labkit.judging.state.controller_proxy import Reconcile, missing
-from labkit.judging.state.errors import CannotJudge
-from labkit.judging.state.images import image_ids
-from labkit.judging.state.selected_api import SelectedApi
-from labkit.judging.state.waiting import SharedWaits
-from labkit.judging.state.world import World
-from labkit.progress.store import record_checks, record_mark
-from labkit.recording.exercise_history import notebook_file
-from labkit.targets.selection import selected_engine
+from labkit.lessons.checks.state.controller_proxy import Reconcile, missing
+from labkit.lessons.checks.state.errors import CannotJudge
+from labkit.lessons.checks.state.images import image_ids
+from labkit.lessons.checks.state.selected_api import SelectedApi
+from labkit.lessons.checks.state.waiting import SharedWaits
+from labkit.lessons.checks.state.world import World
+from labkit.lessons.progress.store import record_checks, record_mark
+from labkit.lessons.recording.exercise_history import notebook_file
+from labkit.records.course.answers import answers_for
+from labkit.records.course.editions import Editions, edition_folder
+from labkit.records.course.exercise_settings import read_exercise_settings
+from labkit.records.course.markup import OPTIONAL
+from labkit.records.grader_mode import is_grading
 from labkit.views.common.style import as_code, with_style
 
 if TYPE_CHECKING:

@@ -14,15 +14,15 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, TypedDict
 
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
 from labkit.client.lesson_labs import boot_report
 from labkit.client.resume_notice import describe_lost
-from labkit.coursefiles.answers import answers_for
-from labkit.exercise.upgrade_kept_points import upgrade_passes
-from labkit.judging.checks import CheckResult
-from labkit.judging.report import Report
-from labkit.judging.state.inventory import selected_inventory
-from labkit.lesson_labs.labs import current_lab
+from labkit.grading.handin.upgrade_kept_points import upgrade_passes
+from labkit.lessons.checks.checks import CheckResult
+from labkit.lessons.checks.report import Report
+from labkit.lessons.checks.state.inventory import selected_inventory
+from labkit.records.course.answers import answers_for
+from labkit.records.labs.labs import current_lab
 
 
 class _Basis(TypedDict):

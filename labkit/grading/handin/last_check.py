@@ -6,10 +6,10 @@ import json
 from contextlib import suppress
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
-from labkit.coursefiles.judged_by import JudgedBy
-from labkit.judging.report import Report
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
+from labkit.lessons.checks.report import Report
+from labkit.records.course.judged_by import JudgedBy
 
 _RECORD = ".judged_by"  # no exercise has such a name
 

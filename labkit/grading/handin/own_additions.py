@@ -1,7 +1,7 @@
 """Leaving out the cells that Hand in added to a notebook, if they lower the mark.
 
-Those cells repeat work that the notebook lacked (`labkit.recording`). But a replay is not the
-student's session: an added `docker stack deploy` can undo the release in the cell above it, for
+Those cells repeat work that the notebook lacked (`labkit.lessons.recording`). But a replay is not
+the student's session: an added `docker stack deploy` can undo the release in the cell above it, for
 example. So if the mark is below the last Check, Hand in grades a few versions without such cells,
 and packs the best. The student's own cells and the saved notebook are never changed.
 """
@@ -12,11 +12,11 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from labkit.base.errors import LabkitError
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import parse_document, serialize
 from labkit.grading.replay.progress import report_progress
 from labkit.grading.replay.receipts import visible_score
 from labkit.grading.reports.result import Result
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import parse_document, serialize
 
 _MAX_REPLAYS = 5
 """A replay takes up to a few minutes, and the student waits for it."""

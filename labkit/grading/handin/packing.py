@@ -13,14 +13,14 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursecopy.copy_seed import stored_seed
-from labkit.coursefiles.editions import HANDOUT
-from labkit.coursefiles.incident_files import INCIDENTS_FILE
-from labkit.coursefiles.notebook_file import Attachment, read_file
 from labkit.grading.submissions.receipt import PROGRESS_FILE, RECEIPT_FILE, Receipt
 from labkit.grading.submissions.uploads import MAX_ATTACHED_BYTES, MAX_ATTACHMENTS
-from labkit.judging.exercise import PLANTED
-from labkit.lesson_labs.incident_records import recorded_variants
+from labkit.lessons.checks.exercise import PLANTED
+from labkit.lessons.copy.copy_seed import stored_seed
+from labkit.records.course.editions import HANDOUT
+from labkit.records.course.incident_files import INCIDENTS_FILE
+from labkit.records.course.notebook_file import Attachment, read_file
+from labkit.records.labs.incident_records import recorded_variants
 
 _NOT_WORK = {
     "checks.py",

@@ -13,14 +13,11 @@ from labkit.client.storage import shrinking_grader_store
 from labkit.commands.grammar.dispatch import parse_command_line, whole_number
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface
-from labkit.coursefiles.editions import edition_folder
-from labkit.coursefiles.notebook_file import Attachment
-from labkit.exercise import instant
-from labkit.exercise.comparison import describe_rehearsal
-from labkit.exercise.exercise_lab import exercise_lab
-from labkit.exercise.packing import collect_work, with_variants
-from labkit.grader_mode import is_grading
 from labkit.grading.exercise_lookup import find_exercise
+from labkit.grading.handin import instant
+from labkit.grading.handin.comparison import describe_rehearsal
+from labkit.grading.handin.exercise_lab import exercise_lab
+from labkit.grading.handin.packing import collect_work, with_variants
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.student_view import StudentView, student_view
 from labkit.grading.runner import open_grader
@@ -28,9 +25,12 @@ from labkit.grading.self_check import prepare_grader
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.grading.submissions.original import original_exercise
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
-from labkit.judging.exercise import Exercise
-from labkit.judging.report_json import ReportJson
-from labkit.recording.exercise_history import ExerciseHistory
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.report_json import ReportJson
+from labkit.lessons.recording.exercise_history import ExerciseHistory
+from labkit.records.course.editions import edition_folder
+from labkit.records.course.notebook_file import Attachment
+from labkit.records.grader_mode import is_grading
 
 TABLE = Command(
     "",

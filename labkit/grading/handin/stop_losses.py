@@ -9,17 +9,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from labkit.base.listing import abbreviate
+from labkit.base.output.listing import abbreviate
 from labkit.base.types import JsonDict
 from labkit.client.lesson_labs import boot_report
 from labkit.client.resume_notice import describe_restarts
-from labkit.coursefiles.course_panel import START_AGAIN
-from labkit.judging.card import Remark
-from labkit.judging.checks import CheckResult
-from labkit.judging.report import Report
-from labkit.lesson_labs.incident_records import IncidentRecord, built_incidents, saved_at
-from labkit.lesson_labs.labs import current_lab
-from labkit.recording.incident_restarts import restart_line
+from labkit.lessons.checks.card import Remark
+from labkit.lessons.checks.checks import CheckResult
+from labkit.lessons.checks.report import Report
+from labkit.lessons.recording.incident_restarts import restart_line
+from labkit.records.course.course_panel import START_AGAIN
+from labkit.records.labs.incident_records import IncidentRecord, built_incidents, saved_at
+from labkit.records.labs.labs import current_lab
 
 _NAMES_MAX = 6
 

@@ -10,12 +10,12 @@ from dataclasses import replace
 
 from labkit.base.errors import LabkitError
 from labkit.base.types import JsonDict
-from labkit.diagnosis.practice import names_drill
-from labkit.judging.card import Remark
-from labkit.judging.expectations import dig
-from labkit.judging.report import Report
-from labkit.judging.state.errors import Missing
-from labkit.judging.state.world import World
+from labkit.client.diagnosis.practice import names_drill
+from labkit.lessons.checks.card import Remark
+from labkit.lessons.checks.expectations import dig
+from labkit.lessons.checks.report import Report
+from labkit.lessons.checks.state.errors import Missing
+from labkit.lessons.checks.state.world import World
 
 _STUCK = {("ReplicaFailure", "True"), ("Progressing", "False")}
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
-from labkit.coursefiles.course_copy import copy_around
-from labkit.lesson_labs.labs import all_labs
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
+from labkit.records.course.course_copy import copy_around
+from labkit.records.labs.labs import all_labs
 
 
 def upgrade_hint_counts(own: Path, exercise: str, copy: Path | None) -> Path:

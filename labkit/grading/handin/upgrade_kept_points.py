@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from labkit.judging.checks import CheckResult
-from labkit.judging.report import Report
+from labkit.lessons.checks.checks import CheckResult
+from labkit.lessons.checks.report import Report
 
 
 def upgrade_passes(

@@ -1,9 +1,10 @@
 """The replay: running a handed-in notebook in a new lab, and judging that lab.
 
 A mark never comes from a notebook's saved outputs, which a student can edit. The grader runs the
-cells again, from the top, and applies the exercise's checks (`labkit.judging`) to the result.
-Commands from a terminal take part because Hand in has turned them into cells (`labkit.recording`).
-The difficulty is that a program runs cells differently from a person. Take this notebook:
+cells again, from the top, and applies the exercise's checks (`labkit.lessons.checks`) to the
+result. Commands from a terminal take part because Hand in has turned them into cells
+(`labkit.lessons.recording`). The difficulty is that a program runs cells differently from a person.
+Take this notebook:
 
     %docker service create --detach --name web --replicas 3 nginx
     %docker rm -f 3f2a9c1b7d4e
@@ -18,7 +19,7 @@ The difficulty is that a program runs cells differently from a person. Take this
   and the best of those reports is the mark.
 
 `grading.runner.Grader` puts these together, for the student's Hand in and for `labkit grade` alike.
-`labkit.exercise` describes what the student sees of it.
+`labkit.grading.handin` describes what the student sees of it.
 
 A replay can still earn less than the student saw, in a saved `%check` or in the receipt that Hand
 in wrote. Then:
@@ -30,8 +31,8 @@ in wrote. Then:
    instructor is told to grade again. `grading.two_runs` has the exact rules of both steps.
 3. If the mark is still lower, it counts as undecided, and the submission is listed for review with
    both scores (`grading.seen_marks`) and the first cell that behaved differently (`difference`).
-   The instructor decides in `labkit.gradebook`. What the student saw never becomes the mark by
-   itself.
+   The instructor decides in `labkit.instructor.gradebook`. What the student saw never becomes the
+   mark by itself.
 
 Two known causes are reported as such instead: the instructor has corrected the checks since
 (`grading.seen_marks`), or a newer labkit has added a goal to the exercise's *incident*, the broken

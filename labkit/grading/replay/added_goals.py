@@ -13,7 +13,7 @@ from labkit.grading.replay.receipts import EPSILON, visible_score
 from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.upgrade import describe_release
-from labkit.judging.report import Report, format_points
+from labkit.lessons.checks.report import Report, format_points
 
 
 def list_added_goals(result: Result, report: Report, release: str) -> None:

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from labkit.base.available_memory import available_bytes, total_cores
+from labkit.base.linux.available_memory import available_bytes, total_cores
 
 _PROC = Path("/proc")
 _JOBS_PER_CPU = 4

@@ -10,9 +10,9 @@ import os
 from functools import cache
 from pathlib import Path
 
-from labkit.coursefiles.notebook_file import Attachment, Notebook
 from labkit.grading.replay.saved_outputs import saved_replies
-from labkit.sandbox.plan import STUDENT_HOME
+from labkit.grading.sandbox.plan import STUDENT_HOME
+from labkit.records.course.notebook_file import Attachment, Notebook
 
 _FILE = ".labkit-replies.json"
 

@@ -7,12 +7,12 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import chain
 from typing import Any
 
-from labkit.coursefiles.notebook_file import Notebook
 from labkit.grading.replay.saved_outputs import output_text, saved_outputs, unrun_sources
 from labkit.grading.reports.result_json import CellDifference, ReviewEvidence
-from labkit.judging.report import MIME_TYPE
-from labkit.recording.cell_source import HEADING
-from labkit.sandbox.plan import HOSTNAME
+from labkit.grading.sandbox.plan import HOSTNAME
+from labkit.lessons.checks.report import MIME_TYPE
+from labkit.lessons.recording.cell_source import HEADING
+from labkit.records.course.notebook_file import Notebook
 
 _MAX_TEXT = 4000
 # What differs between any two runs: a pull's progress, and words with IDs, names, times and sizes.

@@ -7,10 +7,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from labkit.grading.replay.settler import Settler
-from labkit.judging.checks import Check
-from labkit.judging.report import Report
-from labkit.judging.state.lab_view import LOAD_TEST
-from labkit.judging.state.waiting import SharedWaits
+from labkit.lessons.checks.checks import Check
+from labkit.lessons.checks.report import Report
+from labkit.lessons.checks.state.lab_view import LOAD_TEST
+from labkit.lessons.checks.state.waiting import SharedWaits
 
 _MAX_CHECKPOINTS = 30
 _MAX_LINGER_S = 90.0

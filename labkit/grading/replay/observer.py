@@ -16,7 +16,7 @@ from labkit.grading.replay.transitions import (
     raft_transitions,
     swarm_transitions,
 )
-from labkit.judging.state.bounded_http import BoundedHttpClient
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient
 
 _WORKLOADS = ("deployments.apps", "statefulsets.apps", "daemonsets.apps")
 

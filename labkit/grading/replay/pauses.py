@@ -21,9 +21,9 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 
-from labkit.coursefiles.notebook_file import Notebook
-from labkit.judging.exercise import Limits
-from labkit.recording.cell_source import HEADING_LINE
+from labkit.lessons.checks.exercise import Limits
+from labkit.lessons.recording.cell_source import HEADING_LINE
+from labkit.records.course.notebook_file import Notebook
 
 _RUNS_PROGRAM = re.compile(r"\b(exec|run|cp|host|finish)\b")
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.submissions.receipt import Receipt
-from labkit.judging.report import format_points
+from labkit.lessons.checks.report import format_points
 
 EPSILON = 1e-4
 """Two marks that differ by less are equal."""

@@ -6,9 +6,9 @@ import math
 from dataclasses import dataclass, field
 from typing import Any
 
-from labkit.coursefiles.judged_by import JudgedBy
-from labkit.coursefiles.notebook_file import Notebook, output_records
-from labkit.judging.report import MIME_TYPE
+from labkit.lessons.checks.report import MIME_TYPE
+from labkit.records.course.judged_by import JudgedBy
+from labkit.records.course.notebook_file import Notebook, output_records
 
 
 @dataclass(frozen=True, slots=True)

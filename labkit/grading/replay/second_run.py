@@ -9,7 +9,7 @@ from labkit.grading.replay.receipts import EPSILON
 from labkit.grading.replay.saved_outputs import SavedCheck
 from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind
-from labkit.judging.report import format_points
+from labkit.lessons.checks.report import format_points
 
 
 def could_be_timing(result: Result, saved: Sequence[SavedCheck], *, was_active: bool) -> bool:

@@ -6,13 +6,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from labkit.coursefiles.markup import is_work
 from labkit.grading.replay.judge import Judge
 from labkit.grading.replay.pauses import with_pauses
 from labkit.grading.replay.saved_outputs import output_text
-from labkit.recording.exported_manifests import portable_text
-from labkit.sandbox.interface import Shell
-from labkit.sandbox.session import CellOutcome
+from labkit.grading.sandbox.interface import Shell
+from labkit.grading.sandbox.session import CellOutcome
+from labkit.lessons.recording.exported_manifests import portable_text
+from labkit.records.course.markup import is_work
 
 
 class IdTranslator(Protocol):

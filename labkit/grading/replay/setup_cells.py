@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
-from labkit.coursefiles.notebook_file import Notebook
-from labkit.judging.exercise import Exercise
-from labkit.sandbox.session import CellOutcome
+from labkit.grading.sandbox.session import CellOutcome
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.notebook_file import Notebook
 
 SETUP_TAG = "labkit-setup"
 """The tag of a cell that the grader has added to a replay."""

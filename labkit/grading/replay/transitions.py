@@ -13,10 +13,10 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from labkit.base.kubeapi.conditions import condition
+from labkit.base.kubeapi.crash_loop import is_crash_looping
+from labkit.base.kubeapi.pods import has_ended, is_ready, is_terminating
 from labkit.base.types import JsonDict
-from labkit.kubeapi.conditions import condition
-from labkit.kubeapi.crash_loop import is_crash_looping
-from labkit.kubeapi.pods import has_ended, is_ready, is_terminating
 
 ELECTION_S = 25.0
 _CONVERGE_S = 30.0

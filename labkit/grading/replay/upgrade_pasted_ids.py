@@ -10,8 +10,8 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 
-from labkit.coursefiles.notebook_file import Notebook
 from labkit.grading.replay.saved_outputs import saved_texts
+from labkit.records.course.notebook_file import Notebook
 
 # A join token, a container ID or an anonymous volume's name, and a Swarm ID.
 _ID = re.compile(r"\b(?:SWMTKN-1-[0-9a-z]+-[0-9a-z]+|[0-9a-f]{64}|[0-9a-f]{12}|[0-9a-z]{25})\b")

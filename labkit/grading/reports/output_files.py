@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from pathlib import Path
 
-from labkit.base.written_files import WrittenFiles, content_hash
+from labkit.base.files.written_files import WrittenFiles, content_hash
 from labkit.grading.reports.result import (
     ResultStore,
     private_folder,

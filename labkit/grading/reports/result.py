@@ -14,8 +14,7 @@ from copy import deepcopy
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
-from labkit.base.stored_file import replace_file
-from labkit.coursefiles.judged_by import JudgedBy
+from labkit.base.files.stored_file import replace_file
 from labkit.grading.reports.result_json import (
     AnsweredLevel,
     FailedCell,
@@ -30,7 +29,8 @@ from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.written import WrittenAnswer
-from labkit.judging.exercise import Exercise, Limits
+from labkit.lessons.checks.exercise import Exercise, Limits
+from labkit.records.course.judged_by import JudgedBy
 
 MARKED = "marked"
 """The status of a grade whose points were set by hand."""

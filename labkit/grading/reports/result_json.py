@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import NotRequired, TypedDict
 
-from labkit.judging.report_json import CheckJson, Points, ReplayedCell
+from labkit.lessons.checks.report_json import CheckJson, Points, ReplayedCell
 
 
 class GradedCheck(CheckJson):

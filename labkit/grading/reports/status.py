@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Literal
 
 from labkit.client import kustomize
-from labkit.coursefiles.editions import EDITIONS_FILE
-from labkit.judging.exercise import Limits
-from labkit.judging.report import Report
-from labkit.sandbox.interface import SandboxState
-from labkit.sandbox.session import Ending
+from labkit.grading.sandbox.interface import SandboxState
+from labkit.grading.sandbox.session import Ending
+from labkit.lessons.checks.exercise import Limits
+from labkit.lessons.checks.report import Report
+from labkit.records.course.editions import EDITIONS_FILE
 
 Status = Literal[
     "ok",

@@ -7,9 +7,9 @@ from typing import Any, NotRequired, TypedDict
 
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.result_json import FailedCell, GradedCheck
-from labkit.judging.checks import State
-from labkit.judging.report import format_points
-from labkit.judging.report_json import LossJson, Points
+from labkit.lessons.checks.checks import State
+from labkit.lessons.checks.report import format_points
+from labkit.lessons.checks.report_json import LossJson, Points
 
 UNMARKED = "a written answer is not marked yet, so the score is provisional"
 

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from labkit.base.written_files import WrittenFiles, content_hash
+from labkit.base.files.written_files import WrittenFiles, content_hash
 
 UNNAMED_RELEASE = "0.9.0 or earlier"
 """The release of a stored result that names none."""

@@ -23,7 +23,7 @@ from labkit.base.errors import SystemFailure
 from labkit.host.isolation.cgroups.delegation import delegate_process
 from labkit.host.isolation.cgroups.directories import has_processes
 from labkit.host.isolation.cgroups.driver import vacate
-from labkit.judging.exercise import Limits
+from labkit.lessons.checks.exercise import Limits
 
 _ROOT = Path("/sys/fs/cgroup")
 _V1_CONTROLLERS = ("memory", "pids", "cpu", "freezer", "cpuacct", "cpuset", "devices", "blkio")

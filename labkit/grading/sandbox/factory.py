@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 
 from labkit.base.errors import SystemFailure, Unavailable
-from labkit.base.paths import LabPaths
-from labkit.lesson_labs.disk_usage import grader_store
-from labkit.sandbox.guest_lab import GuestLabFactory
-from labkit.sandbox.interface import BaseLabFactory
-from labkit.sandbox.lab import LabFactory, can_map_id_range, refuse_without_namespaces
-from labkit.sandbox.launcher import Zygote
+from labkit.base.lab.paths import LabPaths
+from labkit.grading.sandbox.guest_lab import GuestLabFactory
+from labkit.grading.sandbox.interface import BaseLabFactory
+from labkit.grading.sandbox.lab import LabFactory, can_map_id_range, refuse_without_namespaces
+from labkit.grading.sandbox.launcher import Zygote
+from labkit.records.labs.disk_usage import grader_store
 
 
 class NoSandbox(SystemFailure):

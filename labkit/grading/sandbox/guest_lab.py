@@ -21,21 +21,21 @@ from pathlib import Path
 from typing import Any, cast
 
 from labkit.base.errors import Unavailable
-from labkit.base.paths import LabPaths
-from labkit.base.sanitize import for_terminal
-from labkit.base.shared_packages import shared_package_directory
+from labkit.base.lab.paths import LabPaths
+from labkit.base.lab.shared_packages import shared_package_directory
+from labkit.base.output.sanitize import for_terminal
 from labkit.client.module_wait import wait_for_modules
 from labkit.client.spawn import daemon_environment
 from labkit.client.storage import hold_grader_store
-from labkit.coursefiles.notebook_file import Attachment
-from labkit.judging.exercise import Exercise, Limits
-from labkit.judging.state.errors import Missing
-from labkit.sandbox.interface import BaseLab, BaseLabFactory, SandboxState
-from labkit.sandbox.lab import ID_BASE
-from labkit.sandbox.launcher import Zygote
-from labkit.sandbox.outer_index import INDEX_SOCKET, OuterIndex, uses_index
-from labkit.sandbox.session import CellOutcome
-from labkit.sandbox.work_directory import WorkFolder
+from labkit.grading.sandbox.interface import BaseLab, BaseLabFactory, SandboxState
+from labkit.grading.sandbox.lab import ID_BASE
+from labkit.grading.sandbox.launcher import Zygote
+from labkit.grading.sandbox.outer_index import INDEX_SOCKET, OuterIndex, uses_index
+from labkit.grading.sandbox.session import CellOutcome
+from labkit.grading.sandbox.work_directory import WorkFolder
+from labkit.lessons.checks.exercise import Exercise, Limits
+from labkit.lessons.checks.state.errors import Missing
+from labkit.records.course.notebook_file import Attachment
 
 _TIME_FACTOR = 4.0
 """How much longer each time limit is, because processes start slowly in this kernel."""
@@ -60,7 +60,7 @@ class _Kernel:
         ours, theirs = socket.socketpair()
         with theirs, open(self._log, "wb") as log:
             self._process = subprocess.Popen(
-                [*argv, *python, "labkit.sandbox.guest_server", str(store)],
+                [*argv, *python, "labkit.grading.sandbox.guest_server", str(store)],
                 cwd="/",
                 env=daemon_environment(self.paths),
                 stdin=theirs.fileno(),

@@ -16,14 +16,14 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
-from labkit.base.shared_packages import shared_package_directory
-from labkit.base.syscalls import MS_BIND, mount
-from labkit.judging.state.errors import Missing
-from labkit.sandbox.interface import SandboxState
-from labkit.sandbox.lab import Lab, LabFactory
-from labkit.sandbox.launcher import Zygote
-from labkit.sandbox.outer_index import INDEX_SOCKET
+from labkit.base.lab.paths import LabPaths
+from labkit.base.lab.shared_packages import shared_package_directory
+from labkit.base.linux.syscalls import MS_BIND, mount
+from labkit.grading.sandbox.interface import SandboxState
+from labkit.grading.sandbox.lab import Lab, LabFactory
+from labkit.grading.sandbox.launcher import Zygote
+from labkit.grading.sandbox.outer_index import INDEX_SOCKET
+from labkit.lessons.checks.state.errors import Missing
 
 
 class _Server:

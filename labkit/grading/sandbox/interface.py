@@ -10,18 +10,18 @@ from functools import partial
 from pathlib import Path
 from typing import Any, ClassVar, Protocol, TypedDict
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import LabkitError, Unavailable
-from labkit.base.image_reference import parse
 from labkit.client import Client
 from labkit.client.engine_api import EngineApi
 from labkit.client.packages import cache_packages
-from labkit.coursefiles.notebook_file import Attachment
-from labkit.judging.exercise import Exercise, Limits
-from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
-from labkit.judging.state.controller_proxy import remote_controller
-from labkit.judging.state.world import World
-from labkit.lesson_labs.incident_records import VariantRecord
-from labkit.sandbox.session import CellOutcome
+from labkit.grading.sandbox.session import CellOutcome
+from labkit.lessons.checks.exercise import Exercise, Limits
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.lessons.checks.state.controller_proxy import remote_controller
+from labkit.lessons.checks.state.world import World
+from labkit.records.course.notebook_file import Attachment
+from labkit.records.labs.incident_records import VariantRecord
 
 
 class SandboxState(TypedDict, total=False):

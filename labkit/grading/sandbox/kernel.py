@@ -23,7 +23,7 @@ from ipykernel.kernelapp import IPKernelApp
 from jupyter_client.blocking.client import BlockingKernelClient
 from traitlets.config import Config
 
-from labkit.sandbox.shell import (
+from labkit.grading.sandbox.shell import (
     Alarm,
     LabShell,
     await_check,
@@ -31,7 +31,7 @@ from labkit.sandbox.shell import (
     channel,
     report_trip,
 )
-from labkit.sandbox.tripwire import watch
+from labkit.grading.sandbox.tripwire import watch
 
 _OUTPUTS = {
     "stream": "stream",

@@ -17,32 +17,32 @@ from functools import partial
 from pathlib import Path
 from typing import Any, cast
 
-from labkit import grader_mode
 from labkit.base.errors import SystemFailure, Unavailable
-from labkit.base.extraction import extracting_to
-from labkit.base.package_index import RELAY_VARIABLE
-from labkit.base.polling import wait_until
-from labkit.client.kustomize import SANDBOX_KUBECTL, find_kubectl
-from labkit.client.storage import hold_grader_store
-from labkit.coursefiles.answers import parse_answers
-from labkit.coursefiles.notebook_file import Attachment
-from labkit.host.isolation.idmap import has_subordinate_ids
-from labkit.host.isolation.probe import probe
-from labkit.judging.exercise import Exercise, Limits
-from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
-from labkit.kubeapi.programs import (
+from labkit.base.files.extraction import extracting_to
+from labkit.base.kubeapi.programs import (
     DIRECTORY_VARIABLE,
     UPSTREAM_NEED,
     find_program,
     installed_programs,
 )
-from labkit.sandbox.cgroups import CgroupHierarchies, SubmissionCgroup
-from labkit.sandbox.interface import BaseLab, BaseLabFactory, SandboxState
-from labkit.sandbox.launcher import Child, Zygote
-from labkit.sandbox.outer_index import OuterIndex, uses_index
-from labkit.sandbox.plan import LAB_HOME, LAB_RUN, STUDENT_HOME, Plan
-from labkit.sandbox.session import ShellSession
-from labkit.sandbox.work_directory import WorkFolder
+from labkit.base.lab.package_index import RELAY_VARIABLE
+from labkit.base.polling import wait_until
+from labkit.client.kustomize import SANDBOX_KUBECTL, find_kubectl
+from labkit.client.storage import hold_grader_store
+from labkit.grading.sandbox.cgroups import CgroupHierarchies, SubmissionCgroup
+from labkit.grading.sandbox.interface import BaseLab, BaseLabFactory, SandboxState
+from labkit.grading.sandbox.launcher import Child, Zygote
+from labkit.grading.sandbox.outer_index import OuterIndex, uses_index
+from labkit.grading.sandbox.plan import LAB_HOME, LAB_RUN, STUDENT_HOME, Plan
+from labkit.grading.sandbox.session import ShellSession
+from labkit.grading.sandbox.work_directory import WorkFolder
+from labkit.host.isolation.idmap import has_subordinate_ids
+from labkit.host.isolation.probe import probe
+from labkit.lessons.checks.exercise import Exercise, Limits
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.records import grader_mode
+from labkit.records.course.answers import parse_answers
+from labkit.records.course.notebook_file import Attachment
 
 ID_BASE = 1_700_000_000
 """The first ID of the range that sandboxes map when root grades. It owns no host files."""

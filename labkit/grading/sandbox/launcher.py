@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Self
 
 from labkit.base.errors import SystemFailure
-from labkit.sandbox.plan import Plan
-from labkit.sandbox.session import ShellSession
+from labkit.grading.sandbox.plan import Plan
+from labkit.grading.sandbox.session import ShellSession
 
 _START_S = 300.0
 """Sized for User-Mode Linux on a busy machine; a process that cannot start ends at once."""
@@ -23,9 +23,9 @@ _LAB_PACKAGES = (
     "labkit.daemon",
     "labkit.client",
     "labkit.commands",
-    "labkit.recording",
-    "labkit.terminal",
-    "labkit.notebook.magics",
+    "labkit.lessons.recording",
+    "labkit.cli.typed",
+    "labkit.jupyter.magics",
 )
 _NEEDED_VARIABLES = re.compile(r"PATH|HOME|LANG|TZ|TMPDIR|LD_LIBRARY_PATH|(PYTHON|LC_|LABKIT_).*")
 
@@ -86,7 +86,7 @@ class Zygote:
                 sys.executable,
                 "-P",
                 "-m",
-                "labkit.sandbox.zygote",
+                "labkit.grading.sandbox.zygote",
                 str(child_end.fileno()),
                 *(_LAB_PACKAGES if labs else ()),
             ],

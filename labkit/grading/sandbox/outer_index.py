@@ -9,7 +9,7 @@ import sys
 import threading
 from pathlib import Path
 
-from labkit.judging.exercise import Exercise
+from labkit.lessons.checks.exercise import Exercise
 
 PACKAGES_NEED = "packages"
 """The entry of `needs` in exercise.toml that lets a submission install any public package."""

@@ -28,16 +28,16 @@ import sys
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from labkit.base import syscalls as sc
-from labkit.base.paths import WRITABLE_RUN
+from labkit.base.lab.paths import WRITABLE_RUN
+from labkit.base.linux import syscalls as sc
 from labkit.client.kustomize import MISSING_RECORD
+from labkit.grading.sandbox.plan import HOSTNAME, LAB_HOME, LAB_RUN, STUDENT_HOME, Plan
+from labkit.grading.sandbox.rootfs import build_root, locked_flags
 from labkit.host.isolation import idmap
 from labkit.host.isolation.spec import IdMapping
-from labkit.sandbox.plan import HOSTNAME, LAB_HOME, LAB_RUN, STUDENT_HOME, Plan
-from labkit.sandbox.rootfs import build_root, locked_flags
 
 if TYPE_CHECKING:
-    from labkit.sandbox.shell import LabShell
+    from labkit.grading.sandbox.shell import LabShell
 
 
 _READ_LIMIT = 1 << 20
@@ -279,7 +279,7 @@ class _Lab:
             "labkit", f"{LAB_RUN}/bin", "tmpfs", sc.MS_NOSUID | sc.MS_NODEV, "size=1m,mode=700"
         )
         # An installed labkit carries the course, with the exercises' checks and solutions.
-        course = os.path.join(sys.modules["labkit"].__path__[0], "coursefiles", "builtin")
+        course = os.path.join(sys.modules["labkit"].__path__[0], "records", "course", "builtin")
         if os.path.isdir(course):
             sc.mount("labkit", course, "tmpfs", sc.MS_NOSUID | sc.MS_NODEV, "size=4k,mode=555")
         for name, value in self._plan.shell_limits.items():
@@ -291,7 +291,7 @@ class _Lab:
 
     def _run_shell(self) -> None:
         """Fork the shell and report its exit status. Runs as pid 1 of the inner namespace."""
-        from labkit.sandbox.shell import serve
+        from labkit.grading.sandbox.shell import serve
 
         control, out, err = self._shell_descriptors
         shell = os.fork()

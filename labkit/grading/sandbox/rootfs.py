@@ -6,8 +6,8 @@ import os
 import shutil
 from pathlib import Path
 
-from labkit.base import syscalls as sc
-from labkit.sandbox.plan import LAB_HOME, LAB_IMAGES, STUDENT_HOME, Plan
+from labkit.base.linux import syscalls as sc
+from labkit.grading.sandbox.plan import LAB_HOME, LAB_IMAGES, STUDENT_HOME, Plan
 
 _NODES = ("null", "zero", "full", "random", "urandom", "tty")
 

@@ -14,9 +14,9 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from labkit.base.errors import Unavailable
-from labkit.base.sanitize import replace_surrogates
-from labkit.judging.state.errors import Missing
-from labkit.sandbox.outputs import CellOutputs
+from labkit.base.output.sanitize import replace_surrogates
+from labkit.grading.sandbox.outputs import CellOutputs
+from labkit.lessons.checks.state.errors import Missing
 
 Ending = Literal["", "timeout", "died", "left", "garbage", "cancelled"]
 _MAX_LINE = 16 << 20

@@ -38,7 +38,7 @@ from IPython.core.interactiveshell import InteractiveShell
 from traitlets import Type
 from traitlets.config import Config
 
-from labkit.sandbox.tripwire import watch
+from labkit.grading.sandbox.tripwire import watch
 
 _FLUSH_AT = 8192
 
@@ -351,7 +351,7 @@ def await_check(
 
 def call_controller(shell: LabShell, request: dict[str, Any], streams: Sequence[_Stream]) -> None:
     """Call a controller that the notebook defines, discarding its output."""
-    from labkit.judging.state.controller_proxy import handle_controller_request
+    from labkit.lessons.checks.state.controller_proxy import handle_controller_request
 
     for stream in streams:
         stream.begin(0)

@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client import inherited
 

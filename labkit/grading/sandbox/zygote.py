@@ -28,10 +28,10 @@ import tempfile
 import threading
 from typing import Any
 
-from labkit.base.syscalls import die_with_parent
-from labkit.sandbox.plan import Plan
-from labkit.sandbox.processes import run_sandbox
-from labkit.sandbox.shell import LabShell, prepare, serve
+from labkit.base.linux.syscalls import die_with_parent
+from labkit.grading.sandbox.plan import Plan
+from labkit.grading.sandbox.processes import run_sandbox
+from labkit.grading.sandbox.shell import LabShell, prepare, serve
 
 _MAX_REQUEST = 1 << 20
 _MAX_DESCRIPTORS = 8

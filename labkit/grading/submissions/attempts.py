@@ -13,16 +13,16 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.judged_by import notebook_records, release_numbers
-from labkit.coursefiles.notebook_file import Attachment, Notebook, parse_notebook
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.given_cells import restore_given_cells
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.receipt import Receipt
 from labkit.grading.submissions.upgrade import unrecorded_release
-from labkit.judging.exercise import Exercise
-from labkit.judging.similarity import is_distinctive
-from labkit.lesson_labs.incident_records import VariantRecord
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.similarity import is_distinctive
+from labkit.records.course.judged_by import notebook_records, release_numbers
+from labkit.records.course.notebook_file import Attachment, Notebook, parse_notebook
+from labkit.records.labs.incident_records import VariantRecord
 
 DUPLICATES = r"[ _-]?\(\d+\)|[ _-]+(copy|kopie|copie)[ _-]?\d*|-checkpoint"
 """The suffixes that browsers and users add to the name of a duplicate file."""

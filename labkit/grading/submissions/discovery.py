@@ -17,7 +17,6 @@ from datetime import datetime
 from pathlib import Path, PurePosixPath
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.notebook_file import Attachment, Notebook
 from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
 from labkit.grading.submissions.archives import expand_archives
 from labkit.grading.submissions.attempts import (
@@ -43,9 +42,10 @@ from labkit.grading.submissions.uploads import (
     read_attachments,
 )
 from labkit.grading.submissions.variants import saved_variants
-from labkit.judging.exercise import Exercise
-from labkit.judging.similarity import is_distinctive, max_unusual_holders
-from labkit.judging.solution_calls import solution_call
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.similarity import is_distinctive, max_unusual_holders
+from labkit.lessons.checks.solution_calls import solution_call
+from labkit.records.course.notebook_file import Attachment, Notebook
 
 _DUPLICATE = re.compile(rf"({DUPLICATES})\Z", re.IGNORECASE)
 _COPY = re.compile(rf"({DUPLICATES}|[ _-]?(v|attempt|versuch|final)[ _-]?\d*)\Z", re.IGNORECASE)

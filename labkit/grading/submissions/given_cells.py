@@ -6,8 +6,8 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 
-from labkit.coursefiles.notebook_file import Cell, Notebook
-from labkit.coursefiles.seed_cell import SEED_LINE, seed_in, with_seed
+from labkit.records.course.notebook_file import Cell, Notebook
+from labkit.records.course.seed_cell import SEED_LINE, seed_in, with_seed
 
 _COMMENT = re.compile(r"\s*(#\s.*)?")
 

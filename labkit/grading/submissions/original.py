@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from labkit.coursefiles.editions import HANDOUT
-from labkit.judging.exercise import Exercise
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.editions import HANDOUT
 
 
 @contextmanager

@@ -12,9 +12,9 @@ from datetime import UTC, datetime
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.version import __version__
-from labkit.coursefiles.judged_by import JudgedBy
 from labkit.grading.submissions.variants import parse_variants
-from labkit.lesson_labs.incident_records import VariantRecord
+from labkit.records.course.judged_by import JudgedBy
+from labkit.records.labs.incident_records import VariantRecord
 
 RECEIPT_FILE = "labkit-receipt.json"
 PROGRESS_FILE = "labkit-progress.json"

@@ -1,15 +1,15 @@
 """What a hand-in of 0.9.0 or earlier means by what it does not record.
 
-Since 0.10.0 a hand-in names its release (`labkit.coursefiles.judged_by`). The fields of its receipt
-came one by one, and `Receipt.parse` reads a missing one as not recorded. The files stay as they
-were handed in, because the fingerprint of a stored result is taken of them.
+Since 0.10.0 a hand-in names its release (`labkit.records.course.judged_by`). The fields of its
+receipt came one by one, and `Receipt.parse` reads a missing one as not recorded. The files stay as
+they were handed in, because the fingerprint of a stored result is taken of them.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sized
 
-from labkit.coursefiles.notebook_file import Cell, Notebook
+from labkit.records.course.notebook_file import Cell, Notebook
 
 CAUSE_QUESTION = (
     "Write a few sentences for a colleague. What was the cause, and why did it lead to this "

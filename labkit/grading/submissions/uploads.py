@@ -16,12 +16,12 @@ from pathlib import Path, PurePosixPath
 from typing import IO
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.notebook_file import (
+from labkit.grading.submissions.origin import Origin
+from labkit.records.course.notebook_file import (
     MAX_NOTEBOOK_BYTES,
     Attachment,
     read_file,
 )
-from labkit.grading.submissions.origin import Origin
 
 _UTF8_FLAG = 0x800
 _MAX_FILES = 100_000

@@ -14,10 +14,10 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.incident_files import carried_files
-from labkit.coursefiles.notebook_file import Attachment, Notebook, output_records
-from labkit.lesson_labs.incident_records import VariantRecord
-from labkit.sandbox.plan import STUDENT_HOME
+from labkit.grading.sandbox.plan import STUDENT_HOME
+from labkit.records.course.incident_files import carried_files
+from labkit.records.course.notebook_file import Attachment, Notebook, output_records
+from labkit.records.labs.incident_records import VariantRecord
 
 _FILE = ".labkit-variants.json"
 _MAX_NAME = 100

@@ -14,11 +14,11 @@ from itertools import takewhile
 from urllib.parse import unquote
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.incident_question import ANSWER_ID
-from labkit.coursefiles.notebook_file import Attachment, Cell, Notebook, read_notebook
-from labkit.coursefiles.pictures import DATA_URL
 from labkit.grading.submissions.upgrade import CAUSE_QUESTION, cause_question_cells
-from labkit.judging.exercise import Exercise
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.incident_question import ANSWER_ID
+from labkit.records.course.notebook_file import Attachment, Cell, Notebook, read_notebook
+from labkit.records.course.pictures import DATA_URL
 
 _MAX_TEXT = 20_000
 _MAX_PICTURE_CHARACTERS = 11 << 20

@@ -15,9 +15,9 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
+from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import SystemFailure
-from labkit.base.ids import new_id
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.engine.containers.attach import Attachments
 from labkit.host.engine.containers.containers import Containers
 from labkit.host.engine.containers.create import ContainerCreator

@@ -21,7 +21,7 @@ from functools import cache
 from pathlib import Path
 from typing import IO
 
-from labkit.base.directories import open_directory
+from labkit.base.files.directories import open_directory
 
 O_DIRECTORY_FLAGS = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 """For `open_in_root`. With os.open they are not enough: use `open_directory`."""

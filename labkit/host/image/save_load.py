@@ -16,11 +16,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
 
-from labkit.base.directories import open_directory
+from labkit.base.dockerapi.digests import REPO_DIGEST_ANNOTATION, canonical_json, digest_of
+from labkit.base.dockerapi.ids import new_id
+from labkit.base.dockerapi.image_reference import Reference, parse
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
-from labkit.base.ids import new_id
-from labkit.base.image_reference import Reference, parse
-from labkit.dockerapi.digests import REPO_DIGEST_ANNOTATION, canonical_json, digest_of
+from labkit.base.files.directories import open_directory
 from labkit.host.image.confined_fs import remove_tree
 from labkit.host.image.model import Image, check_config
 from labkit.host.image.registry.client import INDEX_TYPES

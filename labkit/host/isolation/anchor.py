@@ -19,8 +19,8 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
 from labkit.base.errors import SystemFailure, Unavailable
-from labkit.base.paths import LabPaths
-from labkit.base.syscalls import pidfd_open, pidfd_send_signal
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.syscalls import pidfd_open, pidfd_send_signal
 from labkit.host.isolation import idmap
 from labkit.host.isolation.cgroups.processes import kill_all
 from labkit.host.isolation.outbound import stop_outbound

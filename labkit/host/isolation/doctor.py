@@ -14,8 +14,8 @@ import sys
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
-from labkit.base.privileges import can_set_ids, effective_capabilities
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.privileges import can_set_ids, effective_capabilities
 from labkit.host.isolation import apparmor
 from labkit.host.isolation.capabilities import ALL_CAPABILITIES, names_from_mask
 from labkit.host.isolation.cgroups.delegation import delegated_service, delegation_fix

@@ -11,9 +11,9 @@ import os
 import shutil
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
-from labkit.base.uml_installation import BUILT_KERNEL, installed_kernel
-from labkit.base.unpacked_packages import find_system_program
+from labkit.base.lab.paths import LabPaths
+from labkit.base.packages.uml_installation import BUILT_KERNEL, installed_kernel
+from labkit.base.packages.unpacked_packages import find_system_program
 from labkit.host.isolation.findings import Probe
 from labkit.host.isolation.idmap import has_subordinate_ids
 from labkit.host.isolation.outbound import TOOLS

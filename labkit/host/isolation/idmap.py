@@ -175,7 +175,7 @@ def become_root(uids: Sequence[IdMapping], gids: Sequence[IdMapping]) -> None:
 
     Raises SystemFailure if the kernel refuses; the process is then unchanged.
     """
-    from labkit.base.syscalls import CLONE_NEWUSER, set_dumpable, setns
+    from labkit.base.linux.syscalls import CLONE_NEWUSER, set_dumpable, setns
 
     with _new_namespace("for the lab") as pid:
         write_maps(pid, uids, gids)

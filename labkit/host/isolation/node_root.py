@@ -21,8 +21,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
-from labkit.base import syscalls
-from labkit.base.hostfs import is_read_only_hostfs
+from labkit.base.linux import syscalls
+from labkit.base.linux.hostfs import is_read_only_hostfs
 
 if TYPE_CHECKING:
     from labkit.host.isolation.spec import HostNamespaces

@@ -19,10 +19,10 @@ from collections.abc import Sequence
 from ipaddress import IPv4Network
 from pathlib import Path
 
-from labkit.base.address_ranges import userspace_subnet
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.syscalls import pidfd_open, pidfd_send_signal
+from labkit.base.network.address_ranges import userspace_subnet
 from labkit.base.polling import wait_until
-from labkit.base.syscalls import pidfd_open, pidfd_send_signal
 from labkit.host.isolation.findings import SETUP_FIX, Finding
 from labkit.host.isolation.process_record import read_process_record, write_process_record
 

@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import Literal
 
 from labkit.base.errors import Unavailable, Unsupported
-from labkit.base.paths import LabPaths
-from labkit.base.privileges import is_administrator
-from labkit.base.uml_installation import OTHER_MACHINE, is_confined, why_impossible
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.privileges import is_administrator
+from labkit.base.packages.uml_installation import OTHER_MACHINE, is_confined, why_impossible
 from labkit.host.isolation.apparmor import restricts_user_namespaces
 from labkit.host.isolation.cgroups.driver import usable_unified_base
 from labkit.host.isolation.cgroups.layout import Layout, find_layout

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, LabkitError, SystemFailure
-from labkit.base.syscalls import memfd_create
+from labkit.base.linux.syscalls import memfd_create
 from labkit.host.isolation.cgroups import Cgroup, CgroupDriver
 from labkit.host.isolation.cgroups.creation_plan import CgroupPlan
 from labkit.host.isolation.exit_status import SHIM_FILES, ExitStatus, read_exit

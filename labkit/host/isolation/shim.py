@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure, Unavailable
-from labkit.base.stdio_connection import open_stdio_connection
-from labkit.base.syscalls import pidfd_send_signal
+from labkit.base.linux.syscalls import pidfd_send_signal
+from labkit.base.network.stdio_connection import open_stdio_connection
 from labkit.host.isolation.cgroups import Cgroup
 from labkit.host.isolation.protocol import Connection, Message
 from labkit.host.isolation.shim_pool import ReadyShim

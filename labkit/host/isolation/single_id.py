@@ -12,10 +12,10 @@ from dataclasses import replace
 from functools import cache
 from pathlib import Path
 
-from labkit.base.file_owners import can_set_owners
-from labkit.base.paths import LabPaths
-from labkit.grader_mode import is_grading
+from labkit.base.files.file_owners import can_set_owners
+from labkit.base.lab.paths import LabPaths
 from labkit.host.isolation.spec import ProcessSpec
+from labkit.records.grader_mode import is_grading
 
 UID_MAP = Path("/proc/self/uid_map")
 

@@ -23,9 +23,9 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import NoReturn
 
-from labkit.base import syscalls as sc
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.base.text_files import read_text
+from labkit.base.files.text_files import read_text
+from labkit.base.linux import syscalls as sc
 from labkit.host.isolation import idmap
 
 CONTROLLERS = ("memory", "pids")

@@ -14,8 +14,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from labkit.base.address_ranges import BRIDGE_POOLS, least_routed
 from labkit.base.errors import Forbidden, InvalidParameter, SystemFailure
+from labkit.base.network.address_ranges import BRIDGE_POOLS, least_routed
 from labkit.host.network.netlink.sockets import Address
 
 Subnet = ipaddress.IPv4Network | ipaddress.IPv6Network

@@ -21,7 +21,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from labkit.base.socket_probe import read_connecting
+from labkit.base.network.socket_probe import read_connecting
 from labkit.base.types import JsonDict
 from labkit.host.network.dns import wire
 from labkit.host.network.dns.server import ADDRESS

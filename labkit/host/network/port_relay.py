@@ -18,7 +18,7 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
-from labkit.base.relayed_ports import SOCKETS, SPARE
+from labkit.base.lab.relayed_ports import SOCKETS, SPARE
 from labkit.base.tasks import supervise
 from labkit.host.network.namespaces import enter, open_namespace
 from labkit.host.network.proxy import relay

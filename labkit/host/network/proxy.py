@@ -16,9 +16,9 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Protocol
 
-from labkit.base.machine_ports import MACHINE_PORTS, Port, open_listener
-from labkit.base.publish_on import publish_addresses
-from labkit.base.usage import USAGE, Usage
+from labkit.base.lab.machine_ports import MACHINE_PORTS, Port, open_listener
+from labkit.base.lab.publish_on import publish_addresses
+from labkit.base.lab.usage import USAGE, Usage
 
 if TYPE_CHECKING:
     from labkit.host.network.bridge_driver import BridgeDriver

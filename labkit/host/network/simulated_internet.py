@@ -18,8 +18,8 @@ from email.utils import formatdate
 from functools import partial
 from http import HTTPStatus
 
-from labkit.base.address_ranges import SIMULATED_INTERNET
-from labkit.base.package_index import ADDRESS, PUBLIC_SERVERS
+from labkit.base.lab.package_index import ADDRESS, PUBLIC_SERVERS
+from labkit.base.network.address_ranges import SIMULATED_INTERNET
 from labkit.host.network.bridge_driver import BridgeDriver
 from labkit.host.network.dns import wire
 from labkit.host.network.dns.server import DnsServer, make_sockets

@@ -20,8 +20,8 @@ import struct
 from dataclasses import dataclass
 from functools import partial
 
-from labkit.base.address_ranges import machine_link
 from labkit.base.errors import LabkitError
+from labkit.base.network.address_ranges import machine_link
 from labkit.host.network.bridge_driver import BridgeDriver
 from labkit.host.network.firewall import nft
 from labkit.host.network.firewall.nft import expr

@@ -18,10 +18,10 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
+from labkit.base.dockerapi.digests import hex_of
+from labkit.base.dockerapi.ids import new_id
+from labkit.base.dockerapi.image_reference import Reference, parse
 from labkit.base.errors import SystemFailure
-from labkit.base.ids import new_id
-from labkit.base.image_reference import Reference, parse
-from labkit.dockerapi.digests import hex_of
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.store.index import LayerBlob
 from labkit.host.image.tar.decompress import decompressor

@@ -16,9 +16,9 @@ from dataclasses import dataclass, replace
 from importlib import import_module
 from typing import Any
 
-from labkit.base.image_reference import DEFAULT_DOMAIN, Reference
-from labkit.dockerapi.digests import canonical_json
-from labkit.dockerapi.labels import STAND_IN_LABEL
+from labkit.base.dockerapi.digests import canonical_json
+from labkit.base.dockerapi.image_reference import DEFAULT_DOMAIN, Reference
+from labkit.base.dockerapi.labels import STAND_IN_LABEL
 from labkit.host.image.model import format_time
 from labkit.host.image.platforms import architecture
 from labkit.host.image.store.image_store import ImageStore

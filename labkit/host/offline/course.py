@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from labkit.base.image_reference import parse
+from labkit.base.dockerapi.image_reference import parse
 from labkit.host.offline.catalog import REFUSED, Catalog, CatalogEntry
 from labkit.host.offline.official import FACTS
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from labkit.base.ids import new_id
+from labkit.base.dockerapi.ids import new_id
 from labkit.host.offline.host_files.apt_packages import catalog_directory
 
 _MAX_ENTRIES = 64

@@ -20,9 +20,9 @@ from collections.abc import AsyncIterator
 from dataclasses import replace
 from typing import Any
 
+from labkit.base.dockerapi.ids import short_id
+from labkit.base.dockerapi.image_reference import DEFAULT_DOMAIN, DEFAULT_TAG, Reference, parse
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound, Unavailable, Unsupported
-from labkit.base.ids import short_id
-from labkit.base.image_reference import DEFAULT_DOMAIN, DEFAULT_TAG, Reference, parse
 from labkit.host.image.platforms import architecture
 from labkit.host.image.registry import availability
 from labkit.host.image.registry.cached_pull import restore_cached

@@ -11,9 +11,9 @@ import contextlib
 from collections.abc import Iterable
 from urllib.parse import quote
 
+from labkit.base.dockerapi.image_reference import Reference, parse
+from labkit.base.dockerapi.labels import STAND_IN_LABEL
 from labkit.base.errors import InvalidParameter
-from labkit.base.image_reference import Reference, parse
-from labkit.dockerapi.labels import STAND_IN_LABEL
 from labkit.host.image.model import Image
 from labkit.host.image.store.core import ImageStoreCore
 

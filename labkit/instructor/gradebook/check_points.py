@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from labkit.grading.reports.result import MARKED, Result
 from labkit.grading.reports.result_json import GradedCheck, GradedIncident
-from labkit.judging.report_json import Points
+from labkit.lessons.checks.report_json import Points
 
 
 def decided_checks(row: Result) -> list[GradedCheck]:

@@ -13,24 +13,24 @@ from difflib import get_close_matches
 from pathlib import Path
 
 from labkit.base.errors import CommandError, Conflict, InvalidParameter, NotFound
-from labkit.base.sanitize import for_terminal
-from labkit.base.written_files import WrittenFiles, content_hash
+from labkit.base.files.written_files import WrittenFiles, content_hash
+from labkit.base.output.sanitize import for_terminal
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.output_file import write_output
 from labkit.commands.subcommand_dispatch import run_subcommand
-from labkit.gradebook.exports.feedback import feedback_zip
-from labkit.gradebook.exports.grade_sheet import fill_sheet
-from labkit.gradebook.exports.gradescope import gradescope_results
-from labkit.gradebook.grade_directory import GradeDirectory
-from labkit.gradebook.lms.roster import read_roster
-from labkit.gradebook.marks import decide, parse_mark, read_marks, write_marks
-from labkit.gradebook.pages.class_report import render_class_report
-from labkit.gradebook.policy import parse_policy
-from labkit.gradebook.tables import csv_text
-from labkit.gradebook.term import GradedExercise, term_table
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.student_view import describe_adjustments
-from labkit.judging.report import format_points
+from labkit.instructor.gradebook.exports.feedback import feedback_zip
+from labkit.instructor.gradebook.exports.grade_sheet import fill_sheet
+from labkit.instructor.gradebook.exports.gradescope import gradescope_results
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.lms.roster import read_roster
+from labkit.instructor.gradebook.marks import decide, parse_mark, read_marks, write_marks
+from labkit.instructor.gradebook.pages.class_report import render_class_report
+from labkit.instructor.gradebook.policy import parse_policy
+from labkit.instructor.gradebook.tables import csv_text
+from labkit.instructor.gradebook.term import GradedExercise, term_table
+from labkit.lessons.checks.report import format_points
 
 TABLE = Tree(
     program="labkit gradebook",
@@ -120,7 +120,7 @@ def main(argv: Sequence[str]) -> int:
 
 def review(call: Call) -> None:
     """Run `labkit gradebook review`."""
-    from labkit.gradebook.review_server import ReviewServer
+    from labkit.instructor.gradebook.review_server import ReviewServer
 
     directory, port = GradeDirectory.existing(Path(call.args[0])), call.flags["port"]
     if not 0 <= port <= 65535:

@@ -18,24 +18,6 @@ from shlex import quote
 from types import FrameType
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.course_config import Course
-from labkit.coursefiles.schedule import course_of
-from labkit.exam.definition import Exam, is_exam
-from labkit.exam.grader import ExamGrader, with_exam_doubts
-from labkit.gradebook.grade_directory import GradeDirectory
-from labkit.gradebook.grade_options import Options
-from labkit.gradebook.grading_run import INTERRUPTED, GradingRun, check_disks, report_undated
-from labkit.gradebook.lms.matching import RosterIndex
-from labkit.gradebook.lms.roster import Roster, read_roster
-from labkit.gradebook.marks import read_marks
-from labkit.gradebook.progress_line import ProgressLine
-from labkit.gradebook.seeds import (
-    has_released_seeds,
-    with_public_seed_doubts,
-    with_seed_doubts,
-    with_undrawn_seed_doubts,
-)
-from labkit.gradebook.written_marks import WrittenMarks
 from labkit.grading.dask_cluster import DaskCluster
 from labkit.grading.replay.capacity import Capacity
 from labkit.grading.replay.exclusive import RunLock
@@ -43,7 +25,30 @@ from labkit.grading.runner import Cancelled, Grader, open_grader
 from labkit.grading.self_check import run_self_check
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.discovery import find_submissions
-from labkit.judging.exercise import Exercise
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.grade_options import Options
+from labkit.instructor.gradebook.grading_run import (
+    INTERRUPTED,
+    GradingRun,
+    check_disks,
+    report_undated,
+)
+from labkit.instructor.gradebook.lms.matching import RosterIndex
+from labkit.instructor.gradebook.lms.roster import Roster, read_roster
+from labkit.instructor.gradebook.marks import read_marks
+from labkit.instructor.gradebook.progress_line import ProgressLine
+from labkit.instructor.gradebook.seeds import (
+    has_released_seeds,
+    with_public_seed_doubts,
+    with_seed_doubts,
+    with_undrawn_seed_doubts,
+)
+from labkit.instructor.gradebook.written_marks import WrittenMarks
+from labkit.lessons.checks.exercise import Exercise
+from labkit.practice.exam.definition import Exam, is_exam
+from labkit.practice.exam.grader import ExamGrader, with_exam_doubts
+from labkit.records.course.course_config import Course
+from labkit.records.course.schedule import course_of
 
 
 def _load_exam(options: Options) -> Exam | None:

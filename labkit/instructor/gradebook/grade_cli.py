@@ -18,10 +18,10 @@ from labkit.commands.grammar.dispatch import (
 from labkit.commands.grammar.flags import Flags, Validators
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface
-from labkit.gradebook import sample_class
-from labkit.gradebook.grade_class import grade_class
-from labkit.gradebook.grade_options import Options, parse_due
-from labkit.sandbox.factory import offers_user_ids
+from labkit.grading.sandbox.factory import offers_user_ids
+from labkit.instructor.gradebook import sample_class
+from labkit.instructor.gradebook.grade_class import grade_class
+from labkit.instructor.gradebook.grade_options import Options, parse_due
 
 TABLE = Command(
     "",

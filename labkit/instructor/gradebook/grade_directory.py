@@ -14,20 +14,9 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 from labkit.base.errors import Conflict, InvalidParameter
-from labkit.base.git_ignore import hide_from_git
-from labkit.base.listing import abbreviate
-from labkit.base.text_files import read_settings
-from labkit.coursefiles.course_directory import is_course
-from labkit.gradebook.incident_answers import with_answer_doubts
-from labkit.gradebook.lms.roster import Roster, read_roster
-from labkit.gradebook.mark_changes import with_fall_listed
-from labkit.gradebook.marks import read_marks
-from labkit.gradebook.merging import merge
-from labkit.gradebook.pages.review_page import render_review
-from labkit.gradebook.policy import Policy, parse_policy
-from labkit.gradebook.resemblance import Pair, group_pairs, similar_pairs, solution_pairs
-from labkit.gradebook.tables import Gradebook
-from labkit.gradebook.written_marks import WrittenMarks
+from labkit.base.files.git_ignore import hide_from_git
+from labkit.base.files.text_files import read_settings
+from labkit.base.output.listing import abbreviate
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import (
     Result,
@@ -39,6 +28,17 @@ from labkit.grading.reports.result import (
 )
 from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
 from labkit.grading.submissions.origin import Origin
+from labkit.instructor.gradebook.incident_answers import with_answer_doubts
+from labkit.instructor.gradebook.lms.roster import Roster, read_roster
+from labkit.instructor.gradebook.mark_changes import with_fall_listed
+from labkit.instructor.gradebook.marks import read_marks
+from labkit.instructor.gradebook.merging import merge
+from labkit.instructor.gradebook.pages.review_page import render_review
+from labkit.instructor.gradebook.policy import Policy, parse_policy
+from labkit.instructor.gradebook.resemblance import Pair, group_pairs, similar_pairs, solution_pairs
+from labkit.instructor.gradebook.tables import Gradebook
+from labkit.instructor.gradebook.written_marks import WrittenMarks
+from labkit.records.course.course_directory import is_course
 
 _OUTDATED = ReviewReason(
     ReasonKind.OUTDATED,

@@ -16,19 +16,10 @@ from pathlib import Path
 from shlex import quote
 from typing import NamedTuple
 
-from labkit.base.disk_space import require_free_space
-from labkit.base.listing import abbreviate
-from labkit.base.paths import LabPaths
-from labkit.base.sanitize import for_terminal
-from labkit.coursefiles.schedule import exercise_dates
-from labkit.gradebook.grade_directory import GradeDirectory, Publication, RunSettings
-from labkit.gradebook.grade_options import Options, parse_due
-from labkit.gradebook.mark_changes import describe_changes, with_change_recorded
-from labkit.gradebook.merging import ABSENT
-from labkit.gradebook.progress_line import ProgressLine
-from labkit.gradebook.result_details import with_details
-from labkit.gradebook.tables import Gradebook
-from labkit.gradebook.term import GradedExercise
+from labkit.base.files.disk_space import require_free_space
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.listing import abbreviate
+from labkit.base.output.sanitize import for_terminal
 from labkit.grading.dask_cluster import DaskCluster
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import Result
@@ -36,6 +27,15 @@ from labkit.grading.review_reason import ReasonKind, has_reason
 from labkit.grading.runner import Cancelled, Grader
 from labkit.grading.self_check import format_duration
 from labkit.grading.submissions.attempts import Submission
+from labkit.instructor.gradebook.grade_directory import GradeDirectory, Publication, RunSettings
+from labkit.instructor.gradebook.grade_options import Options, parse_due
+from labkit.instructor.gradebook.mark_changes import describe_changes, with_change_recorded
+from labkit.instructor.gradebook.merging import ABSENT
+from labkit.instructor.gradebook.progress_line import ProgressLine
+from labkit.instructor.gradebook.result_details import with_details
+from labkit.instructor.gradebook.tables import Gradebook
+from labkit.instructor.gradebook.term import GradedExercise
+from labkit.records.course.schedule import exercise_dates
 
 INTERRUPTED = 130
 """The exit code of a run that was interrupted."""
@@ -242,7 +242,7 @@ class GradingRun:
         self._line.show(text)
 
     def _write_class_report(self, publication: Publication) -> Path:
-        from labkit.gradebook.pages.class_report import render_class_report
+        from labkit.instructor.gradebook.pages.class_report import render_class_report
 
         title, progress = self._grader.exercise.title, self._directory.progress()
         page = render_class_report([GradedExercise(title, publication.grades, progress=progress)])

@@ -7,14 +7,14 @@ from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 
-from labkit.base.listing import abbreviate
-from labkit.coursefiles.incident_question import ANSWER_ID
+from labkit.base.output.listing import abbreviate
 from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.written import WrittenAnswer
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import debrief, hint_texts
 from labkit.practice.drills.incident_solution import model_explanation
+from labkit.records.course.incident_question import ANSWER_ID
 
 _RUN_WORDS = 4
 _MOSTLY = 0.6

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 
-from labkit.coursefiles.notebook_file import Notebook
 from labkit.grading.reports.result_json import AnsweredLevel
-from labkit.judging.exercise import Exercise
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.notebook_file import Notebook
 
 _HEADING = re.compile(r"(?m)^## +(.+)")
 _LEVEL = re.compile(r"Level (\d+)\b")

@@ -17,7 +17,7 @@ from labkit.grading.reports.result import MARKED, MarkChange, Result
 from labkit.grading.reports.upgrade import UNNAMED_RELEASE
 from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
 from labkit.grading.seen_marks import CorrectionNote
-from labkit.judging.report import format_points
+from labkit.lessons.checks.report import format_points
 
 _CORRECTED = "the exercise was corrected"
 _NO_CAUSE = "it was run again, and nothing is known to have changed"

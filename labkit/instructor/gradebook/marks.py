@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import decode, read_settings
+from labkit.base.files.text_files import decode, read_settings
 from labkit.grading.reports.result import Result, write_atomically
 from labkit.grading.reports.upgrade import upgraded_reason
-from labkit.judging.report import format_points
+from labkit.lessons.checks.report import format_points
 
 _FILE = "marks.json"
 

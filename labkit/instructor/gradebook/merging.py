@@ -11,15 +11,15 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from labkit.gradebook.lms.matching import Match, RosterIndex
-from labkit.gradebook.lms.roster import Person, Roster
-from labkit.gradebook.marks import Mark
-from labkit.gradebook.policy import Policy, late_doubts
-from labkit.gradebook.written_marks import WrittenMarks
 from labkit.grading.reports.result import MARKED, Result
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.origin import Origin
-from labkit.judging.report import format_points
+from labkit.instructor.gradebook.lms.matching import Match, RosterIndex
+from labkit.instructor.gradebook.lms.roster import Person, Roster
+from labkit.instructor.gradebook.marks import Mark
+from labkit.instructor.gradebook.policy import Policy, late_doubts
+from labkit.instructor.gradebook.written_marks import WrittenMarks
+from labkit.lessons.checks.report import format_points
 
 ABSENT = "nothing was handed in"
 """The reason of a student who is on the roster only."""

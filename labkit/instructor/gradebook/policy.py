@@ -19,10 +19,10 @@ from datetime import datetime
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import decode
-from labkit.gradebook.lms.roster import fold
+from labkit.base.files.text_files import decode
 from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind, ReviewReason
+from labkit.instructor.gradebook.lms.roster import fold
 
 _DAY_S = 86_400
 # The beginnings of Moodle's units, in the languages whose lateness the roster reads.

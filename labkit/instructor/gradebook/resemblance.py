@@ -14,7 +14,7 @@ from functools import lru_cache
 from itertools import combinations
 
 from labkit.grading.reports.result import Result
-from labkit.judging.similarity import anonymous_tokens, max_unusual_holders
+from labkit.lessons.checks.similarity import anonymous_tokens, max_unusual_holders
 
 _RUN_TOKENS = 8
 _MIN_RUNS = 24

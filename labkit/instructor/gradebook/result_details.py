@@ -6,15 +6,20 @@ import hashlib
 from dataclasses import replace
 
 from labkit.base.errors import LabkitError
-from labkit.coursefiles.incident_question import incident_cells
-from labkit.gradebook.incident_answers import answer_text, marker_notes, quoted_share, shown_texts
-from labkit.gradebook.levels import answered_levels
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.result_json import GradedIncident
 from labkit.grading.runner import Grader
 from labkit.grading.submissions.attempts import Submission
-from labkit.judging.exercise import Exercise
+from labkit.instructor.gradebook.incident_answers import (
+    answer_text,
+    marker_notes,
+    quoted_share,
+    shown_texts,
+)
+from labkit.instructor.gradebook.levels import answered_levels
+from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.variants import find_offer
+from labkit.records.course.incident_question import incident_cells
 
 _MAX_CODE = 20_000
 

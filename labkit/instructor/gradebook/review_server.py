@@ -16,19 +16,23 @@ from typing import Any
 from urllib.parse import parse_qs, unquote, urlsplit
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError
-from labkit.gradebook.grade_directory import GradeDirectory
-from labkit.gradebook.marks import (
+from labkit.grading.reports.result import Result
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.marks import (
     decide,
     parse_mark,
     parse_points,
     read_marks,
     write_marks,
 )
-from labkit.gradebook.pages.marking_page import AnswerGroup, answer_groups, render_marking
-from labkit.gradebook.pages.page import render_message
-from labkit.gradebook.pages.review_page import case_key, render_review
-from labkit.gradebook.written_marks import WrittenMarks
-from labkit.grading.reports.result import Result
+from labkit.instructor.gradebook.pages.marking_page import (
+    AnswerGroup,
+    answer_groups,
+    render_marking,
+)
+from labkit.instructor.gradebook.pages.page import render_message
+from labkit.instructor.gradebook.pages.review_page import case_key, render_review
+from labkit.instructor.gradebook.written_marks import WrittenMarks
 
 _MAX_FORM_BYTES = 1 << 20
 _HTML = "text/html; charset=utf-8"

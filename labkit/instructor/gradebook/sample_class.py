@@ -10,17 +10,17 @@ from pathlib import Path
 from shlex import quote
 
 from labkit.base.errors import Conflict
-from labkit.base.sanitize import for_terminal
-from labkit.base.written_files import WrittenFiles
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.notebook_file import serialize
-from labkit.gradebook.grade_directory import GradeDirectory
-from labkit.gradebook.pages.class_report import render_class_report
-from labkit.gradebook.term import GradedExercise
-from labkit.judging.exercise import Exercise
-from labkit.judging.report import format_points
+from labkit.base.files.written_files import WrittenFiles
+from labkit.base.output.sanitize import for_terminal
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.pages.class_report import render_class_report
+from labkit.instructor.gradebook.term import GradedExercise
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.report import format_points
 from labkit.practice.drills.incident import drill_of
 from labkit.practice.drills.incident_solution import evidence_cells, repair_cells
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.notebook_file import serialize
 
 DUE = "2025-03-14 23:59:59"
 _ON_TIME, _LATE = "2025-03-13 16:20:00", "2025-03-16 09:05:00"

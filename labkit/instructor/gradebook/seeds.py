@@ -12,18 +12,18 @@ from dataclasses import replace
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.course_config import Course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.notebook_file import read_notebook
-from labkit.coursefiles.seed_cell import DRAWN_SEEDS
-from labkit.gradebook.lms.matching import RosterIndex
-from labkit.gradebook.lms.roster import Person, Roster
-from labkit.gradebook.tables import csv_text
 from labkit.grading.reports.result import slug
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.given_cells import notebook_seed
-from labkit.judging.exercise import Exercise
+from labkit.instructor.gradebook.lms.matching import RosterIndex
+from labkit.instructor.gradebook.lms.roster import Person, Roster
+from labkit.instructor.gradebook.tables import csv_text
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.course_config import Course
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.notebook_file import read_notebook
+from labkit.records.course.seed_cell import DRAWN_SEEDS
 
 _SEEDS = 10**6
 _WORKED_SEED = re.compile(r"(?m)^### \S+ \(seed (\d+)\)$")

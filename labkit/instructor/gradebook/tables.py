@@ -9,14 +9,14 @@ import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from labkit.base.sanitize import for_terminal
-from labkit.gradebook.check_points import decided_checks, incident_hints, incident_points
-from labkit.gradebook.pages.html_report import render
-from labkit.gradebook.spreadsheet import spreadsheet
+from labkit.base.output.sanitize import for_terminal
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import MARKED, Result, private_folder, slug
 from labkit.grading.reports.student_view import UNMARKED, student_view
-from labkit.judging.report import format_points
+from labkit.instructor.gradebook.check_points import decided_checks, incident_hints, incident_points
+from labkit.instructor.gradebook.pages.html_report import render
+from labkit.instructor.gradebook.spreadsheet import spreadsheet
+from labkit.lessons.checks.report import format_points
 
 GRADES_COLUMNS = ("student", "exercise", "score", "max", "status", "attempt", "seconds")
 _POLICY_COLUMNS = ("earned", "penalty", "bonus")

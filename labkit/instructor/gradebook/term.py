@@ -6,10 +6,10 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from labkit.gradebook.lms.roster import fold
-from labkit.gradebook.merging import ABSENT
 from labkit.grading.reports.result import Result
-from labkit.judging.report import format_points
+from labkit.instructor.gradebook.lms.roster import fold
+from labkit.instructor.gradebook.merging import ABSENT
+from labkit.lessons.checks.report import format_points
 
 
 @dataclass(frozen=True)

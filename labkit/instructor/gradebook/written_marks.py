@@ -9,9 +9,9 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.gradebook.marks import read_entries
 from labkit.grading.reports.result import Result, write_atomically
 from labkit.grading.submissions.written import WrittenAnswer
+from labkit.instructor.gradebook.marks import read_entries
 
 _FILE = "written-marks.json"
 

@@ -12,11 +12,11 @@ from itertools import islice
 
 from labkit.commands.compose_file.document import parse
 from labkit.commands.compose_file.nodes import ComposeFileError, Source
-from labkit.coursefiles.writefile_cell import parse_writefile, split_command
-from labkit.editing import compose, dockerfile, manifest
-from labkit.editing.outline import locate
-from labkit.editing.results import Completions, Problem, Suggestion, matching
-from labkit.outline.lesson import BLANK
+from labkit.jupyter.editing import compose, dockerfile, manifest
+from labkit.jupyter.editing.outline import locate
+from labkit.jupyter.editing.results import Completions, Problem, Suggestion, matching
+from labkit.lessons.outline.lesson import BLANK
+from labkit.records.course.writefile_cell import parse_writefile, split_command
 
 _MAX_CHARACTERS = 200_000
 _MAX_PROBLEMS = 10

@@ -19,10 +19,10 @@ from labkit.commands.compose_file.kinds import (
 )
 from labkit.commands.compose_file.nodes import ComposeFileError, Node
 from labkit.commands.compose_file.schema import FILE
-from labkit.editing import schema_completion
-from labkit.editing.compose_fields import DESCRIPTIONS, VALUES
-from labkit.editing.outline import ITEM, Place
-from labkit.editing.results import Problem, Suggestion
+from labkit.jupyter.editing import schema_completion
+from labkit.jupyter.editing.compose_fields import DESCRIPTIONS, VALUES
+from labkit.jupyter.editing.outline import ITEM, Place
+from labkit.jupyter.editing.results import Problem, Suggestion
 
 _REFERENCES = {
     "depends_on": "services",

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from labkit.editing.results import Completions, Problem, Suggestion, matching
 from labkit.host.image.builder.dockerfile.lexer import DockerfileError
 from labkit.host.image.builder.dockerfile.parser import parse
+from labkit.jupyter.editing.results import Completions, Problem, Suggestion, matching
 
 INSTRUCTIONS = {
     "FROM": "FROM IMAGE [AS NAME]\nBegins a stage, with the files of an image.",

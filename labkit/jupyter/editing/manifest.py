@@ -8,17 +8,17 @@ from functools import cache
 
 import yaml
 
-from labkit.base.text_files import describe_yaml_cause
+from labkit.base.files.text_files import describe_yaml_cause
+from labkit.base.files.yaml_loader import Loader, json_as_yaml
+from labkit.base.kubeapi.schema_types import definitions
 from labkit.base.types import Json
-from labkit.base.yaml_loader import Loader, json_as_yaml
 from labkit.cluster.kube.apiserver import openapi_v3
 from labkit.cluster.kube.apiserver.resources import BUILT_IN
 from labkit.commands.lab import gateway_crds
-from labkit.editing import schema_completion
-from labkit.editing.outline import ITEM, Place
-from labkit.editing.results import Problem, Suggestion
-from labkit.editing.schema_completion import child_schema
-from labkit.kubeapi.schema_types import definitions
+from labkit.jupyter.editing import schema_completion
+from labkit.jupyter.editing.outline import ITEM, Place
+from labkit.jupyter.editing.results import Problem, Suggestion
+from labkit.jupyter.editing.schema_completion import child_schema
 
 _COMMON_FIELDS = ("apiVersion", "kind", "metadata")
 _TYPES = {"map": "object", "seq": "array", "str": "string", "bool": "boolean"}

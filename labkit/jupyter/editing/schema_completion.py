@@ -7,8 +7,8 @@ from collections.abc import Iterator, Mapping
 
 from labkit.base.types import Json
 from labkit.commands.kubectl.openapi import resolve_refs
-from labkit.editing.outline import ITEM, Place
-from labkit.editing.results import Suggestion
+from labkit.jupyter.editing.outline import ITEM, Place
+from labkit.jupyter.editing.results import Suggestion
 
 
 def child_schema(schemas: Json, schema: Json, name: str) -> Json:

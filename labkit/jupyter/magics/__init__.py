@@ -13,10 +13,10 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from labkit.cells.execution import EXTENSION_ATTRIBUTE, has_extension
-from labkit.cells.pipeline import CellRun, Slot, Stage, pipeline_of
-from labkit.grader_mode import is_nbgrader_running
-from labkit.notebook.magics.definitions import MAGICS, Magic
+from labkit.jupyter.magics.definitions import MAGICS, Magic
+from labkit.lessons.cells.execution import EXTENSION_ATTRIBUTE, has_extension
+from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
+from labkit.records.grader_mode import is_nbgrader_running
 
 if TYPE_CHECKING:
     import re
@@ -24,20 +24,20 @@ if TYPE_CHECKING:
 
     from IPython.core.interactiveshell import InteractiveShell
 
-    from labkit.notebook.magics.line import NotebookKernel
+    from labkit.jupyter.magics.line import NotebookKernel
 
 
 class _Loaded:
     """The extension's state: the session, created on load, and the notebook, on first use."""
 
     def __init__(self, shell: InteractiveShell) -> None:
-        from labkit.exam.cell_stage import ExamCells
-        from labkit.notebook.magics.bare_lines import BareLines
-        from labkit.notebook.magics.exercise_setup import ExerciseSetup
-        from labkit.notebook.magics.kernel_lab import KernelLab
-        from labkit.notebook.magics.outdated_kernel import UpdateWatcher
-        from labkit.notebook.magics.session import KernelSession
-        from labkit.notebook.magics.shell_escapes import ShellEscapes
+        from labkit.jupyter.magics.bare_lines import BareLines
+        from labkit.jupyter.magics.exercise_setup import ExerciseSetup
+        from labkit.jupyter.magics.kernel_lab import KernelLab
+        from labkit.jupyter.magics.outdated_kernel import UpdateWatcher
+        from labkit.jupyter.magics.session import KernelSession
+        from labkit.jupyter.magics.shell_escapes import ShellEscapes
+        from labkit.practice.exam.cell_stage import ExamCells
 
         self.session = KernelSession()
         self.shell_escapes = ShellEscapes()
@@ -53,7 +53,7 @@ class _Loaded:
     def notebook(self) -> NotebookKernel:
         """Return the notebook that magics act on."""
         if self._notebook is None:
-            from labkit.notebook.magics.line import NotebookKernel
+            from labkit.jupyter.magics.line import NotebookKernel
 
             self._notebook = NotebookKernel(self._shell, self.session)
         return self._notebook
@@ -62,38 +62,38 @@ class _Loaded:
         self, command: str, pattern: re.Pattern[str], count: int | None, timeout_s: float
     ) -> bool:
         """Wait as `%lab until` does, without output; return whether the wait was successful."""
-        from labkit.notebook.magics.until import poll_output
+        from labkit.jupyter.magics.until import poll_output
 
         return poll_output(self.notebook(), command, pattern, count, timeout_s).is_met
 
     def run_shell(self, command: str) -> tuple[int, str]:
         """Run a shell command without showing it; return its exit status and its output."""
-        from labkit.notebook.magics.until import run_command
+        from labkit.jupyter.magics.until import run_command
 
         return run_command(self.notebook(), command)
 
     def fetch_images(self, names: list[str]) -> None:
         """Fetch the images of a part at their locked versions."""
-        from labkit.notebook.magics.course_images import fetch_images
+        from labkit.jupyter.magics.course_images import fetch_images
 
         self.session.missing_images = fetch_images(names)
 
     def prefetch_images(self, names: list[str], directory: Path) -> None:
         """Start to cache a later part's images, for the course that has this directory."""
-        from labkit.notebook.magics.prefetch import start_prefetch
+        from labkit.jupyter.magics.prefetch import start_prefetch
 
         start_prefetch(names, directory)
 
     def require_names(self, number: str, names: Mapping[str, Any]) -> None:
         """Free the names that a chapter needs. Raises Conflict if the learner uses one."""
-        from labkit.notebook.magics.chapter import require_names
+        from labkit.jupyter.magics.chapter import require_names
 
         require_names(number, names)
 
     @property
     def output_type(self) -> Callable[[str], Any]:
         """The type of `x` after `x = %docker inspect …`."""
-        from labkit.notebook.magics.results import Lines
+        from labkit.jupyter.magics.results import Lines
 
         return Lines
 
@@ -124,8 +124,8 @@ def load_ipython_extension(ipython: InteractiveShell) -> None:
     """Register the magics and tab completion, and start the daemon. Idempotent."""
     if has_extension(ipython):
         return
-    from labkit.cells.unattended import is_unattended
-    from labkit.notebook.magics import completion
+    from labkit.jupyter.magics import completion
+    from labkit.lessons.cells.unattended import is_unattended
 
     if is_nbgrader_running():
         from labkit.grading.nbgrader import own_lab
@@ -163,8 +163,8 @@ def unload_ipython_extension(ipython: InteractiveShell) -> None:
     """Unregister the magics and stop background jobs. Containers and the daemon keep running."""
     if not has_extension(ipython):
         return
-    from labkit.notebook.magics import completion
-    from labkit.notebook.magics.writefile import ipythons_writefile
+    from labkit.jupyter.magics import completion
+    from labkit.jupyter.magics.writefile import ipythons_writefile
 
     loaded: _Loaded = getattr(ipython, EXTENSION_ATTRIBUTE)
     completion.uninstall(ipython, loaded.matcher)
@@ -195,7 +195,7 @@ class CellAdvice(Stage):
     def finish_cell(self, cell: CellRun) -> None:
         if cell.error or "%%" in cell.source:
             from labkit.commands.advice.cells import advise_on_cell
-            from labkit.notebook.magics.surface import NotebookSurface
+            from labkit.jupyter.magics.surface import NotebookSurface
 
             if advice := advise_on_cell(cell.source, cell.error):
                 NotebookSurface().hint(advice)
@@ -214,7 +214,7 @@ def _function(magic: Magic, notebook: Callable[[], NotebookKernel]) -> Any:
     """Return the function that IPython calls for a magic."""
     from IPython.core.magic import no_var_expand
 
-    from labkit.notebook.magics.assignment import is_result_used
+    from labkit.jupyter.magics.assignment import is_result_used
 
     @no_var_expand
     def run(line: str, cell: str | None = None) -> Any:
@@ -236,59 +236,59 @@ def _dispatch(
         name, line = name + suffix, rest
     match name:
         case "docker" | "swarm":
-            from labkit.notebook.magics.docker import run_docker
+            from labkit.jupyter.magics.docker import run_docker
 
             return run_docker(notebook, line, cell, keep=keep, is_swarm=name == "swarm")
         case "compose":
-            from labkit.notebook.magics.compose import run_compose
+            from labkit.jupyter.magics.compose import run_compose
 
             return run_compose(notebook, line, cell, keep=keep)
         case "kubectl":
-            from labkit.notebook.magics.kubectl import run_kubectl
+            from labkit.jupyter.magics.kubectl import run_kubectl
 
             return run_kubectl(notebook, line, cell, keep=keep)
         case "host":
-            from labkit.notebook.magics.host import run_host
+            from labkit.jupyter.magics.host import run_host
 
             return run_host(notebook, line, cell, keep=keep)
         case "lab":
-            from labkit.notebook.magics.lab import run_lab
+            from labkit.jupyter.magics.lab import run_lab
 
             return run_lab(notebook, line, keep=keep)
         case "explain":
-            from labkit.notebook.magics.explain import run_explain
+            from labkit.jupyter.magics.explain import run_explain
 
             return run_explain(notebook, line, keep=keep)
         case "check" | "hint":
-            from labkit.notebook.magics.exercise import run_check, run_hint
+            from labkit.jupyter.magics.exercise import run_check, run_hint
 
             run = run_check if name == "check" else run_hint
             return run(notebook, line, keep=keep)
         case "handin":
-            from labkit.notebook.magics.exercise import run_handin
+            from labkit.jupyter.magics.exercise import run_handin
 
             return run_handin(notebook, line)
         case "rehearse":
-            from labkit.notebook.magics.exercise import run_rehearse
+            from labkit.jupyter.magics.exercise import run_rehearse
 
             return run_rehearse(notebook, line)
         case "writefile":
-            from labkit.notebook.magics.writefile import run_writefile
+            from labkit.jupyter.magics.writefile import run_writefile
 
             return run_writefile(notebook, line, cell or "")
         case "ask":
-            from labkit.tutor.questions import ask
+            from labkit.lessons.tutor.questions import ask
 
             return notebook.show_or_explain(lambda: ask(f"{line}\n{cell}"))
         case "why":
-            from labkit.tutor.questions import ask_why
+            from labkit.lessons.tutor.questions import ask_why
 
             return notebook.show_or_explain(lambda: ask_why(f"{line}\n{cell}"))
         case "outcome":
-            from labkit.tutor.questions import run_outcome
+            from labkit.lessons.tutor.questions import run_outcome
 
             return notebook.show_or_explain(lambda: run_outcome(notebook.shell, cell or ""))
         case _:
-            from labkit.notebook.magics.other_tools import run_other_tool
+            from labkit.jupyter.magics.other_tools import run_other_tool
 
             return run_other_tool(notebook, name, line, keep=keep)

@@ -16,7 +16,7 @@ def _start_labkit() -> None:
     marks = (lessons.parent / name for name in (".labkit-course.json", "course.toml"))
     is_in_course = lessons.name in ("notebooks", "exercises") and any(map(Path.is_file, marks))
     if is_in_course or (here / "exercise.toml").is_file():
-        from labkit.notebook.magics.new_kernel import watch_first_cells
+        from labkit.jupyter.magics.new_kernel import watch_first_cells
 
         watch_first_cells(shell)
 

@@ -9,7 +9,7 @@ import tokenize
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from labkit.cells.pipeline import Slot, Stage
+from labkit.lessons.cells.pipeline import Slot, Stage
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
@@ -65,7 +65,7 @@ class BareLines(Stage):
         """Return whether a tutor will read a task's label or a `#|` mark, and then remove it."""
         if not _TUTOR_MARK.search(comments):
             return False
-        from labkit.tutor.guide import guide_of
+        from labkit.lessons.tutor.guide import guide_of
 
         return guide_of(self._shell) is not None
 

@@ -10,16 +10,16 @@ from html import escape
 from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, Unsupported
-from labkit.base.paths import LabPaths
-from labkit.base.sanitize import for_terminal
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.sanitize import for_terminal
 from labkit.client import ownership
 from labkit.client.inherited import chosen_environment
 from labkit.client.ownership.actor import CHAPTER_VARIABLE, OWNER_VARIABLE
-from labkit.lesson_labs.labs import current_lab
-from labkit.notebook.magics.line import NotebookKernel
-from labkit.notebook.magics.session import CHAPTER_LABEL
-from labkit.notebook.magics.surface import NotebookSurface
-from labkit.tutor.journal import ChapterJournal, journal_path
+from labkit.jupyter.magics.line import NotebookKernel
+from labkit.jupyter.magics.session import CHAPTER_LABEL
+from labkit.jupyter.magics.surface import NotebookSurface
+from labkit.lessons.tutor.journal import ChapterJournal, journal_path
+from labkit.records.labs.labs import current_lab
 from labkit.views.common.output import show
 from labkit.views.common.style import as_code, note_html
 
@@ -37,7 +37,7 @@ def _owner(number: str) -> str:
 def enter(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     """Start a chapter: record what it creates from now on, and say where it runs."""
     from labkit.client.module_wait import wait_for_modules
-    from labkit.targets.selection import selected_engine
+    from labkit.client.targets.selection import selected_engine
 
     if len(words) != 1 or not words[0].isdecimal():
         raise InvalidParameter("%lab chapter needs a number", hint="%lab chapter 01")
@@ -90,8 +90,8 @@ def _has_objects(number: str, paths: LabPaths) -> bool:
 
 
 def _other_engines_note(number: str) -> str:
-    from labkit.coursefiles.files import chapter_document
-    from labkit.outline.lesson import other_engines_note
+    from labkit.lessons.outline.lesson import other_engines_note
+    from labkit.records.course.files import chapter_document
 
     note = ""
     with contextlib.suppress(LabkitError):  # an author's own notebook may use any number
@@ -118,7 +118,7 @@ def describe(status: Mapping[str, Any]) -> list[str]:
 def leftovers(notebook: NotebookKernel, number: str | None) -> dict[str, list[dict[str, Any]]]:
     """Return the objects labeled with chapter `number`, or with any chapter, by kind."""
     from labkit.client import is_daemon_running
-    from labkit.targets.selection import selected_engine
+    from labkit.client.targets.selection import selected_engine
 
     client = notebook.session.docker()
     label = CHAPTER_LABEL if number is None else f"{CHAPTER_LABEL}={number}"

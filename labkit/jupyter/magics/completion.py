@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-    from labkit.notebook.magics.line import NotebookKernel
+    from labkit.jupyter.magics.line import NotebookKernel
 
 
 _MAGIC = re.compile(r"(?:^|=\s*)\s*%{1,2}(docker|compose|kubectl|swarm|lab|explain)\b([^\n]*)\Z")
@@ -50,7 +50,7 @@ def candidates(
 
 
 def _kubectl(notebook: NotebookKernel, words: list[str], current: str) -> list[tuple[str, str]]:
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
     from labkit.commands.kubectl.completion import complete
 
     paths, clusters = LabPaths.from_environment(), notebook.session.clusters
@@ -71,7 +71,7 @@ def _swarm(words: list[str], current: str) -> list[tuple[str, str]]:
 
 
 def _lab(notebook: NotebookKernel, words: list[str], current: str) -> list[tuple[str, str]]:
-    from labkit.notebook.magics.lab import SUBCOMMANDS
+    from labkit.jupyter.magics.lab import SUBCOMMANDS
     from labkit.views import VIEWS
 
     if words in ([], ["help"]):
@@ -153,7 +153,7 @@ def _match_file(context: Any) -> dict[str, Any]:
         return {"completions": []}
     from IPython.core.completer import SimpleCompletion
 
-    from labkit.editing.assistant import complete
+    from labkit.jupyter.editing.assistant import complete
 
     offset = _offset(context)
     result = complete("", context.full_text[:offset], context.full_text[offset:])

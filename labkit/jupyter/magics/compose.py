@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import Any
 
 from labkit.commands.lab.shell import run_shell
-from labkit.notebook.magics.docker import docker_advice, show_remark, start_job
-from labkit.notebook.magics.line import NotebookKernel
-from labkit.notebook.magics.results import Lines, Rows
-from labkit.notebook.magics.surface import NotebookSurface
+from labkit.jupyter.magics.docker import docker_advice, show_remark, start_job
+from labkit.jupyter.magics.line import NotebookKernel
+from labkit.jupyter.magics.results import Lines, Rows
+from labkit.jupyter.magics.surface import NotebookSurface
 from labkit.views.common.output import show
 from labkit.views.common.style import note_html
 

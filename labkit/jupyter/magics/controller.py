@@ -7,8 +7,8 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.notebook.magics.line import NotebookKernel
-from labkit.notebook.magics.surface import NotebookSurface
+from labkit.jupyter.magics.line import NotebookKernel
+from labkit.jupyter.magics.surface import NotebookSurface
 
 if TYPE_CHECKING:
     from labkit.controller import Verdict
@@ -25,7 +25,7 @@ def judge(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) 
 
     waits = _HASTY not in words
     if any(word.endswith(".py") for word in words):
-        from labkit.notebook.magics.controller_file import judge_file
+        from labkit.jupyter.magics.controller_file import judge_file
 
         judge_file(notebook, [word for word in words if word != _HASTY], surface, waits=waits)
         return None
@@ -81,7 +81,7 @@ def control(notebook: NotebookKernel, words: list[str], surface: NotebookSurface
     """Run a function as the cluster's PodSet controller, stop it, or show its log."""
     session = notebook.session
     if _is_manual_command(notebook, words):
-        from labkit.notebook.magics.manual_control import control_by_hand
+        from labkit.jupyter.magics.manual_control import control_by_hand
 
         return control_by_hand(notebook, words, surface)
     if words == ["stop"]:
@@ -98,17 +98,17 @@ def control(notebook: NotebookKernel, words: list[str], surface: NotebookSurface
         surface.out("\n".join(log_lines or [nothing]) + "\n")
         return 0
     if len(words) == 1 and words[0].endswith(".py"):
-        from labkit.notebook.magics.controller_file import control_file
+        from labkit.jupyter.magics.controller_file import control_file
 
         control_file(notebook, words[0], surface)
         return 0
     name, _ = _function(notebook, words, "control")
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
     from labkit.client.kube import KubeClient
     from labkit.client.kubeconfig import read_context
+    from labkit.client.targets.selection import other_cluster
     from labkit.controller import Running
-    from labkit.notebook.magics.kubectl import ensure_cluster
-    from labkit.targets.selection import other_cluster
+    from labkit.jupyter.magics.kubectl import ensure_cluster
 
     ensure_cluster(notebook)
     context = read_context(LabPaths.from_environment())

@@ -5,19 +5,19 @@ from __future__ import annotations
 from labkit.base.errors import InvalidParameter
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.lab.exercise_tables import JUDGE
-from labkit.exercise.instant import local_world
-from labkit.grader_mode import is_grading
-from labkit.judging.card import Card, printable
-from labkit.judging.checks import Outcome
-from labkit.notebook.magics.kubectl import ensure_cluster
-from labkit.notebook.magics.line import NotebookKernel
-from labkit.notebook.magics.surface import NotebookSurface
+from labkit.grading.handin.instant import local_world
+from labkit.jupyter.magics.kubectl import ensure_cluster
+from labkit.jupyter.magics.line import NotebookKernel
+from labkit.jupyter.magics.surface import NotebookSurface
+from labkit.lessons.checks.card import Card, printable
+from labkit.lessons.checks.checks import Outcome
 from labkit.practice.scheduler.stages import (
     FileResult,
     control_cluster,
     judge_controller,
     judge_stage,
 )
+from labkit.records.grader_mode import is_grading
 from labkit.views.common.frames import show_frames
 from labkit.views.common.output import show
 

@@ -9,16 +9,16 @@ from dataclasses import replace
 from html import escape
 from typing import Any
 
-from labkit.base.cell_phase import Phase, phase
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
-from labkit.base.sanitize import for_terminal
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.cell_phase import Phase, phase
+from labkit.base.output.sanitize import for_terminal
 from labkit.client import Client, LabClient, ensure_daemon, ownership
 from labkit.commands.lab.locked_images import fetch_image, fetch_packages
 from labkit.commands.surface import BufferSurface, Surface
-from labkit.coursefiles.image_lock import LockedImage, course_lock, find_locked, read_lock
-from labkit.notebook.magics.layers import LayerBars, folded_html
-from labkit.notebook.magics.surface import NotebookSurface
+from labkit.jupyter.magics.layers import LayerBars, folded_html
+from labkit.jupyter.magics.surface import NotebookSurface
+from labkit.records.course.image_lock import LockedImage, course_lock, find_locked, read_lock
 from labkit.views.common.output import show
 
 

@@ -7,10 +7,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from labkit.commands.lab.shell import run_shell
-from labkit.notebook.magics.grammar import MagicLine
-from labkit.notebook.magics.line import NotebookKernel, docker_main
-from labkit.notebook.magics.results import Lines, Rows
-from labkit.notebook.magics.surface import NotebookSurface
+from labkit.jupyter.magics.grammar import MagicLine
+from labkit.jupyter.magics.line import NotebookKernel, docker_main
+from labkit.jupyter.magics.results import Lines, Rows
+from labkit.jupyter.magics.surface import NotebookSurface
 
 if TYPE_CHECKING:
     from labkit.client import Client
@@ -40,7 +40,7 @@ def run_docker(
             line = replace(line, words=notebook.words)
         client = notebook.session.docker()  # report a daemon startup failure here, not in a panel
         if stdin is None and _session_keys(line.words, client):
-            from labkit.notebook.magics.one_shot import fit_to_cell
+            from labkit.jupyter.magics.one_shot import fit_to_cell
 
             line = fit_to_cell("docker", line, surface)
         if line.background:
@@ -50,7 +50,7 @@ def run_docker(
             return run_shell(line.script(["docker"]), surface, stdin=stdin)
         keys = _session_keys(line.words, client)
         if keys and stdin is None and not keep:
-            from labkit.notebook.magics.terminal import open_terminal
+            from labkit.jupyter.magics.terminal import open_terminal
 
             return open_terminal(line.words, keys, surface)
         code = docker_main(line.words, client, surface)

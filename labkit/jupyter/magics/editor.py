@@ -14,7 +14,7 @@ from threading import Thread
 from urllib.parse import quote
 
 from labkit.base.errors import LabkitError
-from labkit.base.written_files import WrittenFiles, content_hash
+from labkit.base.files.written_files import WrittenFiles, content_hash
 from labkit.views.common.output import show
 from labkit.views.common.style import with_style
 

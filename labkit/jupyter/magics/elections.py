@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.lab.elections import TABLE, measure_elections
-from labkit.notebook.magics.results import Rows
+from labkit.jupyter.magics.results import Rows
 
 if TYPE_CHECKING:
     from labkit.client import LabClient

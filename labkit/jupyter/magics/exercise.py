@@ -19,24 +19,24 @@ from typing import TYPE_CHECKING, Any, cast
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.polling import wait_until
-from labkit.cells.pipeline import CellRun, request_part
-from labkit.cells.unattended import is_unattended
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.flags import Flags
 from labkit.commands.grammar.tree import Command
 from labkit.commands.lab.exercise_tables import AGAIN, CHECK, HANDIN, HINT, REHEARSE
-from labkit.coursefiles.course_location import has_exercise
-from labkit.coursefiles.course_panel import IN_SIGHT, PANEL_CELL
-from labkit.coursefiles.editions import edition_folder
-from labkit.coursefiles.notebook_file import parse_document
-from labkit.grader_mode import is_nbgrader_running
 from labkit.grading.replay.progress import PREFIX
-from labkit.lesson_labs.labs import current_lab, is_enabled
-from labkit.notebook.jupyter import SERVER_VARIABLE
-from labkit.notebook.magics.exercise_setup import ExerciseSetup
-from labkit.notebook.magics.kernel_lab import KernelLab, run_practice
-from labkit.notebook.magics.line import NotebookKernel
-from labkit.notebook.magics.surface import NotebookSurface
+from labkit.jupyter.magics.exercise_setup import ExerciseSetup
+from labkit.jupyter.magics.kernel_lab import KernelLab, run_practice
+from labkit.jupyter.magics.line import NotebookKernel
+from labkit.jupyter.magics.surface import NotebookSurface
+from labkit.jupyter.server import SERVER_VARIABLE
+from labkit.lessons.cells.pipeline import CellRun, request_part
+from labkit.lessons.cells.unattended import is_unattended
+from labkit.records.course.course_location import has_exercise
+from labkit.records.course.course_panel import IN_SIGHT, PANEL_CELL
+from labkit.records.course.editions import edition_folder
+from labkit.records.course.notebook_file import parse_document
+from labkit.records.grader_mode import is_nbgrader_running
+from labkit.records.labs.labs import current_lab, is_enabled
 from labkit.views.common.output import in_vs_code, show
 
 if TYPE_CHECKING:
@@ -54,8 +54,8 @@ def run_check(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
     reports: list[Any] = []
 
     def work(surface: NotebookSurface, flags: Flags, names: list[str]) -> int:
-        from labkit.exercise import instant
-        from labkit.exercise.last_check import remember_check
+        from labkit.grading.handin import instant
+        from labkit.grading.handin.last_check import remember_check
 
         stage = flags["stage"] if flags.given("stage") else None
         _start_lab_if_selected(notebook)
@@ -106,7 +106,7 @@ def _is_button(notebook: NotebookKernel) -> bool:
 
 def _level(notebook: NotebookKernel, flags: Flags, exercise: str | None) -> int | None:
     """Return the value of --level. Raises InvalidParameter."""
-    from labkit.exercise import instant
+    from labkit.grading.handin import instant
 
     if not flags.given("level") or notebook.pipeline.mode == "grader":
         return None
@@ -123,7 +123,7 @@ def _level(notebook: NotebookKernel, flags: Flags, exercise: str | None) -> int 
 
 def _show_unapplied(notebook: NotebookKernel) -> None:
     from labkit.commands.unapplied.files import unapplied_in
-    from labkit.tutor.feedback import unapplied_card
+    from labkit.lessons.tutor.feedback import unapplied_card
 
     if findings := unapplied_in(_setup(notebook).directory()):
         card = unapplied_card(findings, "The checks below judge what runs, but ")
@@ -164,7 +164,7 @@ def _outside_exercise(
         return None
     if notebook.pipeline.mode == "exam":
         return partial(_refuse_in_supervised_exam, action)
-    from labkit.tutor.guide import guide_of
+    from labkit.lessons.tutor.guide import guide_of
 
     visits, guide = notebook.pipeline.stage(KernelLab), guide_of(notebook.shell)
     if visits.is_visiting or not (
@@ -225,7 +225,7 @@ def run_begin(notebook: NotebookKernel, words: list[str], _surface: NotebookSurf
 
 
 def _start_again_up_to(notebook: NotebookKernel, cell_id: str) -> int:
-    from labkit.tutor.guide import guide_of
+    from labkit.lessons.tutor.guide import guide_of
 
     guide = guide_of(notebook.shell)
     if guide is None or not cell_id:
@@ -285,7 +285,7 @@ def _with_history(notebook: NotebookKernel, report: Any) -> Any:
 
 def _add_missing_cell(notebook: NotebookKernel, report: Any, surface: NotebookSurface) -> None:
     """Insert the missing code below this cell, as far as one cell can hold it."""
-    from labkit.judging.report import TERMINAL
+    from labkit.lessons.checks.report import TERMINAL
 
     codes = [work.code for work in report.unsaved if work.code and work.reason != TERMINAL]
     if history := _setup(notebook).history:
@@ -304,7 +304,7 @@ def _add_missing_cell(notebook: NotebookKernel, report: Any, surface: NotebookSu
 
 
 def _start_lab_if_selected(notebook: NotebookKernel) -> None:
-    from labkit.targets.selection import selected_engine
+    from labkit.client.targets.selection import selected_engine
 
     # The grader starts the lab itself, and none for an exercise with `lab = false`.
     if selected_engine().node and notebook.pipeline.mode != "grader":
@@ -326,7 +326,7 @@ def run_hint(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
     hints: list[Any] = []
 
     def work(surface: NotebookSurface, flags: Flags, words: list[str]) -> int:
-        from labkit.exercise import instant
+        from labkit.grading.handin import instant
 
         stage = flags["stage"] if flags.given("stage") else None
         _start_lab_if_selected(notebook)
@@ -356,11 +356,11 @@ def run_handin(notebook: NotebookKernel, text: str) -> None:
         return
 
     def work(_: NotebookSurface, _flags: Flags, args: list[str]) -> int:
-        from labkit.exercise import instant
-        from labkit.exercise.hand_in_summary import HandIn
-        from labkit.exercise.last_check import remember_check
         from labkit.grading.exercise_lookup import find_exercise
-        from labkit.recording.exercise_history import ExerciseHistory
+        from labkit.grading.handin import instant
+        from labkit.grading.handin.hand_in_summary import HandIn
+        from labkit.grading.handin.last_check import remember_check
+        from labkit.lessons.recording.exercise_history import ExerciseHistory
 
         notebook.pipeline.stage(KernelLab).end_visit()
         history = _setup(notebook).history
@@ -422,10 +422,10 @@ def run_rehearse(notebook: NotebookKernel, text: str) -> None:
         return
 
     def work(surface: NotebookSurface, _flags: Flags, args: list[str]) -> int:
-        from labkit.exercise import instant
-        from labkit.exercise.comparison import describe_rehearsal
         from labkit.grading.exercise_lookup import find_exercise
-        from labkit.recording.exercise_history import notebook_file
+        from labkit.grading.handin import instant
+        from labkit.grading.handin.comparison import describe_rehearsal
+        from labkit.lessons.recording.exercise_history import notebook_file
 
         folder = find_exercise()
         path = args[0] if args else notebook_file(folder.name, notebook.shell)

@@ -17,7 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
 from labkit.client.inherited import chosen_environment
 from labkit.client.lesson_variables import record_variables
 

@@ -12,26 +12,26 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.cells import upgrade
-from labkit.cells.lesson_targets import begin_lesson
-from labkit.cells.pipeline import CellRun, Slot, Stage, pipeline_of
-from labkit.cells.rejection import CellRejectedError
-from labkit.cells.statuses import collect_advice
-from labkit.cells.unattended import is_attended, is_unattended
 from labkit.client import ownership
 from labkit.client.lesson_labs import select
-from labkit.coursefiles.course_location import exercise_files
-from labkit.coursefiles.editions import HANDOUT
-from labkit.coursefiles.exercise_mark import BEGIN_LINE, has_begin_line, is_exercise_notebook
-from labkit.coursefiles.exercise_settings import read_exercise_settings
-from labkit.grader_mode import is_nbgrader_running
-from labkit.lesson_labs.labs import is_enabled
-from labkit.notebook.magics.exercise_names import SavedNames
+from labkit.jupyter.magics.exercise_names import SavedNames
+from labkit.lessons.cells import upgrade
+from labkit.lessons.cells.lesson_targets import begin_lesson
+from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
+from labkit.lessons.cells.rejection import CellRejectedError
+from labkit.lessons.cells.statuses import collect_advice
+from labkit.lessons.cells.unattended import is_attended, is_unattended
+from labkit.records.course.course_location import exercise_files
+from labkit.records.course.editions import HANDOUT
+from labkit.records.course.exercise_mark import BEGIN_LINE, has_begin_line, is_exercise_notebook
+from labkit.records.course.exercise_settings import read_exercise_settings
+from labkit.records.grader_mode import is_nbgrader_running
+from labkit.records.labs.labs import is_enabled
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-    from labkit.recording.exercise_history import ExerciseHistory
+    from labkit.lessons.recording.exercise_history import ExerciseHistory
 
 
 _JUDGING = ("%check", "%handin", "%rehearse")
@@ -80,9 +80,9 @@ class ExerciseSetup(Stage):
             self._read(folder)
 
     def _read(self, folder: Path) -> None:
-        from labkit.cells.lesson_entry import entry_of
-        from labkit.coursefiles.notebook_file import read_notebook
-        from labkit.recording import exercise_history
+        from labkit.lessons.cells.lesson_entry import entry_of
+        from labkit.lessons.recording import exercise_history
+        from labkit.records.course.notebook_file import read_notebook
 
         self.history = exercise_history.ExerciseHistory(self._shell, folder.name)
         folder = self.history.edition(folder)
@@ -201,8 +201,8 @@ class ExerciseSetup(Stage):
         """Define `seed` for a learner who has skipped its cell, which says to leave it alone."""
         if "seed" in self._shell.user_ns:
             return
-        from labkit.coursefiles.notebook_file import read_notebook
         from labkit.grading.submissions.given_cells import notebook_seed
+        from labkit.records.course.notebook_file import read_notebook
 
         with suppress(OSError, LabkitError):
             self._shell.user_ns["seed"] = notebook_seed(read_notebook(notebook)) or 0
@@ -234,8 +234,8 @@ class ExerciseSetup(Stage):
             return
         self._running = self._running or (cell.source, dict(os.environ), bool(grade_id))
         if grade_id:
-            from labkit.notebook.magics.chapter import require_names
-            from labkit.notebook.magics.course_images import fetch_images
+            from labkit.jupyter.magics.chapter import require_names
+            from labkit.jupyter.magics.course_images import fetch_images
 
             try:
                 if names := self._settings.get("names"):

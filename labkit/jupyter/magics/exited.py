@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.commands.surface import BufferSurface
-from labkit.notebook.magics.line import docker_main
+from labkit.jupyter.magics.line import docker_main
 
 if TYPE_CHECKING:
     from labkit.client import Client

@@ -1,6 +1,6 @@
 """`%explain docker run …`: run the command, then draw what was done, measured, step by step.
 
-Any other line asks for a diagnosis (`labkit.notebook.explain_command`).
+Any other line asks for a diagnosis (`labkit.jupyter.explain_command`).
 
 The client's part is measured here, around each request; the daemon's, shim's and child's parts
 are what the native core recorded. All use CLOCK_MONOTONIC; a kernel of the lab's own counts that
@@ -16,11 +16,11 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
 
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.notebook.magics.docker import docker_advice
-from labkit.notebook.magics.line import NotebookKernel, docker_main
-from labkit.notebook.magics.reasons import reason
-from labkit.notebook.magics.surface import NotebookSurface
-from labkit.targets.selection import require_lab_engine, selected_engine
+from labkit.client.targets.selection import require_lab_engine, selected_engine
+from labkit.jupyter.magics.docker import docker_advice
+from labkit.jupyter.magics.line import NotebookKernel, docker_main
+from labkit.jupyter.magics.reasons import reason
+from labkit.jupyter.magics.surface import NotebookSurface
 from labkit.views.timeline.code import step_code
 
 if TYPE_CHECKING:
@@ -174,7 +174,7 @@ def run_explain(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
 def _diagnose(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
     from IPython.display import display
 
-    from labkit.notebook.explain_command import explain, report_text
+    from labkit.jupyter.explain_command import explain, report_text
     from labkit.views.common.display import show_static
     from labkit.views.connection.findings import findings_html, findings_text, has_survey
     from labkit.views.connection.picture import describe, draw

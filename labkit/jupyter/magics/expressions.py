@@ -8,8 +8,8 @@ import re
 from collections.abc import Mapping
 from types import CodeType
 
-from labkit.notebook.magics.quotes import GrammarError
-from labkit.notebook.magics.results import Lines
+from labkit.jupyter.magics.quotes import GrammarError
+from labkit.jupyter.magics.results import Lines
 
 _LONGEST = 300
 # Only these expressions are expanded. Shell braces such as {a,b} and {"json": 1} are kept.

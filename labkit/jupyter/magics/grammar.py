@@ -25,8 +25,8 @@ import shlex
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 
-from labkit.notebook.magics.expressions import as_words, fill
-from labkit.notebook.magics.quotes import GrammarError, closing_parenthesis, open_quote
+from labkit.jupyter.magics.expressions import as_words, fill
+from labkit.jupyter.magics.quotes import GrammarError, closing_parenthesis, open_quote
 
 _BLANKS = " \t\r"
 _SET = re.compile(

@@ -6,10 +6,10 @@ import re
 from collections.abc import Sequence
 
 from labkit.base.errors import InvalidParameter
-from labkit.notebook.magics.grammar import substitute_text
-from labkit.notebook.magics.line import NotebookKernel
-from labkit.notebook.magics.results import Lines, Rows
-from labkit.notebook.magics.surface import NotebookSurface
+from labkit.jupyter.magics.grammar import substitute_text
+from labkit.jupyter.magics.line import NotebookKernel
+from labkit.jupyter.magics.results import Lines, Rows
+from labkit.jupyter.magics.surface import NotebookSurface
 
 _NODE = r"\s*--node[= ]\s*\S+"
 _END_OF_INPUT = b"\x04"
@@ -21,8 +21,8 @@ def run_host(
     """Run a line, or a cell as an sh script, on the lab host or, with `--node NAME`, on a node."""
 
     def work(surface: NotebookSurface) -> int:
+        from labkit.client.targets.selection import require_lab_engine
         from labkit.commands.lab.host import execute, is_interactive
-        from labkit.targets.selection import require_lab_engine
 
         require_lab_engine("%host", "the lab host")
         if cell is None and surface.interactive and re.fullmatch(rf"{_NODE}\s*", text):
@@ -37,7 +37,7 @@ def run_host(
 
 def open_shell(argv: Sequence[str], surface: NotebookSurface) -> int:
     """Run `labkit host ARGV` in a terminal in the cell."""
-    from labkit.notebook.magics.terminal import open_terminal
+    from labkit.jupyter.magics.terminal import open_terminal
 
     return open_terminal(argv, _END_OF_INPUT, surface, "host")
 

@@ -8,23 +8,23 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.cells.lesson_entry import current_directory
-from labkit.cells.lesson_targets import begin_lesson
-from labkit.cells.pipeline import CellRun, Slot, Stage, pipeline_of
-from labkit.cells.unattended import is_attended
+from labkit.cli.subcommands import load_handler
 from labkit.client import lab_selection
 from labkit.client.lab_selection import current_name, find_lab, title_of
 from labkit.client.lesson_labs import hold, release, select, use
-from labkit.commands.subcommands import load_handler
-from labkit.coursefiles.course_panel import DRILL_NOTEBOOK
-from labkit.exam_journal import refuse_during_exam, running_exam
-from labkit.lesson_labs.labs import PRACTICE, current_lab, is_enabled
+from labkit.lessons.cells.lesson_entry import current_directory
+from labkit.lessons.cells.lesson_targets import begin_lesson
+from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
+from labkit.lessons.cells.unattended import is_attended
+from labkit.records.course.course_panel import DRILL_NOTEBOOK
+from labkit.records.exam_journal import refuse_during_exam, running_exam
+from labkit.records.labs.labs import PRACTICE, current_lab, is_enabled
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-    from labkit.notebook.magics.line import NotebookKernel
-    from labkit.notebook.magics.surface import NotebookSurface
+    from labkit.jupyter.magics.line import NotebookKernel
+    from labkit.jupyter.magics.surface import NotebookSurface
 
 
 class KernelLab(Stage):
@@ -115,13 +115,13 @@ def run_env(notebook: NotebookKernel, words: list[str], surface: NotebookSurface
 def run_practice(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     """Run `%lab drill` or `%lab exam`, and keep the notebook in its lab for as long as it lasts."""
     from labkit.client import LabClient
-    from labkit.exam.definition import is_exam
+    from labkit.lessons.progress.store import TOPICS
     from labkit.practice.drills.current import stored_lab
-    from labkit.progress.store import TOPICS
+    from labkit.practice.exam.definition import is_exam
 
     command, *args = words
     run, _ = load_handler(
-        "labkit.practice.drills" if command == "drill" else "labkit.exam", "cli:run"
+        "labkit.practice.drills" if command == "drill" else "labkit.practice.exam", "cli:run"
     )
     first = args[0] if args else "start" if command == "drill" else "--help"
     if command == "drill" and "--assigned" not in args and first != "incident":

@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from labkit.base.cell_phase import phase
+from labkit.base.output.cell_phase import phase
 from labkit.client.kubeconfig import chosen_kubeconfig
 from labkit.commands.lab.shell import run_shell
 from labkit.commands.surface import BufferSurface, Surface
-from labkit.notebook.magics.docker import start_job
-from labkit.notebook.magics.line import NotebookKernel
-from labkit.notebook.magics.results import Lines, Rows
-from labkit.notebook.magics.surface import NotebookSurface
+from labkit.jupyter.magics.docker import start_job
+from labkit.jupyter.magics.line import NotebookKernel
+from labkit.jupyter.magics.results import Lines, Rows
+from labkit.jupyter.magics.surface import NotebookSurface
 
 _END_OF_INPUT = b"\x04"
 """kubectl has no keys to detach: a shell is left by ending its input."""
@@ -26,7 +26,7 @@ def run_kubectl(notebook: NotebookKernel, text: str, cell: str | None, *, keep: 
     job: list[Any] = []
 
     def kubectl(argv: Sequence[str], surface: Surface) -> int:
-        from labkit.base.paths import LabPaths
+        from labkit.base.lab.paths import LabPaths
         from labkit.commands.kubectl import main
 
         paths, clusters = LabPaths.from_environment(), notebook.session.clusters
@@ -47,7 +47,7 @@ def run_kubectl(notebook: NotebookKernel, text: str, cell: str | None, *, keep: 
         line = notebook.parse(text)
         ensure_cluster(notebook, line.words)
         if stdin is None and needs_terminal(line.words):
-            from labkit.notebook.magics.one_shot import fit_to_cell
+            from labkit.jupyter.magics.one_shot import fit_to_cell
 
             line = fit_to_cell("kubectl", line, surface)
         if line.background:
@@ -56,7 +56,7 @@ def run_kubectl(notebook: NotebookKernel, text: str, cell: str | None, *, keep: 
         if line.tail:
             return run_shell(line.script(_PROGRAM), surface, stdin=stdin)
         if stdin is None and not keep and needs_terminal(line.words):
-            from labkit.notebook.magics.terminal import open_terminal
+            from labkit.jupyter.magics.terminal import open_terminal
 
             return open_terminal(line.words, _END_OF_INPUT, surface, "kubectl")
         code = kubectl(line.words, surface)
@@ -74,7 +74,7 @@ def run_kubectl(notebook: NotebookKernel, text: str, cell: str | None, *, keep: 
 
 def ensure_cluster(notebook: NotebookKernel, words: tuple[str, ...] = ("get",)) -> None:
     """Start the lab's cluster, unless the line or the environment names another."""
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
 
     named = any(word.startswith(("--kubeconfig", "--context")) for word in words)
     if chosen_kubeconfig() or named or not words or "--help" in words:

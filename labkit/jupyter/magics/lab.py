@@ -1,4 +1,4 @@
-"""The `%lab` magic, and its handlers for the table in `commands/subcommands.py`."""
+"""The `%lab` magic, and its handlers for the table in `cli/subcommands.py`."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ from html import escape
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, LabkitError, Unavailable
-from labkit.cells.rejection import CellRejectedError
-from labkit.commands.subcommand_help import HELP_WORDS, help_arguments, overview, suggest
-from labkit.commands.subcommands import ENTRIES, load_handler
+from labkit.cli.subcommand_help import HELP_WORDS, help_arguments, overview, suggest
+from labkit.cli.subcommands import ENTRIES, load_handler
 from labkit.commands.surface import Table
-from labkit.exam_journal import refuse_during_exam
-from labkit.notebook.magics import chapter
-from labkit.notebook.magics.controller import judge
-from labkit.notebook.magics.grammar import MagicLine
-from labkit.notebook.magics.line import NotebookKernel
-from labkit.notebook.magics.surface import NotebookSurface
-from labkit.notebook.magics.until import run_until
+from labkit.jupyter.magics import chapter
+from labkit.jupyter.magics.controller import judge
+from labkit.jupyter.magics.grammar import MagicLine
+from labkit.jupyter.magics.line import NotebookKernel
+from labkit.jupyter.magics.surface import NotebookSurface
+from labkit.jupyter.magics.until import run_until
+from labkit.lessons.cells.rejection import CellRejectedError
+from labkit.records.exam_journal import refuse_during_exam
 from labkit.views.common.output import show
 
 if TYPE_CHECKING:
@@ -107,7 +107,7 @@ def run_lab(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
             return 0
         if name == "view" and keep and {"-h", "--help"}.isdisjoint(rest):
             from labkit import views
-            from labkit.notebook.magics.view import view_arguments
+            from labkit.jupyter.magics.view import view_arguments
 
             value.append(views.make_view(*view_arguments(notebook, rest)))
             return 0
@@ -138,7 +138,7 @@ def _by_shell(
         from labkit.commands.lab.shell import run_shell
 
         return run_shell(script, surface)
-    from labkit.notebook.magics.docker import start_job
+    from labkit.jupyter.magics.docker import start_job
 
     job = start_job(notebook, f"lab {text}", script, None)
     if surface.keep:
@@ -165,7 +165,7 @@ def run_measure(notebook: NotebookKernel, words: list[str], surface: NotebookSur
 
 
 def run_elections(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
-    from labkit.notebook.magics.elections import run
+    from labkit.jupyter.magics.elections import run
 
     return run(words, _lab_for(notebook, words), surface)
 
@@ -183,7 +183,7 @@ def _expect(words: list[str], allowed: int, name: str) -> None:
 
 def run_status(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "status")
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
     from labkit.base.version import __version__
     from labkit.commands.lab.lab_list import format_disk, format_labs, list_labs
 
@@ -237,7 +237,7 @@ def _lab_for(notebook: NotebookKernel, words: Sequence[str]) -> LabClient:
 
 def run_verdict(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.client.seccomp import query_seccomp_verdict
-    from labkit.targets.selection import require_lab_engine
+    from labkit.client.targets.selection import require_lab_engine
 
     if len(words) < 2:
         raise InvalidParameter(
@@ -273,7 +273,7 @@ def run_jobs(notebook: NotebookKernel, words: list[str], surface: NotebookSurfac
 
 def run_open(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     if words:
-        from labkit.notebook.magics.open_port import open_port
+        from labkit.jupyter.magics.open_port import open_port
 
         return open_port(notebook, words)
     paths = notebook.session.ensure()
@@ -288,7 +288,7 @@ def run_open(notebook: NotebookKernel, words: list[str], surface: NotebookSurfac
 
 
 def run_logs(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
     from labkit.commands.lab.logs import last_lines
 
     if len(words) > 1 or not all(word.isdecimal() for word in words):
@@ -299,7 +299,7 @@ def run_logs(_notebook: NotebookKernel, words: list[str], surface: NotebookSurfa
 
 
 def run_route(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
-    from labkit.coursecopy.learner_copy import choose_route
+    from labkit.lessons.copy.learner_copy import choose_route
 
     surface.out(choose_route(" ".join(words)))
     return 0
@@ -330,7 +330,7 @@ def run_doctor(_notebook: NotebookKernel, words: list[str], surface: NotebookSur
             hint="in a terminal: labkit doctor --course",
         )
     _expect(words, 0, "doctor")
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
     from labkit.commands.lab.doctor import diagnose
 
     findings = diagnose(LabPaths.from_environment())
@@ -351,7 +351,7 @@ def run_doctor(_notebook: NotebookKernel, words: list[str], surface: NotebookSur
 
 def run_up(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "up")
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
     from labkit.commands.lab.restart import stop_if_outdated
 
     if notice := stop_if_outdated(LabPaths.from_environment()):
@@ -363,7 +363,7 @@ def run_up(notebook: NotebookKernel, words: list[str], surface: NotebookSurface)
 
 def run_down(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "down")
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
     from labkit.commands.lab.reset import stop_labs
 
     surface.out(stop_labs(LabPaths.from_environment()))
@@ -371,7 +371,7 @@ def run_down(_notebook: NotebookKernel, words: list[str], surface: NotebookSurfa
 
 
 def run_reset(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
     from labkit.commands.lab.reset import plan_reset
 
     names = [word for word in words if word not in ("-f", "--force")]
@@ -450,7 +450,7 @@ def explain_until(notebook: NotebookKernel, _words: list[str], surface: Notebook
 def _run_handler(
     handler: str, notebook: NotebookKernel, words: list[str], surface: NotebookSurface
 ) -> int:
-    run, first_args = load_handler("labkit.notebook.magics", handler)
+    run, first_args = load_handler("labkit.jupyter.magics", handler)
     return run(notebook, [*first_args, *words], surface)
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from html import escape
 from typing import Any
 
-from labkit.base.quantities import format_size
+from labkit.base.dockerapi.quantities import format_size
 from labkit.views.common.style import with_style
 
 _DONE = ("Pull complete", "Already exists", "Pushed", "Layer already exists", "Mounted from")

@@ -18,17 +18,17 @@ from types import FrameType
 from typing import TYPE_CHECKING, NoReturn
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.cells.lesson_targets import follow_choice
-from labkit.cells.pipeline import Pipeline, pipeline_of
-from labkit.cells.statuses import report_status, running_magic
 from labkit.commands.lab.shell import run_shell
 from labkit.commands.surface import BufferSurface, Surface
-from labkit.notebook.magics.assignment import caller_locals
-from labkit.notebook.magics.grammar import MagicLine, parse, substitute_text
-from labkit.notebook.magics.outdated_kernel import RESTART_ADVICE, is_outdated
-from labkit.notebook.magics.results import Lines, Rows
-from labkit.notebook.magics.session import KernelSession
-from labkit.notebook.magics.surface import NotebookSurface
+from labkit.jupyter.magics.assignment import caller_locals
+from labkit.jupyter.magics.grammar import MagicLine, parse, substitute_text
+from labkit.jupyter.magics.outdated_kernel import RESTART_ADVICE, is_outdated
+from labkit.jupyter.magics.results import Lines, Rows
+from labkit.jupyter.magics.session import KernelSession
+from labkit.jupyter.magics.surface import NotebookSurface
+from labkit.lessons.cells.lesson_targets import follow_choice
+from labkit.lessons.cells.pipeline import Pipeline, pipeline_of
+from labkit.lessons.cells.statuses import report_status, running_magic
 from labkit.views.common.output import show
 from labkit.views.common.style import note_html
 

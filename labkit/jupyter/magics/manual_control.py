@@ -6,10 +6,10 @@ import time
 from typing import TYPE_CHECKING
 
 from labkit.client import LabClient
-from labkit.notebook.magics.line import NotebookKernel
-from labkit.notebook.magics.surface import NotebookSurface
+from labkit.jupyter.magics.line import NotebookKernel
+from labkit.jupyter.magics.surface import NotebookSurface
+from labkit.lessons.tutor.guide import guide_of
 from labkit.practice import manual_control
-from labkit.tutor.guide import guide_of
 from labkit.views.common.base import is_attended
 
 if TYPE_CHECKING:

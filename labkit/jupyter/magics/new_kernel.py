@@ -11,16 +11,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError
-from labkit.cells.lesson_entry import LessonEntry
-from labkit.cells.pipeline import CellRun, Slot, Stage, pipeline_of
-from labkit.cells.rejection import CellRejectedError
-from labkit.cells.unattended import is_attended
-from labkit.coursefiles.exercise_mark import is_exercise_notebook
-from labkit.coursefiles.notebook_file import read_document
-from labkit.notebook.magics import load_ipython_extension
-from labkit.notebook.magics.completion import install_for_files
-from labkit.outline.lesson import chapter_number
-from labkit.tutor.parts import resume
+from labkit.jupyter.magics import load_ipython_extension
+from labkit.jupyter.magics.completion import install_for_files
+from labkit.lessons.cells.lesson_entry import LessonEntry
+from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
+from labkit.lessons.cells.rejection import CellRejectedError
+from labkit.lessons.cells.unattended import is_attended
+from labkit.lessons.outline.lesson import chapter_number
+from labkit.lessons.tutor.parts import resume
+from labkit.records.course.exercise_mark import is_exercise_notebook
+from labkit.records.course.notebook_file import read_document
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
@@ -52,7 +52,7 @@ class _FirstCells(Stage):
         if self._may_resume and self._name == "notebooks":
             self._resume_chapter(CellRun.of(self._shell))
         elif self._may_resume and is_attended(self._shell):
-            from labkit.recording.exercise_history import notebook_file
+            from labkit.lessons.recording.exercise_history import notebook_file
 
             self._may_resume = False
             if is_exercise_notebook(Path(notebook_file(self._name, self._shell))):

@@ -12,7 +12,7 @@ from labkit.commands.advice.typed_line import read_line
 from labkit.commands.docker import COMMANDS
 from labkit.commands.docker.interactive import needs_keyboard
 from labkit.commands.surface import Surface
-from labkit.notebook.magics.grammar import MagicLine
+from labkit.jupyter.magics.grammar import MagicLine
 
 
 def fit_to_cell(program: str, line: MagicLine, surface: Surface) -> MagicLine:

@@ -20,15 +20,15 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError, NotFound
+from labkit.base.lab.relayed_ports import relayed_port
 from labkit.base.polling import wait_until
-from labkit.base.relayed_ports import relayed_port
+from labkit.client.diagnosis.diagnose import failure_at_port, failure_of
+from labkit.client.diagnosis.model import BROWSER
 from labkit.client.lesson_labs import spare_ports
-from labkit.diagnosis.diagnose import failure_at_port, failure_of
-from labkit.diagnosis.model import BROWSER
-from labkit.notebook.magics.exited import exit_error
-from labkit.notebook.magics.kube_forward import forward_port
-from labkit.notebook.magics.line import NotebookKernel
-from labkit.targets.selection import ClusterTarget, current_namespace, other_cluster
+from labkit.client.targets.selection import ClusterTarget, current_namespace, other_cluster
+from labkit.jupyter.magics.exited import exit_error
+from labkit.jupyter.magics.kube_forward import forward_port
+from labkit.jupyter.magics.line import NotebookKernel
 from labkit.views.common.output import show
 from labkit.views.common.style import as_code, with_style
 
@@ -269,7 +269,7 @@ def host_name(container: str) -> str:
 
 def _for_browser(port: int, host: str) -> tuple[str, str]:
     """Return the URL to open and a warning about it, or ""."""
-    from labkit.notebook.magics.terminal import find_server
+    from labkit.jupyter.magics.terminal import find_server
 
     if outside := relayed_port(port):
         # Older versions of Safari do not resolve NAME.localhost. JupyterLab is at 127.0.0.1.

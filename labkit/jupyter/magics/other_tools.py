@@ -7,10 +7,10 @@ from typing import Any
 from labkit.commands.lab.host import is_interactive
 from labkit.commands.lab.machine_tools import translate
 from labkit.commands.lab.shell import run_shell
-from labkit.notebook.magics.compose import run_compose
-from labkit.notebook.magics.host import open_shell
-from labkit.notebook.magics.line import NotebookKernel
-from labkit.notebook.magics.surface import NotebookSurface
+from labkit.jupyter.magics.compose import run_compose
+from labkit.jupyter.magics.host import open_shell
+from labkit.jupyter.magics.line import NotebookKernel
+from labkit.jupyter.magics.surface import NotebookSurface
 
 
 def run_other_tool(notebook: NotebookKernel, program: str, text: str, *, keep: bool) -> Any:

@@ -12,7 +12,7 @@ import traceback
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.source_identity import source_identity
-from labkit.cells.pipeline import CellRun, Slot, Stage, pipeline_of
+from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from labkit.base.errors import InvalidParameter
-from labkit.exam_journal import refuse_during_exam
-from labkit.exercise.instant import local_world
-from labkit.judging.state.errors import Missing
+from labkit.grading.handin.instant import local_world
+from labkit.lessons.checks.state.errors import Missing
 from labkit.practice.raft.check import show_raft, simulate_raft
 from labkit.practice.raft.history import History, PropertyViolation, RaftStage
+from labkit.records.exam_journal import refuse_during_exam
 
 
 def view_own_raft(file: str, args: Sequence[str]) -> None:

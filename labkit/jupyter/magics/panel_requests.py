@@ -6,16 +6,16 @@ import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from labkit.cells.pipeline import pipeline_of
 from labkit.client import inherited
 from labkit.client.lab_selection import find_lab
 from labkit.client.lesson_labs import select
-from labkit.coursefiles.course_panel import TOUR_LAB
-from labkit.coursefiles.notebook_file import read_notebook
 from labkit.grading.submissions.given_cells import notebook_seed
-from labkit.judging.card import Card
-from labkit.notebook.magics.exercise_setup import ExerciseSetup
-from labkit.tutor.guide import guide_of, read_along
+from labkit.jupyter.magics.exercise_setup import ExerciseSetup
+from labkit.lessons.cells.pipeline import pipeline_of
+from labkit.lessons.checks.card import Card
+from labkit.lessons.tutor.guide import guide_of, read_along
+from labkit.records.course.course_panel import TOUR_LAB
+from labkit.records.course.notebook_file import read_notebook
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell

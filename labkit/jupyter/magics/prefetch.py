@@ -15,16 +15,16 @@ from collections.abc import Sequence
 from contextlib import closing, suppress
 from pathlib import Path
 
-from labkit.base.disk_space import is_nearly_full
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import locked
-from labkit.base.uml_modules import build_percent
+from labkit.base.files.disk_space import is_nearly_full
+from labkit.base.files.stored_file import locked
+from labkit.base.lab.paths import LabPaths
+from labkit.base.packages.uml_modules import build_percent
 from labkit.client import Client, LabClient, ensure_daemon, lesson_labs, ownership
 from labkit.commands.lab.locked_images import fetch_locked, is_cached
 from labkit.commands.surface import BufferSurface
-from labkit.coursefiles.image_lock import course_lock, find_locked, read_lock
-from labkit.notebook.magics.course_images import fetch_into_lab
+from labkit.jupyter.magics.course_images import fetch_into_lab
+from labkit.records.course.image_lock import course_lock, find_locked, read_lock
 
 _SETTING = "LABKIT_PREFETCH"
 _DELAY_S = 15

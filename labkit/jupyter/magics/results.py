@@ -6,8 +6,8 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from labkit.commands.surface import Table
-from labkit.notebook.magics.numbers import numbers_of
-from labkit.notebook.magics.tables import table_html
+from labkit.jupyter.magics.numbers import numbers_of
+from labkit.jupyter.magics.tables import table_html
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -55,7 +55,7 @@ class Rows(list[Row]):
         as a histogram. Other listings get a bar per row for `column`, by default the first column
         of numbers.
         """
-        from labkit.notebook.magics.charts import plot_rows
+        from labkit.jupyter.magics.charts import plot_rows
 
         return plot_rows(self, self.table.columns, column, ax)
 

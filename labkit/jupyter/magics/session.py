@@ -7,12 +7,12 @@ import threading
 import time
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 
 if TYPE_CHECKING:
     from labkit.client import Client, LabClient
+    from labkit.client.controller.manual import Hold
     from labkit.controller import Running
-    from labkit.controller.manual import Hold
     from labkit.views.common.jobs import Jobs
 
 

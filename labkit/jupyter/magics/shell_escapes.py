@@ -16,12 +16,12 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
-from labkit.cells.lesson_targets import follow_choice
-from labkit.cells.pipeline import CellRun, Slot, Stage
+from labkit.base.lab.paths import LabPaths
 from labkit.client import inherited
 from labkit.client.kubeconfig import chosen_kubeconfig
-from labkit.notebook.magics.engine_switch import env_command, switch_engine
+from labkit.jupyter.magics.engine_switch import env_command, switch_engine
+from labkit.lessons.cells.lesson_targets import follow_choice
+from labkit.lessons.cells.pipeline import CellRun, Slot, Stage
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
@@ -96,7 +96,7 @@ class ShellEscapes(Stage):
 
         def var_expand(cmd: str, depth: int = 0, **options: Any) -> str:
             if re.search(r"\b(docker|kubectl)\b", cmd):
-                from labkit.notebook.magics.grammar import without_escapes
+                from labkit.jupyter.magics.grammar import without_escapes
 
                 cmd = _TEMPLATE_OPTION.sub(mask, without_escapes(cmd))
             return str(expand(cmd, depth + 1, **options)).translate(_UNMASK)
@@ -161,7 +161,7 @@ def _advise(command: str) -> None:
     from labkit.commands.advice import RuleGuard
     from labkit.commands.advice.evidence import EngineEvidence
     from labkit.commands.advice.shell import advise_on_shell
-    from labkit.notebook.magics.surface import NotebookSurface
+    from labkit.jupyter.magics.surface import NotebookSurface
 
     with RuleGuard():
         if advice := advise_on_shell(command, EngineEvidence(Client.from_environment)):
@@ -170,8 +170,8 @@ def _advise(command: str) -> None:
 
 def _waits_for_input(program: str, line: str) -> bool:
     """Return whether a single command opens a terminal or asks a question."""
-    from labkit.notebook.magics.grammar import parse
-    from labkit.notebook.magics.quotes import GrammarError
+    from labkit.jupyter.magics.grammar import parse
+    from labkit.jupyter.magics.quotes import GrammarError
 
     try:
         parsed = parse(line, run=lambda _: "")

@@ -11,9 +11,9 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from html import escape
 
-from labkit.base.quantities import format_binary_size
+from labkit.base.dockerapi.quantities import format_binary_size
 from labkit.commands.surface import Table
-from labkit.notebook.magics.tables import table_html
+from labkit.jupyter.magics.tables import table_html
 from labkit.views.common.style import OKABE_ITO, with_style
 
 SAMPLES = 60

@@ -10,7 +10,7 @@ import codecs
 import time
 from collections.abc import Callable
 
-from labkit.base.quantities import format_size
+from labkit.base.dockerapi.quantities import format_size
 
 HEAD_CHARACTERS = 400_000
 HEAD_LINES = 4_000

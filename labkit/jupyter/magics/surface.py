@@ -19,24 +19,24 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from html import escape
 from typing import TYPE_CHECKING, Any, BinaryIO
 
-from labkit.base.cell_phase import Phase, phase
 from labkit.base.errors import CommandError
-from labkit.cells.statuses import hold_advice
+from labkit.base.output.cell_phase import Phase, phase
+from labkit.client.diagnosis.practice import is_diagnosis_withheld
 from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
 from labkit.commands.surface import FOREGROUND_NOTICE, Surface, Table
-from labkit.diagnosis.practice import is_diagnosis_withheld
-from labkit.exam_journal import STEP_VARIABLE, note
-from labkit.grader_mode import is_grading
-from labkit.notebook.magics.layers import LayerBars, StepBar
-from labkit.notebook.magics.results import Lines, Rows
-from labkit.notebook.magics.stream import BoundedText
-from labkit.notebook.magics.tables import table_html
+from labkit.jupyter.magics.layers import LayerBars, StepBar
+from labkit.jupyter.magics.results import Lines, Rows
+from labkit.jupyter.magics.stream import BoundedText
+from labkit.jupyter.magics.tables import table_html
+from labkit.lessons.cells.statuses import hold_advice
+from labkit.records.exam_journal import STEP_VARIABLE, note
+from labkit.records.grader_mode import is_grading
 from labkit.views.common.output import show
 from labkit.views.common.style import as_code, note_html, with_style
 
 if TYPE_CHECKING:
     from labkit.commands.compose.output.progress import ProgressRow
-    from labkit.notebook.magics.stats_chart import StatsChart
+    from labkit.jupyter.magics.stats_chart import StatsChart
 
 
 _KEPT_CHARACTERS = 32_000_000
@@ -217,7 +217,7 @@ class NotebookSurface(Surface):
 
         if not has_frontend():
             return False
-        from labkit.notebook.magics.editor import open_tab
+        from labkit.jupyter.magics.editor import open_tab
 
         self._flush()
         open_tab(name, text, save)
@@ -279,7 +279,7 @@ class NotebookSurface(Surface):
             return False
         fresh = self._chart is None
         if self._chart is None:
-            from labkit.notebook.magics.stats_chart import StatsChart
+            from labkit.jupyter.magics.stats_chart import StatsChart
 
             self._flush()
             self._chart = StatsChart()
@@ -352,7 +352,7 @@ class NotebookSurface(Surface):
         if rows is None:
             self._activity_name = ""
             return
-        from labkit.notebook.magics.activity import activity_html
+        from labkit.jupyter.magics.activity import activity_html
 
         fresh = not self._activity_name
         if fresh:
@@ -375,7 +375,7 @@ class NotebookSurface(Surface):
 
     @property
     def has_sessions(self) -> bool:
-        from labkit.notebook.magics.terminal import find_server
+        from labkit.jupyter.magics.terminal import find_server
 
         return self.interactive and not self.keep and find_server() is not None
 
@@ -384,7 +384,7 @@ class NotebookSurface(Surface):
         if self.keep or self.stdin is not None:
             return None
         from labkit.commands.docker.container.session import DETACH_KEYS
-        from labkit.notebook.magics.terminal import open_terminal
+        from labkit.jupyter.magics.terminal import open_terminal
 
         return open_terminal(words, DETACH_KEYS, self)
 

@@ -1,6 +1,6 @@
 """An interactive terminal in a cell, for commands such as `%docker run -it`.
 
-The kernel asks its Jupyter server (`labkit.notebook.jupyter`) for a terminal that runs the command,
+The kernel asks its Jupyter server (`labkit.jupyter.server`) for a terminal that runs the command,
 and labkit's JupyterLab extension (`jupyter/labextension`) renders it. The session bypasses the
 kernel, so it works while cells run and outlives the kernel. Without such a server, the command to
 paste into a terminal is printed instead.
@@ -25,8 +25,8 @@ from typing import Any
 from labkit.base.errors import CommandError, Unavailable
 from labkit.client.inherited import TARGET_VARIABLES
 from labkit.commands.surface import Surface
-from labkit.notebook.jupyter.request import ENVIRONMENT, ROUTE
-from labkit.notebook.magics.one_shot import without_tty
+from labkit.jupyter.magics.one_shot import without_tty
+from labkit.jupyter.server.request import ENVIRONMENT, ROUTE
 from labkit.views.common.output import NEEDS_TERMINAL, show
 from labkit.views.common.style import with_style
 
@@ -234,7 +234,7 @@ def _create_session(
     if status == 404:
         raise Unavailable(
             "Jupyter’s server was started without labkit’s extension (start it with `labkit lab`, "
-            "or `jupyter server extension enable labkit.notebook.jupyter`)"
+            "or `jupyter server extension enable labkit.jupyter.server`)"
         )
     if status in (401, 403):
         raise Unavailable("Jupyter’s server is locked with a password that kernels do not have")

@@ -6,14 +6,14 @@ import re
 import time
 from typing import NamedTuple
 
-from labkit.base.cell_phase import phase
 from labkit.base.errors import CommandError, InvalidParameter
+from labkit.base.output.cell_phase import phase
 from labkit.commands.lab.shell import run_shell
 from labkit.commands.surface import BufferSurface
-from labkit.notebook.magics.exited import exit_error
-from labkit.notebook.magics.grammar import substitute_text
-from labkit.notebook.magics.line import NotebookKernel, docker_main
-from labkit.notebook.magics.surface import NotebookSurface
+from labkit.jupyter.magics.exited import exit_error
+from labkit.jupyter.magics.grammar import substitute_text
+from labkit.jupyter.magics.line import NotebookKernel, docker_main
+from labkit.jupyter.magics.surface import NotebookSurface
 
 _USAGE = "until [--count N] [--timeout S] PATTERN -- COMMAND"
 _OF_CONTAINER = re.compile(

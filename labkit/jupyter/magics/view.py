@@ -6,11 +6,11 @@ from html import escape
 from typing import TYPE_CHECKING, Any
 
 from labkit import views
+from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
-from labkit.base.ids import new_id
+from labkit.client.diagnosis.practice import is_advice_paused
 from labkit.client.ownership import current
-from labkit.diagnosis.practice import is_advice_paused
-from labkit.targets.selection import DEFAULT_NODE, selected_cluster, selected_engine
+from labkit.client.targets.selection import DEFAULT_NODE, selected_cluster, selected_engine
 from labkit.views.choice import choose_view
 from labkit.views.common.display import has_frontend
 from labkit.views.common.output import show
@@ -19,8 +19,8 @@ from labkit.views.examples import EXAMPLES, example_text, lacks_subject
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
-    from labkit.notebook.magics.line import NotebookKernel
-    from labkit.notebook.magics.surface import NotebookSurface
+    from labkit.jupyter.magics.line import NotebookKernel
+    from labkit.jupyter.magics.surface import NotebookSurface
 
 
 def view_arguments(notebook: NotebookKernel, words: list[str]) -> tuple[str, LabClient, list[str]]:
@@ -41,7 +41,7 @@ def run_view(notebook: NotebookKernel, words: list[str], surface: NotebookSurfac
         return 0
     name = words[0]
     if name == "raft" and words[1:] and words[1].endswith(".py"):
-        from labkit.notebook.magics.own_raft import view_own_raft
+        from labkit.jupyter.magics.own_raft import view_own_raft
 
         notebook.session.lab()  # starts the lab, which runs the file
         view_own_raft(words[1], words[2:])

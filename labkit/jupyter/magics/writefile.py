@@ -5,15 +5,15 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from labkit.cells.execution import execute
 from labkit.commands.lab.shell import run_shell
-from labkit.coursefiles.writefile_cell import split_command
-from labkit.notebook.magics.definitions import MAGICS
+from labkit.jupyter.magics.definitions import MAGICS
+from labkit.lessons.cells.execution import execute
+from labkit.records.course.writefile_cell import split_command
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-    from labkit.notebook.magics.line import NotebookKernel
+    from labkit.jupyter.magics.line import NotebookKernel
 
 
 _CALLER_DEPTH = 4  # `_dispatch`, the magic, `run_cell_magic`, and the code that calls that

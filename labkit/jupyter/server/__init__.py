@@ -9,15 +9,15 @@ from __future__ import annotations
 import os
 from typing import Any
 
-from labkit.base.cell_phase import SERVER_VARIABLE
-from labkit.notebook.jupyter.request import ROUTE
+from labkit.base.output.cell_phase import SERVER_VARIABLE
+from labkit.jupyter.server.request import ROUTE
 
 __all__ = ["ROUTE", "SERVER_VARIABLE"]
 
 
 def _jupyter_server_extension_points() -> list[dict[str, str]]:
     """Return the extension points, as the Jupyter server requires."""
-    return [{"module": "labkit.notebook.jupyter"}]
+    return [{"module": "labkit.jupyter.server"}]
 
 
 def _load_jupyter_server_extension(serverapp: Any) -> None:
@@ -26,14 +26,14 @@ def _load_jupyter_server_extension(serverapp: Any) -> None:
 
     from tornado.ioloop import IOLoop
 
-    from labkit.base.heap import keep_heap_trimmed
-    from labkit.notebook.jupyter.disk_handler import add_disk_handler
-    from labkit.notebook.jupyter.editing_handlers import add_editing_handlers
-    from labkit.notebook.jupyter.handlers import add_handlers
-    from labkit.notebook.jupyter.hub import is_course_hub, prepare_hub_user
-    from labkit.notebook.jupyter.private_kernels import make_kernels_private
-    from labkit.notebook.jupyter.redirect_file import move_redirect_file
-    from labkit.notebook.jupyter.terminal_clients import serves_course
+    from labkit.base.linux.heap import keep_heap_trimmed
+    from labkit.jupyter.server.disk_handler import add_disk_handler
+    from labkit.jupyter.server.editing_handlers import add_editing_handlers
+    from labkit.jupyter.server.handlers import add_handlers
+    from labkit.jupyter.server.hub import is_course_hub, prepare_hub_user
+    from labkit.jupyter.server.private_kernels import make_kernels_private
+    from labkit.jupyter.server.redirect_file import move_redirect_file
+    from labkit.jupyter.server.terminal_clients import serves_course
 
     os.environ[SERVER_VARIABLE] = "1"
     make_kernels_private(serverapp)

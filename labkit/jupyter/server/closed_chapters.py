@@ -15,10 +15,10 @@ from tornado.web import HTTPError
 
 from labkit.base.errors import LabkitError
 from labkit.client.lab_selection import OWN
-from labkit.coursefiles.course_directory import course_of, is_course
-from labkit.notebook.jupyter.workloads import find_lab
-from labkit.outline.index import chapters, lesson_of
-from labkit.tutor.journal import ChapterJournal, is_between_parts, journal_path
+from labkit.jupyter.server.workloads import find_lab
+from labkit.lessons.outline.index import chapters, lesson_of
+from labkit.lessons.tutor.journal import ChapterJournal, is_between_parts, journal_path
+from labkit.records.course.course_directory import course_of, is_course
 
 GRACE_S = 10
 """The time in which a tab that was closed by mistake comes back with its live views."""

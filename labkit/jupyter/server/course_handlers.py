@@ -25,11 +25,11 @@ from tornado import web
 from tornado.ioloop import IOLoop
 
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
+from labkit.base.packages.uml_modules import build_percent
 from labkit.base.types import JsonDict
-from labkit.base.uml_modules import build_percent
-from labkit.coursefiles.course_copy import copy_around, last_copy
-from labkit.coursefiles.course_directory import is_course
-from labkit.notebook.jupyter.hub import COURSE_COPY, is_course_hub
+from labkit.jupyter.server.hub import COURSE_COPY, is_course_hub
+from labkit.records.course.course_copy import copy_around, last_copy
+from labkit.records.course.course_directory import is_course
 
 _MAX_FIELD = 200
 
@@ -62,7 +62,7 @@ class _CourseHandler(APIHandler):
             folder = find_course(self.root, path) if path.is_relative_to(self.root) else None
             if folder is None:
                 return None
-            from labkit.coursefiles.answers_directory import answers_of_copy
+            from labkit.records.course.answers_directory import answers_of_copy
 
             with answers_of_copy(folder):
                 return work(folder, path)
@@ -88,7 +88,7 @@ class _OutlineHandler(_CourseHandler):
     @authorized
     async def get(self) -> None:
         def work(folder: Path, _path: Path) -> JsonDict:
-            from labkit.notebook.jupyter.course_outline import outline, revision
+            from labkit.jupyter.server.course_outline import outline, revision
 
             prefix = "".join(f"{name}/" for name in folder.relative_to(self.root).parts)
             return {"root": prefix, "revision": revision(folder), **outline(folder)}
@@ -101,9 +101,9 @@ class _LabHandler(_CourseHandler):
     @authorized
     async def get(self) -> None:
         def work(folder: Path, path: Path) -> JsonDict:
-            from labkit.notebook.jupyter.course_outline import revision
-            from labkit.notebook.jupyter.lesson_files import describe_workspace
-            from labkit.notebook.jupyter.workloads import lesson_workloads
+            from labkit.jupyter.server.course_outline import revision
+            from labkit.jupyter.server.lesson_files import describe_workspace
+            from labkit.jupyter.server.workloads import lesson_workloads
 
             try:
                 lab = lesson_workloads(folder.resolve(), path.resolve()) if path.is_file() else None
@@ -121,7 +121,7 @@ class _PlaceHandler(_CourseHandler):
     @authorized
     async def put(self) -> None:
         def work(folder: Path, path: Path) -> JsonDict:
-            from labkit.progress.store import record_visit
+            from labkit.lessons.progress.store import record_visit
 
             if not (path.is_relative_to(folder) and path.is_file()):
                 raise InvalidParameter("'path' must be a notebook of the course")
@@ -140,7 +140,7 @@ class _ClosedHandler(_CourseHandler):
         loop, sessions = IOLoop.current(), self.session_manager
 
         def work(folder: Path, path: Path) -> JsonDict:
-            from labkit.notebook.jupyter.closed_chapters import can_resume, stop_when_unused
+            from labkit.jupyter.server.closed_chapters import can_resume, stop_when_unused
 
             may_stop = partial(can_resume, folder.resolve(), path.resolve())
             name = path.relative_to(self.root).as_posix()
@@ -155,7 +155,7 @@ class _RouteHandler(_CourseHandler):
     @authorized
     async def put(self) -> None:
         def work(folder: Path, _path: Path) -> JsonDict:
-            from labkit.coursecopy.learner_copy import choose_route
+            from labkit.lessons.copy.learner_copy import choose_route
 
             if is_course(folder):
                 raise InvalidParameter("only a learner's copy of the course can follow a route")

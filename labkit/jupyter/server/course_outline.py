@@ -8,19 +8,12 @@ from dataclasses import asdict
 from pathlib import Path
 
 from labkit.base.types import JsonDict
-from labkit.coursecopy.start_page import ContentsLine, entries, upcoming_milestone
-from labkit.coursefiles.course_config import PROJECT, Course, Route, Section, load_course, number_of
-from labkit.coursefiles.course_copy import STATE
-from labkit.coursefiles.course_directory import COURSE_FILE, builtin_course, course_of, is_course
-from labkit.coursefiles.course_panel import DRILL_NOTEBOOK
-from labkit.coursefiles.exercise_mark import is_exercise_notebook
-from labkit.coursefiles.schedule import course_time, week_dates
-from labkit.outline.index import exercise_title, lesson_of
-from labkit.outline.navigation import LAST_PAGE, Navigation
-from labkit.outline.project import milestone_steps
-from labkit.practice.drills.current import drill_notebooks, stored_lab
-from labkit.progress.review import DRILL_KEY, ReviewCard, cards, topic_results
-from labkit.progress.store import (
+from labkit.lessons.copy.start_page import ContentsLine, entries, upcoming_milestone
+from labkit.lessons.outline.index import exercise_title, lesson_of
+from labkit.lessons.outline.navigation import LAST_PAGE, Navigation
+from labkit.lessons.outline.project import milestone_steps
+from labkit.lessons.progress.review import DRILL_KEY, ReviewCard, cards, topic_results
+from labkit.lessons.progress.store import (
     TOPICS,
     chosen_route,
     is_bookmark_file,
@@ -31,6 +24,20 @@ from labkit.progress.store import (
     steps_done,
     visited_cells,
 )
+from labkit.practice.drills.current import drill_notebooks, stored_lab
+from labkit.records.course.course_config import (
+    PROJECT,
+    Course,
+    Route,
+    Section,
+    load_course,
+    number_of,
+)
+from labkit.records.course.course_copy import STATE
+from labkit.records.course.course_directory import COURSE_FILE, builtin_course, course_of, is_course
+from labkit.records.course.course_panel import DRILL_NOTEBOOK
+from labkit.records.course.exercise_mark import is_exercise_notebook
+from labkit.records.course.schedule import course_time, week_dates
 
 _PROTOCOL = 2  # as in course.js
 _DUE_INTERVAL_S = 600

@@ -11,9 +11,9 @@ from jupyter_server.base.handlers import APIHandler
 from jupyter_server.utils import url_path_join
 from tornado import web
 
+from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
-from labkit.base.quantities import format_size
+from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 
 

@@ -16,10 +16,10 @@ from jupyter_server.utils import url_path_join
 from tornado import web
 
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
-from labkit.base.sanitize import replace_surrogates
-from labkit.coursefiles.course_copy import copy_around, last_copy
-from labkit.exam_journal import running_exam
-from labkit.notebook.jupyter.request import ROUTE
+from labkit.base.output.sanitize import replace_surrogates
+from labkit.jupyter.server.request import ROUTE
+from labkit.records.course.course_copy import copy_around, last_copy
+from labkit.records.exam_journal import running_exam
 
 
 class _Handler(APIHandler):
@@ -73,14 +73,14 @@ class _Handler(APIHandler):
 
 
 def _completions(request: _Handler) -> object:
-    from labkit.editing.assistant import complete
-    from labkit.editing.results import Completions
+    from labkit.jupyter.editing.assistant import complete
+    from labkit.jupyter.editing.results import Completions
 
     return asdict(complete(*request.texts("name", "before", "after")) or Completions())
 
 
 def _problems(request: _Handler) -> object:
-    from labkit.editing.assistant import find_problems
+    from labkit.jupyter.editing.assistant import find_problems
 
     if running_exam():
         return []
@@ -88,19 +88,19 @@ def _problems(request: _Handler) -> object:
 
 
 def _lesson_cells(request: _Handler) -> object:
-    from labkit.notebook.jupyter.open_notebook import describe_notebook
+    from labkit.jupyter.server.open_notebook import describe_notebook
 
     return describe_notebook(request.file())
 
 
 def _predict(request: _Handler) -> None:
-    from labkit.notebook.jupyter.open_notebook import answer_question
+    from labkit.jupyter.server.open_notebook import answer_question
 
     answer_question(request.file(), *request.texts("id", "choice"))
 
 
 def _keep_deleted(request: _Handler) -> None:
-    from labkit.notebook.jupyter.open_notebook import DeletedCell, keep_deleted
+    from labkit.jupyter.server.open_notebook import DeletedCell, keep_deleted
 
     keep_deleted(request.file(), DeletedCell(*request.texts(*DeletedCell._fields)))
 

@@ -15,10 +15,10 @@ from jupyter_server.utils import url_path_join
 from tornado import web
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, Unavailable
-from labkit.notebook.jupyter.course_handlers import course_routes
-from labkit.notebook.jupyter.request import ROUTE, read_request
-from labkit.notebook.jupyter.sessions import Sessions
-from labkit.notebook.jupyter.terminal_clients import add_clients
+from labkit.jupyter.server.course_handlers import course_routes
+from labkit.jupyter.server.request import ROUTE, read_request
+from labkit.jupyter.server.sessions import Sessions
+from labkit.jupyter.server.terminal_clients import add_clients
 
 _WAIT_S_MAX = 25.0
 _KEY = "labkit_sessions"

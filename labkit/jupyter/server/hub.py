@@ -23,7 +23,7 @@ def prepare_hub_user(root: Path, log: logging.Logger) -> None:
     """
     if not is_course_hub():
         return
-    from labkit.coursecopy.learner_copy import copy_course
+    from labkit.lessons.copy.learner_copy import copy_course
 
     try:
         if not os.environ.get("LABKIT_COURSE"):

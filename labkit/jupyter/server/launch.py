@@ -1,6 +1,6 @@
 """JupyterLab as `labkit lab` runs it: it reports its start, and the labs that it leaves running.
 
-Usage: python -m labkit.notebook.jupyter.launch [ARGUMENT...], with the arguments of `jupyter-lab`.
+Usage: python -m labkit.jupyter.server.launch [ARGUMENT...], with the arguments of `jupyter-lab`.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import sys
 from contextlib import suppress
 
 from labkit.base.errors import LabkitError
-from labkit.base.status_line import running_step
+from labkit.base.output.status_line import running_step
 
 
 def main(argv: list[str]) -> None:
@@ -37,7 +37,7 @@ def main(argv: list[str]) -> None:
 
 
 def _report_running_labs() -> None:
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
     from labkit.commands.lab.lab_list import format_still_running, list_labs
 
     # The terminal may have been closed, or the user may press Ctrl+C once more.

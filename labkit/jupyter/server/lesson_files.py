@@ -7,17 +7,17 @@ from collections import deque
 from contextlib import suppress
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client.lab_selection import existing_labs
 from labkit.client.ownership.files import workdir_name
-from labkit.coursefiles.course_config import PROJECT
-from labkit.lesson_labs.incident_records import built_incidents
-from labkit.notebook.jupyter.lesson_terminals import PROJECT_TERMINAL, terminal_name
+from labkit.jupyter.server.lesson_terminals import PROJECT_TERMINAL, terminal_name
+from labkit.lessons.progress.store import load_state
+from labkit.lessons.tutor.journal import ChapterJournal, journal_path
 from labkit.practice.drills import session
 from labkit.practice.drills.current import drill_notebooks
-from labkit.progress.store import load_state
-from labkit.tutor.journal import ChapterJournal, journal_path
+from labkit.records.course.course_config import PROJECT
+from labkit.records.labs.incident_records import built_incidents
 
 _MAX_FILES = 30
 _MAX_DIRECTORIES = 30

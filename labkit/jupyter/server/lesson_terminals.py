@@ -16,14 +16,14 @@ from typing import Any
 from tornado import web
 
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
 from labkit.client import lesson_variables
 from labkit.client.lab_selection import OWN, existing_labs, find_lab, last_cell
 from labkit.client.ownership.files import workdir_name
 from labkit.commands.lab.shell_lab import LAB_VARIABLE
-from labkit.coursefiles.course_panel import TOUR_LAB
-from labkit.lesson_labs.labs import PRACTICE, LessonLab, all_labs
+from labkit.records.course.course_panel import TOUR_LAB
+from labkit.records.labs.labs import PRACTICE, LessonLab, all_labs
 
 # The lab is selected after the user's own files, which may set the prompt, PATH or KUBECONFIG.
 # The guides of minikube, MicroK8s and Podman recommend aliases that lead to those programs.

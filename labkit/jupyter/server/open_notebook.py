@@ -10,21 +10,21 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from labkit.base.errors import InvalidParameter, NotFound, SystemFailure
-from labkit.base.stored_file import locked, replace_file
-from labkit.coursecopy.cell_merge import digest
-from labkit.coursecopy.learner_copy import given_cells
-from labkit.coursefiles.answers_directory import answers_of_copy
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_copy import STATE, copy_around
-from labkit.coursefiles.course_directory import course_of
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import read_document
-from labkit.outline.lesson import Lesson, read_lesson
-from labkit.progress.rewording import chosen_among
-from labkit.progress.store import store_judged_choice, store_prediction, stored_predictions
-from labkit.tutor.predictions import Question
-from labkit.tutor.questions import question_of
-from labkit.tutor.why_question import WhyQuestion
+from labkit.base.files.stored_file import locked, replace_file
+from labkit.lessons.copy.cell_merge import digest
+from labkit.lessons.copy.learner_copy import given_cells
+from labkit.lessons.outline.lesson import Lesson, read_lesson
+from labkit.lessons.progress.rewording import chosen_among
+from labkit.lessons.progress.store import store_judged_choice, store_prediction, stored_predictions
+from labkit.lessons.tutor.predictions import Question
+from labkit.lessons.tutor.questions import question_of
+from labkit.lessons.tutor.why_question import WhyQuestion
+from labkit.records.course.answers_directory import answers_of_copy
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_copy import STATE, copy_around
+from labkit.records.course.course_directory import course_of
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import read_document
 
 _MAX_DELETED = 50
 _MAX_CHARACTERS = 100_000

@@ -15,7 +15,7 @@ from collections import OrderedDict
 from typing import Any
 
 from labkit.base.errors import Conflict, NotFound
-from labkit.notebook.jupyter.request import TerminalRequest
+from labkit.jupyter.server.request import TerminalRequest
 
 _OUTPUT_CHARACTERS_MAX = 200_000
 _ENDED_SESSIONS_MAX = 50

@@ -9,10 +9,10 @@ from typing import Any
 
 from labkit.base.errors import LabkitError
 from labkit.commands.lab.client_scripts import write_scripts
-from labkit.coursefiles.course_copy import copy_around
-from labkit.coursefiles.course_directory import is_course
-from labkit.notebook.jupyter.hub import is_course_hub
-from labkit.notebook.jupyter.lesson_terminals import start_in_lessons
+from labkit.jupyter.server.hub import is_course_hub
+from labkit.jupyter.server.lesson_terminals import start_in_lessons
+from labkit.records.course.course_copy import copy_around
+from labkit.records.course.course_directory import is_course
 
 
 def serves_course(serverapp: Any) -> bool:

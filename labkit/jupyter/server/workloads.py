@@ -13,19 +13,19 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import LabkitError, Unavailable
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
-from labkit.cells.upgrade import is_begun_in_personal_lab
 from labkit.client import ConnectFailed
 from labkit.client.engine_api import EngineApi, LabApi
 from labkit.client.lab_selection import OWN
-from labkit.coursefiles.course_panel import TOUR_LAB
-from labkit.coursefiles.exercise_mark import is_exercise_notebook
-from labkit.coursefiles.notebook_file import read_document
-from labkit.lesson_labs.labs import PRACTICE, LessonLab, all_labs, is_enabled
-from labkit.outline.lesson import chapter_number
+from labkit.client.targets.selection import DEFAULT_NODE
+from labkit.lessons.cells.upgrade import is_begun_in_personal_lab
+from labkit.lessons.outline.lesson import chapter_number
 from labkit.practice.drills.current import drill_notebooks
-from labkit.targets.selection import DEFAULT_NODE
+from labkit.records.course.course_panel import TOUR_LAB
+from labkit.records.course.exercise_mark import is_exercise_notebook
+from labkit.records.course.notebook_file import read_document
+from labkit.records.labs.labs import PRACTICE, LessonLab, all_labs, is_enabled
 
 _TIMEOUT_S = 3.0
 _MAX_ROWS = 50
@@ -235,7 +235,7 @@ def _by_namespace(lab: LabApi, resource: str) -> dict[str, list[Any]]:
 
 
 def _pod_row(pod: JsonDict) -> WorkloadRow:
-    from labkit.targets.pod_summary import summarize_pod
+    from labkit.client.targets.pod_summary import summarize_pod
 
     name, scope = pod["metadata"]["name"], ["-n", pod["metadata"]["namespace"]]
     containers = pod["spec"]["containers"]

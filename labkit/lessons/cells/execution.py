@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.cells.statuses import collect_advice, collect_statuses, report_status
+from labkit.lessons.cells.statuses import collect_advice, collect_statuses, report_status
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell

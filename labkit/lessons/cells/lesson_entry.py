@@ -14,14 +14,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError, SystemFailure
-from labkit.base.sanitize import for_terminal
-from labkit.cells import unattended, upgrade
-from labkit.cells.lesson_targets import begin_lesson
-from labkit.cells.pipeline import CellRun, Slot, Stage, pipeline_of
+from labkit.base.output.sanitize import for_terminal
 from labkit.client import lesson_labs, ownership
 from labkit.client.ownership import files
 from labkit.client.trash import notice
-from labkit.lesson_labs.labs import LessonLab, current_lab, is_enabled, lab_of
+from labkit.lessons.cells import unattended, upgrade
+from labkit.lessons.cells.lesson_targets import begin_lesson
+from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
+from labkit.records.labs.labs import LessonLab, current_lab, is_enabled, lab_of
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
@@ -175,7 +175,7 @@ class LessonEntry:
 
 def _use_selected_lab() -> None:
     """Resume the lab for a cell. The cell runs even if that fails: it may be `%lab repair`."""
-    from labkit.targets.selection import selected_engine
+    from labkit.client.targets.selection import selected_engine
 
     try:
         if lab := current_lab():

@@ -13,10 +13,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client import inherited
 from labkit.client.kubeconfig import chosen_kubeconfig
-from labkit.targets.selection import selected_cluster, selected_engine
+from labkit.client.targets.selection import selected_cluster, selected_engine
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell

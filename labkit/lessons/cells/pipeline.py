@@ -14,9 +14,9 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, ClassVar, Literal, TypeVar
 
-from labkit.coursefiles.upgrade_imports import upgrade_imports
-from labkit.exam_journal import running_exam
-from labkit.grader_mode import is_grading
+from labkit.records.course.upgrade_imports import upgrade_imports
+from labkit.records.exam_journal import running_exam
+from labkit.records.grader_mode import is_grading
 
 if TYPE_CHECKING:
     from IPython.core.error import InputRejected

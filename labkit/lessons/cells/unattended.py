@@ -11,11 +11,11 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
-from labkit.cells.pipeline import request_part
 from labkit.client.lesson_labs import select, temporary_lab
 from labkit.client.ownership.files import is_in_workdir
-from labkit.coursefiles.course_directory import builtin_course, course_files
-from labkit.coursefiles.files import chapter_path
+from labkit.lessons.cells.pipeline import request_part
+from labkit.records.course.course_directory import builtin_course, course_files
+from labkit.records.course.files import chapter_path
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell

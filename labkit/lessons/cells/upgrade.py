@@ -11,8 +11,8 @@ from pathlib import Path
 
 from labkit.client import inherited
 from labkit.client.ownership import history, record
-from labkit.coursefiles.exercise_mark import has_begin_line
-from labkit.lesson_labs.labs import LessonLab
+from labkit.records.course.exercise_mark import has_begin_line
+from labkit.records.labs.labs import LessonLab
 
 _SEED_OF_0_1 = "# a number for those who grade or test this notebook"
 _SEED_OF_0_4 = "# Change this only if your instructor asks you to, and before you start."

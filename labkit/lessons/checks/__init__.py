@@ -22,6 +22,7 @@ Each `expect` is a *verdict*, and the verdicts share the check's points. The res
 with its checks. A `report` adds up an exercise's points, a `checklist` has requirements that must
 all be met, and a `card` displays either. Authors import from `labkit.checks`.
 
-The same check runs on the student's lab for `%check` (`labkit.exercise`), and on a new lab for the
-mark (`labkit.grading.replay`). `labkit.tutor` and `labkit.practice` use it without marks.
+The same check runs on the student's lab for `%check` (`labkit.grading.handin`), and on a new lab
+for the mark (`labkit.grading.replay`). `labkit.lessons.tutor` and `labkit.practice` use it without
+marks.
 """

@@ -7,9 +7,9 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.commands import record_command, recording
-from labkit.judging.state.engine_view import ExecResult
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.commands import record_command, recording
+from labkit.lessons.checks.state.engine_view import ExecResult
 
 REQUESTS = 30
 """If a quarter of all requests fail at random, this many all succeed once in 5,600 times."""

@@ -9,9 +9,9 @@ from pathlib import Path
 from textwrap import dedent, indent
 from urllib.parse import quote
 
-from labkit.base.sanitize import for_terminal
-from labkit.judging.checks import Outcome
-from labkit.judging.error_excerpt import error_excerpt
+from labkit.base.output.sanitize import for_terminal
+from labkit.lessons.checks.checks import Outcome
+from labkit.lessons.checks.error_excerpt import error_excerpt
 from labkit.views.common.style import CARDS_CSS, OKABE_ITO, as_code, read_css, with_style
 
 EVIDENCE_INDENT = " " * 6

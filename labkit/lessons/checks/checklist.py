@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from labkit.judging.card import Card, Remark, RequirementRow, printable, rows_html
-from labkit.judging.checks import Check, CheckResult, Outcome, Verdict, evaluate
+from labkit.lessons.checks.card import Card, Remark, RequirementRow, printable, rows_html
+from labkit.lessons.checks.checks import Check, CheckResult, Outcome, Verdict, evaluate
 
 _MAX_COMMANDS = 3
 

@@ -30,11 +30,16 @@ from types import ModuleType
 from typing import Any, Literal, TypedDict, TypeVar
 
 from labkit.base.errors import InvalidParameter, Unavailable
-from labkit.coursefiles.upgrade_imports import upgrade_file
-from labkit.judging.state.commands import RecordedCommand, noting_reads, record_command, recording
-from labkit.judging.state.errors import UNANSWERED, Missing, NotGradableHere
-from labkit.judging.state.lab_view import obstacle_of
-from labkit.judging.state.waiting import CheckWait
+from labkit.lessons.checks.state.commands import (
+    RecordedCommand,
+    noting_reads,
+    record_command,
+    recording,
+)
+from labkit.lessons.checks.state.errors import UNANSWERED, Missing, NotGradableHere
+from labkit.lessons.checks.state.lab_view import obstacle_of
+from labkit.lessons.checks.state.waiting import CheckWait
+from labkit.records.course.upgrade_imports import upgrade_file
 
 State = Literal["passed", "partial", "failed", "broken", "ungradable", "skipped"]
 Outcome = Literal["met", "unmet", "not judged", "not checked"]

@@ -37,28 +37,28 @@ from functools import cached_property
 from pathlib import Path, PurePosixPath
 from typing import Any
 
+from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.base.quantities import parse_bytes
-from labkit.base.text_files import check_keys
-from labkit.coursefiles.course_config import Course
-from labkit.coursefiles.course_directory import SOURCE, course_files
-from labkit.coursefiles.course_location import course_exercises, named_exercise
-from labkit.coursefiles.editions import HANDOUT, Editions, Handout, read_handouts
-from labkit.coursefiles.exercise_settings import read_exercise_settings
-from labkit.coursefiles.given_files import OWN_FILES, given_entries, given_files
-from labkit.coursefiles.incident_question import has_question, with_question
-from labkit.coursefiles.judged_by import JudgedBy
-from labkit.coursefiles.markup import without_marks
-from labkit.coursefiles.notebook_file import (
+from labkit.base.files.text_files import check_keys
+from labkit.lessons.checks.checks import Check, load_checks
+from labkit.lessons.checks.fingerprint import graded_content, hint_texts, judged_by
+from labkit.lessons.checks.similarity import is_same_code
+from labkit.lessons.checks.upgrade import upgrade_settings
+from labkit.records.course.course_config import Course
+from labkit.records.course.course_directory import SOURCE, course_files
+from labkit.records.course.course_location import course_exercises, named_exercise
+from labkit.records.course.editions import HANDOUT, Editions, Handout, read_handouts
+from labkit.records.course.exercise_settings import read_exercise_settings
+from labkit.records.course.given_files import OWN_FILES, given_entries, given_files
+from labkit.records.course.incident_question import has_question, with_question
+from labkit.records.course.judged_by import JudgedBy
+from labkit.records.course.markup import without_marks
+from labkit.records.course.notebook_file import (
     Cell,
     Notebook,
     public_notebook,
     read_notebook,
 )
-from labkit.judging.checks import Check, load_checks
-from labkit.judging.fingerprint import graded_content, hint_texts, judged_by
-from labkit.judging.similarity import is_same_code
-from labkit.judging.upgrade import upgrade_settings
 
 PLANTED = "planted"
 """The directory of an exercise with the wrong solutions that `labkit exercise validate` grades."""

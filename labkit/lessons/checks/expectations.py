@@ -7,11 +7,11 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import Any
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.error_excerpt import error_excerpt
-from labkit.judging.state.engine_view import ExecResult
-from labkit.judging.state.world import World
-from labkit.kubeapi.crash_loop import is_crash_looping
+from labkit.base.kubeapi.crash_loop import is_crash_looping
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.error_excerpt import error_excerpt
+from labkit.lessons.checks.state.engine_view import ExecResult
+from labkit.lessons.checks.state.world import World
 
 _LOG_LINES = 10
 _SLEEP = re.compile(r"\bsleep (\d+)([smhd]?)$")

@@ -14,15 +14,15 @@ from pathlib import Path
 from tokenize import TokenError
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import read_text
+from labkit.base.files.text_files import read_text
 from labkit.base.version import __version__
-from labkit.coursefiles.editions import Editions
-from labkit.coursefiles.incident_files import INCIDENTS_FILE, VARIANTS_TABLE, read_variant_lists
-from labkit.coursefiles.judged_by import JudgedBy
-from labkit.coursefiles.notebook_file import cells_as_stored
-from labkit.coursefiles.upgrade_imports import fingerprinted
-from labkit.judging.checks import HIDDEN_POINTS, Check
-from labkit.judging.hidden_checks import without_checks
+from labkit.lessons.checks.checks import HIDDEN_POINTS, Check
+from labkit.lessons.checks.hidden_checks import without_checks
+from labkit.records.course.editions import Editions
+from labkit.records.course.incident_files import INCIDENTS_FILE, VARIANTS_TABLE, read_variant_lists
+from labkit.records.course.judged_by import JudgedBy
+from labkit.records.course.notebook_file import cells_as_stored
+from labkit.records.course.upgrade_imports import fingerprinted
 
 
 def graded_content(path: Path) -> bytes:

@@ -11,11 +11,11 @@ from contextlib import contextmanager
 from labkit.base.polling import wait_until
 from labkit.base.types import Json
 from labkit.client.kube_api import KubeError
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.expectations import dig
-from labkit.judging.state.commands import recording
-from labkit.judging.state.errors import Missing, NotGradableHere
-from labkit.judging.state.world import World
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.expectations import dig
+from labkit.lessons.checks.state.commands import recording
+from labkit.lessons.checks.state.errors import Missing, NotGradableHere
+from labkit.lessons.checks.state.world import World
 
 _START_S = 20.0
 _LOG = "/dev/shm/trial.log"  # noqa: S108 - any user of any container can write there

@@ -8,12 +8,18 @@ from itertools import groupby
 from textwrap import dedent, indent
 from typing import Any, NamedTuple, Self
 
-from labkit.coursefiles.judged_by import CHECK_MIME_TYPE, JudgedBy
-from labkit.judging.card import Card, Remark
-from labkit.judging.checklist import Checklist, row_of, transcript
-from labkit.judging.checks import Check, CheckResult, evaluate
-from labkit.judging.report_json import CheckJson, Points, ReplayedCell, ReportJson, UnsavedJson
-from labkit.judging.state.world import World
+from labkit.lessons.checks.card import Card, Remark
+from labkit.lessons.checks.checklist import Checklist, row_of, transcript
+from labkit.lessons.checks.checks import Check, CheckResult, evaluate
+from labkit.lessons.checks.report_json import (
+    CheckJson,
+    Points,
+    ReplayedCell,
+    ReportJson,
+    UnsavedJson,
+)
+from labkit.lessons.checks.state.world import World
+from labkit.records.course.judged_by import CHECK_MIME_TYPE, JudgedBy
 
 MIME_TYPE = CHECK_MIME_TYPE
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any, NotRequired, TypedDict
 
-from labkit.judging.checks import State
+from labkit.lessons.checks.checks import State
 
 
 class Points(TypedDict):

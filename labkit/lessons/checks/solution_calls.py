@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import re
 
-from labkit.coursefiles.upgrade_imports import FORMER_SOLUTION_PACKAGES, upgrade_imports
+from labkit.records.course.upgrade_imports import FORMER_SOLUTION_PACKAGES, upgrade_imports
 
 _PACKAGES = rf"practice|grading|exam\.|{FORMER_SOLUTION_PACKAGES}"
 _CALL = re.compile(
-    rf"\blabkit\W+(?:{_PACKAGES}|gradebook\.|coursefiles/builtin)"
+    rf"\blabkit\W+(?:{_PACKAGES}|instructor\.|records/course/builtin)"
     r"|\blabkit\.(?:solutions|exercises)\b"
     r"|\bfrom labkit import [\w, (]{0,200}?"
-    r"\b(?:practice|grading|gradebook|exam|solutions|exercises)\b"
+    r"\b(?:practice|grading|instructor|gradebook|exam|solutions|exercises)\b"
     r"|\b(?:lab|labkit)\W{1,5}(?:drill\W{1,5}solution|project\W{1,5}(?:solution|catch-up))\b"
     r"|\blabkit\W{1,5}exercise\W{1,5}variants\b"
 )

@@ -12,13 +12,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from labkit.base.dockerapi.digests import digest_of
 from labkit.base.errors import InvalidParameter
 from labkit.base.types import JsonDict
-from labkit.dockerapi.digests import digest_of
-from labkit.judging.state.errors import CannotJudge, Missing, NotGradableHere
-from labkit.judging.state.program import Program, ProgramTimeout
-from labkit.judging.state.world import World
-from labkit.judging.testbed_images import LayeredImage
+from labkit.lessons.checks.state.errors import CannotJudge, Missing, NotGradableHere
+from labkit.lessons.checks.state.program import Program, ProgramTimeout
+from labkit.lessons.checks.state.world import World
+from labkit.lessons.checks.testbed_images import LayeredImage
 
 FILE = "mydocker.py"
 _BASE_IMAGE = "busybox:1.38"

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from labkit.dockerapi.digests import digest_of
+from labkit.base.dockerapi.digests import digest_of
 
 _MEDIA_TYPE = "application/vnd.oci.image"
 

@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 from typing import Any
 
-from labkit.coursefiles.notebook_file import read_notebook
+from labkit.records.course.notebook_file import read_notebook
 
 _RUNS_REGISTRY = re.compile(r"""\bsample\(["']release["']\)|\bincident +registries\b""")
 

@@ -13,9 +13,9 @@ import textwrap
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.writefile_cell import parse_writefile
-from labkit.outline.lesson import BLANK
+from labkit.lessons.outline.lesson import BLANK
+from labkit.records.course.markup import source_of
+from labkit.records.course.writefile_cell import parse_writefile
 
 _COURSE_METADATA = ("labkit", "jupyter", "nbgrader")
 _MAX_TEXT_AROUND_GAP = 1500

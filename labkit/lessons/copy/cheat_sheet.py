@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Any
 
 from labkit.commands.grammar.tree import Tree
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import read_document
-from labkit.outline.index import chapters
-from labkit.outline.lesson import read_lesson
+from labkit.lessons.outline.index import chapters
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import read_document
 
 _LINE = re.compile(r"(?:^|[%!]|&& |\| )(?:docker )?(docker|compose|kubectl) (?=(.+))", re.MULTILINE)
 _QUOTED = re.compile(r"`([^`\n]+)`")

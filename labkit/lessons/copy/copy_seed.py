@@ -14,15 +14,15 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.stored_file import replace_file
-from labkit.base.text_files import read_text
-from labkit.coursecopy.cell_merge import hashes
-from labkit.coursefiles.course_config import Course
-from labkit.coursefiles.course_copy import MARK, STATE
-from labkit.coursefiles.course_directory import SOURCE
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import read_notebook
-from labkit.coursefiles.seed_cell import DRAWN_SEEDS, seed_in, with_seed
+from labkit.base.files.stored_file import replace_file
+from labkit.base.files.text_files import read_text
+from labkit.lessons.copy.cell_merge import hashes
+from labkit.records.course.course_config import Course
+from labkit.records.course.course_copy import MARK, STATE
+from labkit.records.course.course_directory import SOURCE
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import read_notebook
+from labkit.records.course.seed_cell import DRAWN_SEEDS, seed_in, with_seed
 
 SEED_FILE = f"{STATE}/seed"
 

@@ -6,8 +6,8 @@ from difflib import SequenceMatcher
 from itertools import count
 from pathlib import Path
 
-from labkit.base.stored_file import locked, replace_file
-from labkit.coursefiles.course_copy import STATE, prepare_for_git
+from labkit.base.files.stored_file import locked, replace_file
+from labkit.records.course.course_copy import STATE, prepare_for_git
 
 _HEADING = "## Your notes"
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 
 _FETCH_TIMEOUT_S = 120
 _CREDENTIALS = re.compile(r"(?i)^(https?://)[^/]*@")

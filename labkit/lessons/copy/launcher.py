@@ -12,11 +12,12 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.paths import LabPaths
-from labkit.base.status_line import running_step
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_copy import current_copy, remember_copy
-from labkit.coursefiles.course_directory import (
+from labkit.base.kubeapi.programs import program_search_path
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.status_line import running_step
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_copy import current_copy, remember_copy
+from labkit.records.course.course_directory import (
     COURSE_FILE,
     SOURCE,
     builtin_course,
@@ -24,7 +25,6 @@ from labkit.coursefiles.course_directory import (
     course_of,
     is_course,
 )
-from labkit.kubeapi.programs import program_search_path
 
 
 def course_folder() -> Path:
@@ -41,7 +41,7 @@ def course_folder() -> Path:
 def _folder_to_open(course: str, *, trust: bool) -> Path:
     """Return an author's directory as it is, or else the learner's copy, which is updated first."""
     from labkit.commands.terminal import TerminalSurface
-    from labkit.coursecopy.origin import is_own_copy, take_course, update_copy
+    from labkit.lessons.copy.origin import is_own_copy, take_course, update_copy
 
     if not course and os.environ.get("LABKIT_COURSE"):
         configured = Path(os.environ["LABKIT_COURSE"]).resolve()
@@ -82,7 +82,7 @@ def _first_page(folder: Path) -> str:
 def _jupyter_program() -> list[str]:
     """Return the command that runs JupyterLab, preferably that of labkit's own environment."""
     if importlib.util.find_spec("jupyterlab"):
-        return [sys.executable, "-P", "-m", "labkit.notebook.jupyter.launch"]
+        return [sys.executable, "-P", "-m", "labkit.jupyter.server.launch"]
     if jupyter := shutil.which("jupyter-lab"):
         return [jupyter]
     raise CommandError(
@@ -99,8 +99,8 @@ def start_lab(paths: LabPaths, folder: Path) -> None:
     from labkit.client import LabClient, ensure_daemon, is_daemon_running
     from labkit.client.shutdown import shut_down_daemon
     from labkit.commands.lab.restart import is_busy, stop_if_outdated
-    from labkit.coursecopy.learner_copy import set_machine_notice
-    from labkit.coursecopy.machine_notice import machine_notice, start_failure_notice
+    from labkit.lessons.copy.learner_copy import set_machine_notice
+    from labkit.lessons.copy.machine_notice import machine_notice, start_failure_notice
 
     try:
         with running_step("checking for a lab of an earlier version"):
@@ -135,7 +135,6 @@ def open_lab(paths: LabPaths, argv: Sequence[str]) -> int:
         f"--ServerApp.root_dir={folder}",
         f"--LabApp.default_url=/lab/tree/{_first_page(folder)}",
         # A classroom may be offline, and a beginner should not be prompted about Jupyter news.
-        f"--LabApp.app_settings_dir={Path(__file__).parents[1] / 'tutor/jupyterlab'}",
         "--LabApp.news_url=None",
         "--LabApp.check_for_updates_class=jupyterlab.NeverCheckForUpdate",
         # The URL is printed at every level; at INFO it is hard to find among the other lines.

@@ -21,12 +21,12 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
-from labkit.base.listing import abbreviate
-from labkit.base.sanitize import for_terminal
-from labkit.base.stored_file import locked, replace_file
-from labkit.base.text_files import read_text
-from labkit.base.written_files import WrittenFiles
-from labkit.coursecopy.cell_merge import (
+from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.files.text_files import read_text
+from labkit.base.files.written_files import WrittenFiles
+from labkit.base.output.listing import abbreviate
+from labkit.base.output.sanitize import for_terminal
+from labkit.lessons.copy.cell_merge import (
     code_hashes,
     digest,
     has_work,
@@ -36,37 +36,37 @@ from labkit.coursecopy.cell_merge import (
     merge_chapter,
     unapplied_corrections,
 )
-from labkit.coursecopy.copy_seed import ensure_seed, seeded, stored_seed, was_given_unseeded
-from labkit.coursecopy.generated_page import write_page
-from labkit.coursecopy.manifest import Manifest, read_manifest, write_manifest
-from labkit.coursecopy.start_page import start_page
-from labkit.coursecopy.upgrade import upgrade_hashes, upgrade_manifest
-from labkit.coursefiles.answers_directory import answers_of_copy, prepare_copy
-from labkit.coursefiles.course_config import Course, Route, load_course, number_of
-from labkit.coursefiles.course_copy import MARK, STATE, current_copy
-from labkit.coursefiles.course_directory import course_of, is_course
-from labkit.coursefiles.editions import edition_folder
-from labkit.coursefiles.exercise_settings import read_exercise_settings
-from labkit.coursefiles.given_files import given_files
-from labkit.coursefiles.links import (
-    AGENTS,
-    notebooks_of,
-    supporting_files,
-    without_links_outside,
-)
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import document_text, parse_document, read_document
-from labkit.coursefiles.private_content import public_document
-from labkit.coursefiles.upgrade_clone import replacement_notices
-from labkit.outline.lesson import learners_form
-from labkit.outline.navigation import Navigation
-from labkit.progress.store import (
+from labkit.lessons.copy.copy_seed import ensure_seed, seeded, stored_seed, was_given_unseeded
+from labkit.lessons.copy.generated_page import write_page
+from labkit.lessons.copy.manifest import Manifest, read_manifest, write_manifest
+from labkit.lessons.copy.start_page import start_page
+from labkit.lessons.copy.upgrade import upgrade_hashes, upgrade_manifest
+from labkit.lessons.outline.lesson import learners_form
+from labkit.lessons.outline.navigation import Navigation
+from labkit.lessons.progress.store import (
     chosen_route,
     last_part,
     record_last_part,
     record_route,
     steps_done,
 )
+from labkit.records.course.answers_directory import answers_of_copy, prepare_copy
+from labkit.records.course.course_config import Course, Route, load_course, number_of
+from labkit.records.course.course_copy import MARK, STATE, current_copy
+from labkit.records.course.course_directory import course_of, is_course
+from labkit.records.course.editions import edition_folder
+from labkit.records.course.exercise_settings import read_exercise_settings
+from labkit.records.course.given_files import given_files
+from labkit.records.course.links import (
+    AGENTS,
+    notebooks_of,
+    supporting_files,
+    without_links_outside,
+)
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import document_text, parse_document, read_document
+from labkit.records.course.private_content import public_document
+from labkit.records.course.upgrade_clone import replacement_notices
 
 _MACHINE_NOTICE = ".labkit-machine.md"
 _LEARN = re.compile(r"""(labkit\.learn\(["']\d\d\.\d+["'])\)""")
@@ -140,7 +140,7 @@ def copy_course(
     The result also reports the files that the caller has `trashed` for this update. The copy that
     is published for a whole class has no learner, and so no seed.
     """
-    from labkit.coursecopy.cheat_sheet import cheat_sheet  # loads every command table
+    from labkit.lessons.copy.cheat_sheet import cheat_sheet  # loads every command table
 
     source = course_of(folder)
     course, result = load_course(source), CopyResult(folder, trashed=list(trashed))

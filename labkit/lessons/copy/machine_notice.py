@@ -6,7 +6,7 @@ import textwrap
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from labkit.base.uml_installation import WITHOUT_CONTAINERS
+from labkit.base.packages.uml_installation import WITHOUT_CONTAINERS
 
 # The doctor's findings that make cells fail, not skip, in the learner's terms.
 _EFFECTS = {

@@ -6,8 +6,8 @@ import json
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from labkit.base.stored_file import replace_file
-from labkit.coursefiles.course_copy import MARK
+from labkit.base.files.stored_file import replace_file
+from labkit.records.course.course_copy import MARK
 
 _FORMAT = 1
 

@@ -12,22 +12,22 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from labkit.base.errors import CommandError, Conflict, InvalidParameter, LabkitError, SystemFailure
-from labkit.base.paths import LabPaths
-from labkit.base.sanitize import for_terminal
-from labkit.base.stored_file import locked, replace_file
-from labkit.base.text_files import read_text
-from labkit.base.written_files import WrittenFiles, content_hash
+from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.files.text_files import read_text
+from labkit.base.files.written_files import WrittenFiles, content_hash
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.sanitize import for_terminal
 from labkit.client.trash.displaced import trash_unrecorded
 from labkit.client.trash.files import FileTrash
 from labkit.commands.surface import Surface
-from labkit.coursecopy.git_commands import clone, newer_remote
-from labkit.coursecopy.learner_copy import CopyResult, copy_course
-from labkit.coursefiles.course_config import Course, load_course
-from labkit.coursefiles.course_copy import MARK, STATE
-from labkit.coursefiles.course_directory import COURSE_FILE, SOURCE
-from labkit.coursefiles.editions import HANDOUT, edition_folder
-from labkit.coursefiles.published_list import LIST_FILE, verified_files, written_hashes
-from labkit.coursefiles.upgrade_imports import upgrade_file
+from labkit.lessons.copy.git_commands import clone, newer_remote
+from labkit.lessons.copy.learner_copy import CopyResult, copy_course
+from labkit.records.course.course_config import Course, load_course
+from labkit.records.course.course_copy import MARK, STATE
+from labkit.records.course.course_directory import COURSE_FILE, SOURCE
+from labkit.records.course.editions import HANDOUT, edition_folder
+from labkit.records.course.published_list import LIST_FILE, verified_files, written_hashes
+from labkit.records.course.upgrade_imports import upgrade_file
 
 _MAX_BYTES = 500 << 20
 SOURCE_LEDGER = f"{STATE}/source.log"

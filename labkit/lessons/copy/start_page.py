@@ -9,18 +9,13 @@ from pathlib import Path
 from urllib.parse import quote
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import read_text
-from labkit.coursefiles.course_config import PROJECT, Route, Section, load_course, number_of
-from labkit.coursefiles.course_directory import SOURCE, builtin_course
-from labkit.coursefiles.links import GLOSSARY
-from labkit.coursefiles.published_list import LIST_FILE, read_list
-from labkit.coursefiles.schedule import week_dates
-from labkit.outline.index import ChapterInfo, exercise_minutes, exercise_title, lesson_of
-from labkit.outline.lesson import Lesson
-from labkit.outline.navigation import LAST_PAGE, Navigation
-from labkit.outline.project import MilestoneStep
-from labkit.progress.review import cards, topic_results
-from labkit.progress.store import (
+from labkit.base.files.text_files import read_text
+from labkit.lessons.outline.index import ChapterInfo, exercise_minutes, exercise_title, lesson_of
+from labkit.lessons.outline.lesson import Lesson
+from labkit.lessons.outline.navigation import LAST_PAGE, Navigation
+from labkit.lessons.outline.project import MilestoneStep
+from labkit.lessons.progress.review import cards, topic_results
+from labkit.lessons.progress.store import (
     chosen_route,
     finished,
     last_part,
@@ -28,6 +23,11 @@ from labkit.progress.store import (
     progress_snapshot,
     steps_done,
 )
+from labkit.records.course.course_config import PROJECT, Route, Section, load_course, number_of
+from labkit.records.course.course_directory import SOURCE, builtin_course
+from labkit.records.course.links import GLOSSARY
+from labkit.records.course.published_list import LIST_FILE, read_list
+from labkit.records.course.schedule import week_dates
 
 _LAST_LINK = f"[Leaving the lab]({LAST_PAGE})"
 _DAY_MINUTES = 8 * 60

@@ -8,16 +8,16 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.written_files import WrittenFiles
+from labkit.base.files.written_files import WrittenFiles
 from labkit.client.trash.displaced import trash_unrecorded
 from labkit.client.trash.files import FileTrash
-from labkit.coursecopy.cell_merge import hashes
-from labkit.coursecopy.manifest import Manifest
-from labkit.coursefiles.course_config import Course
-from labkit.coursefiles.links import GLOSSARY, notebooks_of, supporting_files
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import parse_document
-from labkit.coursefiles.upgrade_imports import earlier_spellings
+from labkit.lessons.copy.cell_merge import hashes
+from labkit.lessons.copy.manifest import Manifest
+from labkit.records.course.course_config import Course
+from labkit.records.course.links import GLOSSARY, notebooks_of, supporting_files
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import parse_document
+from labkit.records.course.upgrade_imports import earlier_spellings
 
 
 def upgrade_manifest(manifest: Manifest, folder: Path, course: Course) -> list[str]:

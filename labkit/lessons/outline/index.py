@@ -7,11 +7,11 @@ from functools import lru_cache
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.course_config import Course, load_course
-from labkit.coursefiles.exercise_settings import read_exercise_settings
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import read_document
-from labkit.outline.lesson import Lesson, read_lesson
+from labkit.lessons.outline.lesson import Lesson, read_lesson
+from labkit.records.course.course_config import Course, load_course
+from labkit.records.course.exercise_settings import read_exercise_settings
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import read_document
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,13 +28,13 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.markup import OPTIONAL, read_marks, source_of
-from labkit.coursefiles.pictures import source_with_pictures
-from labkit.coursefiles.writefile_cell import parse_writefile
-from labkit.outline.why import WHY, Why, parse_why, shuffled
+from labkit.lessons.outline.why import WHY, Why, parse_why, shuffled
+from labkit.records.course.markup import OPTIONAL, read_marks, source_of
+from labkit.records.course.pictures import source_with_pictures
+from labkit.records.course.writefile_cell import parse_writefile
 
 if TYPE_CHECKING:
-    from labkit.judging.checks import Check
+    from labkit.lessons.checks.checks import Check
 
 
 BLANK = "____"

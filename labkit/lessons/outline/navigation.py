@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from labkit.coursefiles.course_config import PROJECT, Course, Route
-from labkit.coursefiles.markup import is_on_route, source_of
-from labkit.outline.index import ChapterInfo, chapters_of, exercise_title, lesson_of
-from labkit.outline.lesson import Lesson, Part, Step
-from labkit.outline.project import MilestoneStep, milestone_steps
+from labkit.lessons.outline.index import ChapterInfo, chapters_of, exercise_title, lesson_of
+from labkit.lessons.outline.lesson import Lesson, Part, Step
+from labkit.lessons.outline.project import MilestoneStep, milestone_steps
+from labkit.records.course.course_config import PROJECT, Course, Route
+from labkit.records.course.markup import is_on_route, source_of
 
 LAST_PAGE = "notebooks/leaving-the-lab.md"
 """Every route of whole chapters ends there, in a course that lists it."""

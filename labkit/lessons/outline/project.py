@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from labkit.base.text_files import read_text
-from labkit.coursefiles.course_config import PROJECT, Course
+from labkit.base.files.text_files import read_text
+from labkit.records.course.course_config import PROJECT, Course
 
 _OPENING = re.compile(
     r"^## (\d+)\. (.+)\n\n\*After \[chapter (\d\d)\].* About (\d+) minutes\.\*", re.MULTILINE

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.markup import without_marks
-from labkit.outline.lesson import Lesson, Step
+from labkit.lessons.outline.lesson import Lesson, Step
+from labkit.records.course.markup import without_marks
 
 
 class QuestionText(NamedTuple):

@@ -6,20 +6,20 @@ from collections.abc import Iterable
 from contextlib import chdir
 from pathlib import Path
 
-from labkit.coursefiles.course_copy import copy_around
-from labkit.coursefiles.course_location import current_course
-from labkit.coursefiles.notebook_file import read_document
-from labkit.outline.lesson import Lesson, read_lesson
-from labkit.outline.navigation import Navigation
-from labkit.outline.question import question_before
-from labkit.progress.export_file import (
+from labkit.lessons.outline.lesson import Lesson, read_lesson
+from labkit.lessons.outline.navigation import Navigation
+from labkit.lessons.outline.question import question_before
+from labkit.lessons.progress.export_file import (
     ChapterProgress,
     Prediction,
     Progress,
     Requirement,
 )
-from labkit.progress.rewording import chosen_among
-from labkit.progress.store import counted_predictions, failed_attempts, finished, steps_done
+from labkit.lessons.progress.rewording import chosen_among
+from labkit.lessons.progress.store import counted_predictions, failed_attempts, finished, steps_done
+from labkit.records.course.course_copy import copy_around
+from labkit.records.course.course_location import current_course
+from labkit.records.course.notebook_file import read_document
 
 
 def progress_to_send(directory: Path) -> tuple[bytes, str] | None:

@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.sanitize import replace_surrogates
+from labkit.base.output.sanitize import replace_surrogates
 
 _VERSION = 1
 _MAX_BYTES = 1 << 20

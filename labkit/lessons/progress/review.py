@@ -10,14 +10,14 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.outline.index import chapters, lesson_of
-from labkit.outline.lesson import Step
-from labkit.outline.question import question_before
-from labkit.outline.why import Why
-from labkit.progress.rewording import chosen_among, was_expected
-from labkit.progress.store import TOPICS, counted_predictions, stored_cards, update_card
+from labkit.lessons.outline.index import chapters, lesson_of
+from labkit.lessons.outline.lesson import Step
+from labkit.lessons.outline.question import question_before
+from labkit.lessons.outline.why import Why
+from labkit.lessons.progress.rewording import chosen_among, was_expected
+from labkit.lessons.progress.store import TOPICS, counted_predictions, stored_cards, update_card
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import course_files
 
 DAY_S = 86400
 DRILL_KEY = "drill:"

@@ -1,6 +1,6 @@
-"""A learner's stored progress. Only `coursefiles/check_scores.py` also knows one of its keys.
+"""A learner's stored progress. Only `records/course/check_scores.py` also knows one of its keys.
 
-The files are in the answers directory (`coursefiles/answers.py`):
+The files are in the answers directory (`records/course/answers.py`):
 
     course      `route`; `ran:NN` and `parts:NN`, the IDs of a chapter's steps that ran and of its
                 finished parts; `attempts:NN`, the failures at each requirement; `milestones`
@@ -11,7 +11,7 @@ The files are in the answers directory (`coursefiles/answers.py`):
     practice    `card:KEY`, a review card; the state of the commands `drill`, `exam` and `review`
 
 The IDs of all computers that share a course copy count, and the highest of their counts.
-What holds only for one lab is stored in that lab instead: see `tutor/journal.py`.
+What holds only for one lab is stored in that lab instead: see `lessons/tutor/journal.py`.
 """
 
 from __future__ import annotations
@@ -23,22 +23,22 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
 from labkit.base.errors import LabkitError
-from labkit.coursefiles.answers import (
+from labkit.lessons.outline.lesson import Lesson, Part, Step
+from labkit.lessons.progress.upgrade import upgrade_progress
+from labkit.records.course.answers import (
     answers_file,
     read_all_versions,
     record,
     update,
 )
-from labkit.coursefiles.answers_directory import answers_of_copy
-from labkit.coursefiles.check_scores import MARKS, latest_scores
-from labkit.coursefiles.course_config import TOPIC_NAMES, load_course
-from labkit.coursefiles.course_copy import copy_around
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.outline.lesson import Lesson, Part, Step
-from labkit.progress.upgrade import upgrade_progress
+from labkit.records.course.answers_directory import answers_of_copy
+from labkit.records.course.check_scores import MARKS, latest_scores
+from labkit.records.course.course_config import TOPIC_NAMES, load_course
+from labkit.records.course.course_copy import copy_around
+from labkit.records.course.course_directory import builtin_course
 
 if TYPE_CHECKING:
-    from labkit.judging.checklist import Checklist
+    from labkit.lessons.checks.checklist import Checklist
 
 
 _COURSE, _PLACES, _PREDICTIONS = "course", "places", "notebook"

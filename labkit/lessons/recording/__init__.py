@@ -24,13 +24,14 @@ For example, an exercise asks for a running Redis, and the student types:
 4. JupyterLab shows the cell, which may contain a password, and inserts it into the notebook if the
    student agrees. In another editor, `%check --add` inserts it. Without that cell the command earns
    nothing: the store and the history are never handed in.
-5. From here on it is an ordinary cell. `labkit.exercise` packs the notebook,
-   `labkit.grading.replay` runs it, and `labkit.judging` gives points for the state of the new lab.
+5. From here on it is an ordinary cell. `labkit.grading.handin` packs the notebook,
+   `labkit.grading.replay` runs it, and `labkit.lessons.checks` gives points for the state of the
+   new lab.
 
 `unsaved_work` finds other work that a notebook lacks, such as the effect of a deleted cell.
 `recorded_ids` and `exported_manifests` deal with values that are valid only in the student's lab. A
-supervised exam uses the same pieces, but hands in its record (`labkit.exam`). A chapter is never
-replayed, and reads the record only to notice a step that was done in a terminal
+supervised exam uses the same pieces, but hands in its record (`labkit.practice.exam`). A chapter is
+never replayed, and reads the record only to notice a step that was done in a terminal
 (`terminal_record`).
 
 These invariants hold:

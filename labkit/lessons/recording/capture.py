@@ -18,11 +18,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from labkit import exam_journal
 from labkit.base.errors import LabkitError
-from labkit.base.text_files import read_text
+from labkit.base.files.text_files import read_text
 from labkit.client.inherited import chosen_environment
-from labkit.recording.command_line import CommandLine
+from labkit.lessons.recording.command_line import CommandLine
+from labkit.records import exam_journal
 
 INTERRUPTED = 130
 _MAX_BYTES = 1 << 20

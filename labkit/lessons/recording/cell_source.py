@@ -23,11 +23,11 @@ import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from labkit.recording.capture import INTERRUPTED
-from labkit.recording.command_line import MASK
-from labkit.recording.folder import FileVersion
-from labkit.recording.timeline import TimedCommand
-from labkit.recording.typed_command import TypedCommand, magic_line
+from labkit.lessons.recording.capture import INTERRUPTED
+from labkit.lessons.recording.command_line import MASK
+from labkit.lessons.recording.folder import FileVersion
+from labkit.lessons.recording.timeline import TimedCommand
+from labkit.lessons.recording.typed_command import TypedCommand, magic_line
 
 HEADING = "# Typed in a terminal"
 HEADING_LINE = re.compile(

@@ -18,7 +18,7 @@ from itertools import pairwise, takewhile
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client.endpoint import resolve
 from labkit.client.kubeconfig import chosen_kubeconfig
 from labkit.commands.grammar.flags import Flag, FlagError, FlagHelp, Flags, parse_flags

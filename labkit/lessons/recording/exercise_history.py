@@ -29,30 +29,30 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.base.stored_file import replace_file
-from labkit.cells.pipeline import CellRun, Slot, Stage, pipeline_of
-from labkit.cells.statuses import collect_statuses, running_magic
+from labkit.base.files.stored_file import replace_file
 from labkit.client.ownership import history, record
-from labkit.coursefiles.answers import answers_for
-from labkit.coursefiles.course_panel import PANEL_CELL
-from labkit.coursefiles.editions import edition_folder
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import Attachment, parse_document, serialize
-from labkit.coursefiles.upgrade_imports import fingerprinted
-from labkit.exam_journal import running_exam
-from labkit.judging.state.inventory import Inventory, Item, selected_inventory
-from labkit.recording.exported_manifests import portable_file, portable_text
-from labkit.recording.folder import read_file, stamps
-from labkit.recording.incident_restarts import last_restarts
-from labkit.recording.recorded_ids import describe_pasted, without_replaced
+from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
+from labkit.lessons.cells.statuses import collect_statuses, running_magic
+from labkit.lessons.checks.state.inventory import Inventory, Item, selected_inventory
+from labkit.lessons.recording.exported_manifests import portable_file, portable_text
+from labkit.lessons.recording.folder import read_file, stamps
+from labkit.lessons.recording.incident_restarts import last_restarts
+from labkit.lessons.recording.recorded_ids import describe_pasted, without_replaced
+from labkit.records.course.answers import answers_for
+from labkit.records.course.course_panel import PANEL_CELL
+from labkit.records.course.editions import edition_folder
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import Attachment, parse_document, serialize
+from labkit.records.course.upgrade_imports import fingerprinted
+from labkit.records.exam_journal import running_exam
 from labkit.views.common.output import VS_CODE_FILE
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-    from labkit.judging.report import Unsaved
-    from labkit.recording.terminal_cells import TerminalWork
-    from labkit.recording.unsaved_work import SavedNotebook
+    from labkit.lessons.checks.report import Unsaved
+    from labkit.lessons.recording.terminal_cells import TerminalWork
+    from labkit.lessons.recording.unsaved_work import SavedNotebook
 
 
 _MAX_ENTRIES = 4000
@@ -152,7 +152,7 @@ class ExerciseHistory(Stage):
         self.finish_cell(CellRun.of(self._shell))
 
     def _saved(self) -> SavedNotebook:
-        from labkit.recording.unsaved_work import SavedNotebook
+        from labkit.lessons.recording.unsaved_work import SavedNotebook
 
         saved = SavedNotebook(self.path.name)
         with suppress(OSError, InvalidParameter, LookupError, AttributeError):
@@ -168,7 +168,7 @@ class ExerciseHistory(Stage):
 
     def has_run_since_saved(self) -> bool:
         """Return whether code has run that the notebook's file does not have yet."""
-        from labkit.recording.unsaved_work import current_cells
+        from labkit.lessons.recording.unsaved_work import current_cells
 
         saved = self._saved()
         cells = current_cells(record.entries(self._owner), saved)
@@ -180,7 +180,7 @@ class ExerciseHistory(Stage):
 
         `recorded_ids` explains those records.
         """
-        from labkit.recording.unsaved_work import current_cells, find_unsaved
+        from labkit.lessons.recording.unsaved_work import current_cells, find_unsaved
 
         entries, saved, live = state = self._state()
         typed = self._terminal_work(*state)
@@ -203,7 +203,7 @@ class ExerciseHistory(Stage):
 
         After a lower mark, they include the code of cells that were edited or deleted.
         """
-        from labkit.recording.terminal_cells import TerminalWork
+        from labkit.lessons.recording.terminal_cells import TerminalWork
 
         entries, saved, live = self._state()
         work = TerminalWork(
@@ -228,7 +228,7 @@ class ExerciseHistory(Stage):
 
     def with_restarts(self, notebook: bytes) -> bytes:
         """Return the saved notebook with the cells that repeat each incident's last restart."""
-        from labkit.recording.terminal_cells import TerminalWork
+        from labkit.lessons.recording.terminal_cells import TerminalWork
 
         entries = record.entries(self._owner)
         if not last_restarts(entries):
@@ -246,7 +246,7 @@ class ExerciseHistory(Stage):
         return serialize({**document, "cells": cells}).encode()
 
     def _state(self) -> tuple[list[record.OwnershipEntry], SavedNotebook, dict[str, Item]]:
-        from labkit.recording.upgrade import upgrade_history
+        from labkit.lessons.recording.upgrade import upgrade_history
 
         saved, inventory = self._saved(), self._take_inventory()
         code = "\n".join(saved.cells.values())
@@ -256,7 +256,7 @@ class ExerciseHistory(Stage):
     def _terminal_work(
         self, entries: list[record.OwnershipEntry], saved: SavedNotebook, live: dict[str, Item]
     ) -> TerminalWork:
-        from labkit.recording.terminal_cells import TerminalWork
+        from labkit.lessons.recording.terminal_cells import TerminalWork
 
         return TerminalWork(entries, saved, live, self.path.parent)
 

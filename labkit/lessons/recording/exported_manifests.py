@@ -11,7 +11,7 @@ import json
 import re
 from dataclasses import replace
 
-from labkit.coursefiles.notebook_file import Attachment
+from labkit.records.course.notebook_file import Attachment
 
 _YAML_IDENTITY = re.compile(
     r"""(?m)^ +resourceVersion: ["']\d+["']\r?\n( +uid: \S+\r?\n)?|^  uid: [0-9a-f-]{36}\r?\n"""

@@ -14,7 +14,7 @@ from pathlib import Path, PurePath
 from typing import NamedTuple
 
 from labkit.client.ownership.files import stamp
-from labkit.coursefiles.given_files import is_leftover
+from labkit.records.course.given_files import is_leftover
 
 MAX_FILES = 1000
 MAX_FILE_BYTES = 1 << 20

@@ -25,7 +25,7 @@ from shlex import quote
 from labkit.base.errors import SystemFailure
 from labkit.client.ownership import history, record
 from labkit.client.ownership.record import OwnershipEntry
-from labkit.recording.folder import read_file, work_files
+from labkit.lessons.recording.folder import read_file, work_files
 
 KIND = "restart"
 INCIDENT_LINE = re.compile(r"(?m)^\s*(?:%lab|!labkit) drill incident\b(?P<arguments>.*)")

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Sequence
 from contextlib import closing
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 
 
 def start_lessons_cluster(argv: Sequence[str]) -> None:
@@ -15,7 +15,7 @@ def start_lessons_cluster(argv: Sequence[str]) -> None:
     if LabPaths.from_environment().kubeconfig.exists():
         return
     from labkit.client import LabClient, ensure_daemon, inherited
-    from labkit.recording.command_line import CommandLine
+    from labkit.lessons.recording.command_line import CommandLine
 
     is_labs_shell = inherited.is_in_lesson() or "LABKIT_LAB" in os.environ
     if is_labs_shell and CommandLine(argv).needs_cluster:

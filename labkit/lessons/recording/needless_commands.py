@@ -15,11 +15,11 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
 from labkit.client.ownership.record import OwnershipEntry
-from labkit.coursefiles.course_panel import PANEL_CELL
-from labkit.coursefiles.markup import is_work
-from labkit.recording.command_line import is_reader
-from labkit.recording.typed_command import TypedCommand
-from labkit.recording.unsaved_work import is_removal
+from labkit.lessons.recording.command_line import is_reader
+from labkit.lessons.recording.typed_command import TypedCommand
+from labkit.lessons.recording.unsaved_work import is_removal
+from labkit.records.course.course_panel import PANEL_CELL
+from labkit.records.course.markup import is_work
 
 _CREATION = re.compile(
     r"POST (/\w+/create|/containers/[^/]+/start|/apis?/.*/namespaces/[^/]+/[^/]+)"

@@ -20,8 +20,8 @@ import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from labkit.judging.state.inventory import LAB_HOST, UNUSED, Item
-from labkit.recording.incident_restarts import starts_again
+from labkit.lessons.checks.state.inventory import LAB_HOST, UNUSED, Item
+from labkit.lessons.recording.incident_restarts import starts_again
 
 _WORD = re.compile(r"\w(?:[\w-]*\w)?")
 _TAKES_IDS = re.compile(r"\bdocker\b(?!.* (?:run|create|build) )")

@@ -25,14 +25,14 @@ from typing import IO
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.polling import wait_until
 from labkit.client.ownership.files import stamp
-from labkit.grader_mode import is_grading
-from labkit.judging.state.inventory import selected_engines, selected_inventory
-from labkit.lesson_labs.labs import current_lab
-from labkit.recording.capture import INTERRUPTED
-from labkit.recording.exported_manifests import portable_data
-from labkit.recording.folder import is_within, read_file, stamps
-from labkit.recording.lesson_cluster import start_lessons_cluster
-from labkit.toolbox.scratch import scratch_directory
+from labkit.lessons.checks.state.inventory import selected_engines, selected_inventory
+from labkit.lessons.recording.capture import INTERRUPTED
+from labkit.lessons.recording.exported_manifests import portable_data
+from labkit.lessons.recording.folder import is_within, read_file, stamps
+from labkit.lessons.recording.lesson_cluster import start_lessons_cluster
+from labkit.lessons.toolbox.scratch import scratch_directory
+from labkit.records.grader_mode import is_grading
+from labkit.records.labs.labs import current_lab
 
 _MAX_COMMAND_S = 600.0
 _MAX_UNFINISHED_S = 10.0

@@ -17,10 +17,10 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from labkit.base.environment.real.cipher import AesGcm, stored_key
 from labkit.base.errors import InvalidParameter
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import append_json_line, read_json_lines
-from labkit.world.real.cipher import AesGcm, stored_key
+from labkit.base.files.stored_file import append_json_line, read_json_lines
+from labkit.base.lab.paths import LabPaths
 
 Fact = dict[str, Any]
 """One line of a store, such as `{"kind": "end", "at": 1.5, "id": "7c1f", "status": 0}`."""

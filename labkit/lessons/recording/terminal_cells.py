@@ -28,16 +28,13 @@ from pathlib import Path, PurePath
 from shlex import quote
 
 from labkit.base.errors import LabkitError
-from labkit.base.text_files import read_text
+from labkit.base.files.text_files import read_text
 from labkit.client.ownership.files import stamp
 from labkit.client.ownership.record import OwnershipEntry
-from labkit.coursefiles.course_panel import PANEL_CELL
-from labkit.coursefiles.markup import is_work
-from labkit.coursefiles.writefile_cell import parse_writefile
-from labkit.judging.report import TERMINAL, Unsaved
-from labkit.recording.cell_source import HEADING, MAX_SHOWN_BYTES, CellSource, heading
-from labkit.recording.folder import FileVersion, is_within, read_file, stamps
-from labkit.recording.incident_restarts import (
+from labkit.lessons.checks.report import TERMINAL, Unsaved
+from labkit.lessons.recording.cell_source import HEADING, MAX_SHOWN_BYTES, CellSource, heading
+from labkit.lessons.recording.folder import FileVersion, is_within, read_file, stamps
+from labkit.lessons.recording.incident_restarts import (
     INCIDENT_LINE,
     Restart,
     last_restarts,
@@ -45,11 +42,11 @@ from labkit.recording.incident_restarts import (
     starts_again,
     voided_commands,
 )
-from labkit.recording.needless_commands import needless_commands
-from labkit.recording.timeline import TimedCommand, timeline
-from labkit.recording.typed_command import TypedCommand, magic_line
-from labkit.recording.typed_history import effective_commands
-from labkit.recording.unsaved_work import (
+from labkit.lessons.recording.needless_commands import needless_commands
+from labkit.lessons.recording.timeline import TimedCommand, timeline
+from labkit.lessons.recording.typed_command import TypedCommand, magic_line
+from labkit.lessons.recording.typed_history import effective_commands
+from labkit.lessons.recording.unsaved_work import (
     SavedNotebook,
     code_units,
     current_cells,
@@ -57,7 +54,10 @@ from labkit.recording.unsaved_work import (
     lasting_commands,
     overwritten_code,
 )
-from labkit.recording.upgrade import unversioned_outputs
+from labkit.lessons.recording.upgrade import unversioned_outputs
+from labkit.records.course.course_panel import PANEL_CELL
+from labkit.records.course.markup import is_work
+from labkit.records.course.writefile_cell import parse_writefile
 
 _OVERWRITTEN = "was edited, but a cell writes its earlier version; Hand in offers to add yours"
 _RESTARTED = "# The incident was started again here"

@@ -13,10 +13,10 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from labkit.client.ownership import history, record
-from labkit.judging.card import Remark
+from labkit.lessons.checks.card import Remark
 
 if TYPE_CHECKING:
-    from labkit.recording.typed_command import TypedCommand
+    from labkit.lessons.recording.typed_command import TypedCommand
 
 
 class TerminalRecord:
@@ -35,7 +35,7 @@ class TerminalRecord:
         recent = {e.step for e in entries if e.kind == "command" and e.detail["at"] > self._since_s}
         if not recent:
             return []
-        from labkit.recording.typed_history import stored_commands
+        from labkit.lessons.recording.typed_history import stored_commands
 
         commands = stored_commands([entry for entry in entries if entry.step in recent])
         return [command for command in commands.values() if command.status is not None]
@@ -56,7 +56,7 @@ class TerminalRecord:
         typed = [command.argv for command in self.finished() if not command.status]
         if not typed:
             return False
-        from labkit.recording.command_line import CommandLine
+        from labkit.lessons.recording.command_line import CommandLine
 
         source = re.sub(r"\{(\w+)\}", lambda name: str(variables.get(name[1], name[0])), source)
         has_change = False

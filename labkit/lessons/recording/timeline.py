@@ -19,8 +19,8 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
-from labkit.recording.capture import INTERRUPTED
-from labkit.recording.typed_command import TypedCommand
+from labkit.lessons.recording.capture import INTERRUPTED
+from labkit.lessons.recording.typed_command import TypedCommand
 
 _NEVER_WAITS = ("build", "pull", "push", "save", "image load", "export", "import")
 

@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from labkit.recording.command_line import CommandLine
-from labkit.recording.folder import FileVersion
-from labkit.recording.store import Fact
+from labkit.lessons.recording.command_line import CommandLine
+from labkit.lessons.recording.folder import FileVersion
+from labkit.lessons.recording.store import Fact
 
 
 @dataclass

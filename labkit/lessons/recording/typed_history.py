@@ -17,17 +17,17 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import SystemFailure
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client.lesson_variables import recorded_variables
 from labkit.client.ownership import history, record
-from labkit.judging.state.inventory import Item
-from labkit.recording.capture import INTERRUPTED, record_run, stream, used_variables
-from labkit.recording.command_line import CommandLine
-from labkit.recording.folder import MAX_FILES, snapshot, stamps
-from labkit.recording.recorded_ids import describe_pasted
-from labkit.recording.store import Fact, Store
-from labkit.recording.typed_command import TypedCommand, read_commands
-from labkit.recording.upgrade import upgrade_commands
+from labkit.lessons.checks.state.inventory import Item
+from labkit.lessons.recording.capture import INTERRUPTED, record_run, stream, used_variables
+from labkit.lessons.recording.command_line import CommandLine
+from labkit.lessons.recording.folder import MAX_FILES, snapshot, stamps
+from labkit.lessons.recording.recorded_ids import describe_pasted
+from labkit.lessons.recording.store import Fact, Store
+from labkit.lessons.recording.typed_command import TypedCommand, read_commands
+from labkit.lessons.recording.upgrade import upgrade_commands
 
 
 def stored_commands(entries: Sequence[record.OwnershipEntry]) -> dict[str, TypedCommand]:

@@ -22,9 +22,9 @@ from dataclasses import dataclass, field
 from itertools import chain, combinations
 
 from labkit.client.ownership.record import OwnershipEntry
-from labkit.coursefiles.markup import is_work
-from labkit.judging.report import TERMINAL, Unsaved
-from labkit.recording import incident_restarts
+from labkit.lessons.checks.report import TERMINAL, Unsaved
+from labkit.lessons.recording import incident_restarts
+from labkit.records.course.markup import is_work
 
 _EDITED = "this code is no longer in the notebook"
 _TYPED = "what you typed in this terminal is in no cell"

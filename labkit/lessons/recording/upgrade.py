@@ -13,12 +13,12 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
+from labkit.base.environment.real.cipher import AesGcm
 from labkit.base.errors import InvalidParameter
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client.ownership.record import OwnershipEntry
-from labkit.recording.folder import MAX_FILES, FileVersion
-from labkit.recording.typed_command import TypedCommand
-from labkit.world.real.cipher import AesGcm
+from labkit.lessons.recording.folder import MAX_FILES, FileVersion
+from labkit.lessons.recording.typed_command import TypedCommand
 
 
 def upgrade_commands(entries: Sequence[OwnershipEntry]) -> dict[str, TypedCommand]:

@@ -20,10 +20,10 @@ from pathlib import PurePosixPath
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self
 
+from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, SystemFailure
-from labkit.base.quantities import parse_bytes
-from labkit.cells.statuses import report_status
 from labkit.client import ownership
+from labkit.lessons.cells.statuses import report_status
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -322,7 +322,7 @@ class Box:
         )
 
     def _repr_html_(self) -> str:
-        from labkit.toolbox.tiles import tiles
+        from labkit.lessons.toolbox.tiles import tiles
 
         try:
             return tiles(self.name, self.namespaces(), self.isolated())

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from labkit.toolbox.box import BoxError, connect
+from labkit.lessons.toolbox.box import BoxError, connect
 
 if TYPE_CHECKING:
     from labkit.client import LabClient

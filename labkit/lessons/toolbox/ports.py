@@ -6,7 +6,7 @@ import random
 import socket
 
 from labkit.base.errors import Conflict, LabkitError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client import Client
 
 # Above the ports of common servers and those that browsers block; below Kubernetes' node ports

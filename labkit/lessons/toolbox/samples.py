@@ -9,7 +9,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from labkit.base.errors import NotFound, SystemFailure
-from labkit.base.written_files import WrittenFiles
+from labkit.base.files.written_files import WrittenFiles
 
 SAMPLES = Path(__file__).with_name("sample-apps")
 

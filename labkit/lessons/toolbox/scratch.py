@@ -6,7 +6,7 @@ from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from labkit.lesson_labs.labs import current_lab
+from labkit.records.labs.labs import current_lab
 
 
 def scratch_directory() -> str:

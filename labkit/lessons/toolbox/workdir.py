@@ -6,8 +6,8 @@ import os
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.cells.execution import omit_traceback
 from labkit.client.ownership import current, files
+from labkit.lessons.cells.execution import omit_traceback
 
 
 def workdir() -> Path:

@@ -3,7 +3,7 @@
 A chapter is a notebook in which each code cell, a *step*, assumes the lab that the cells above it
 have left. But Jupyter runs any cell at any time, and a learner can also use a terminal or a view.
 So the tutor records what has really run, and judges an answer by its effect on the lab, not by its
-text. A chapter earns no marks: those come from exercises (`labkit.exercise`).
+text. A chapter earns no marks: those come from exercises (`labkit.grading.handin`).
 
 For example, a step has a *gap*, and the learner fills it in with `-d`:
 
@@ -18,9 +18,9 @@ For example, a step has a *gap*, and the learner fills it in with `-d`:
 4. The gap's requirements, from the chapter's checks file (`chapter_checks`), are evaluated against
    the lab (`gaps`): a container `web` is running. `--detach` would pass too.
 5. `verdicts` shows the result. A right answer is followed by the explanation, and is recorded in
-   the `journal` and in `labkit.progress`. A wrong one gets a hint (`feedback`), unless the cause
-   lies outside the answer (`obstacles`).
+   the `journal` and in `labkit.lessons.progress`. A wrong one gets a hint (`feedback`), unless the
+   cause lies outside the answer (`obstacles`).
 
 A step can also be done in a terminal or an editor (`checker`), or in a view (`view_steps`).
-`labkit.outline.lesson` describes how an author marks parts, gaps and questions.
+`labkit.lessons.outline.lesson` describes how an author marks parts, gaps and questions.
 """

@@ -11,15 +11,15 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from labkit.cells.execution import evaluate, extension_of, hidden
-from labkit.judging.checks import Verdict, eventually, expect
-from labkit.judging.state.bounded_http import BoundedHttpClient
-from labkit.judging.state.commands import record_command
-from labkit.judging.state.engine_view import ExecResult
-from labkit.judging.state.errors import CannotJudge, Missing
-from labkit.judging.state.selected_api import SelectedApi
-from labkit.judging.state.world import World
-from labkit.targets.selection import selected_engine
+from labkit.client.targets.selection import selected_engine
+from labkit.lessons.cells.execution import evaluate, extension_of, hidden
+from labkit.lessons.checks.checks import Verdict, eventually, expect
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient
+from labkit.lessons.checks.state.commands import record_command
+from labkit.lessons.checks.state.engine_view import ExecResult
+from labkit.lessons.checks.state.errors import CannotJudge, Missing
+from labkit.lessons.checks.state.selected_api import SelectedApi
+from labkit.lessons.checks.state.world import World
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell

@@ -6,12 +6,12 @@ from collections.abc import Iterable, Sequence
 from html import escape
 from typing import Any
 
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.outline.lesson import Lesson, Part, Step
-from labkit.outline.navigation import Navigation, part_link
-from labkit.progress.store import chosen_route, finished, part_progress, steps_done
-from labkit.tutor.cards import note_card
+from labkit.lessons.outline.lesson import Lesson, Part, Step
+from labkit.lessons.outline.navigation import Navigation, part_link
+from labkit.lessons.progress.store import chosen_route, finished, part_progress, steps_done
+from labkit.lessons.tutor.cards import note_card
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import course_files
 from labkit.views.common.style import OKABE_ITO, as_code, with_style
 
 

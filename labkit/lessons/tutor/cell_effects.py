@@ -6,11 +6,11 @@ import re
 import shlex
 from typing import TYPE_CHECKING
 
-from labkit.coursefiles.action_marks import logical_lines
-from labkit.outline.lesson import Step
+from labkit.lessons.outline.lesson import Step
+from labkit.records.course.action_marks import logical_lines
 
 if TYPE_CHECKING:
-    from labkit.recording.command_line import CommandLine
+    from labkit.lessons.recording.command_line import CommandLine
 
 
 _VIEW = re.compile(r"^%lab view .*", re.MULTILINE)
@@ -40,7 +40,7 @@ def only_looks(step: Step) -> bool:
 
 def command_only_looks(command: str) -> bool:
     """Return whether a command, written as in a cell but without `%` or `!`, changes nothing."""
-    from labkit.recording.command_line import is_reader
+    from labkit.lessons.recording.command_line import is_reader
 
     if _MAY_WRITE.search(command):
         return False
@@ -73,6 +73,6 @@ def _words(command: str) -> list[str]:
 
 
 def _client_line(words: list[str]) -> CommandLine | None:
-    from labkit.recording.command_line import CommandLine
+    from labkit.lessons.recording.command_line import CommandLine
 
     return CommandLine(words) if words[1:] and words[0] in _CLIENTS else None

@@ -14,8 +14,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from labkit.coursefiles.markup import without_marks
-from labkit.outline.lesson import Lesson, Step
+from labkit.lessons.outline.lesson import Lesson, Step
+from labkit.records.course.markup import without_marks
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,14 +10,21 @@ from pathlib import Path
 from typing import Any, TypeVar, Unpack
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.files import chapter_path
-from labkit.coursefiles.notebook_file import read_document
-from labkit.coursefiles.private_content import public_document
-from labkit.judging.checks import Check, CheckOptions, Verdict, check, check_of, run_checks_file
-from labkit.judging.expectations import expect_command, expect_image, expect_running
-from labkit.outline.lesson import Lesson, Premise, Step, Wait, WrongAnswer, read_lesson
-from labkit.tutor.attempt import Attempt
-from labkit.tutor.upgrade import upgrade_lesson
+from labkit.lessons.checks.checks import (
+    Check,
+    CheckOptions,
+    Verdict,
+    check,
+    check_of,
+    run_checks_file,
+)
+from labkit.lessons.checks.expectations import expect_command, expect_image, expect_running
+from labkit.lessons.outline.lesson import Lesson, Premise, Step, Wait, WrongAnswer, read_lesson
+from labkit.lessons.tutor.attempt import Attempt
+from labkit.lessons.tutor.upgrade import upgrade_lesson
+from labkit.records.course.files import chapter_path
+from labkit.records.course.notebook_file import read_document
+from labkit.records.course.private_content import public_document
 
 _Requirement = TypeVar("_Requirement", bound=Callable[[Attempt], Any])
 _Outcome = Callable[[Attempt], str | None]

@@ -24,31 +24,31 @@ from html import escape
 from textwrap import indent
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.cell_phase import phase
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.paths import LabPaths
-from labkit.base.sanitize import for_terminal
-from labkit.cells.execution import execute, extension_of, hidden
-from labkit.cells.lesson_entry import entry_of
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.cell_phase import phase
+from labkit.base.output.sanitize import for_terminal
 from labkit.client import is_daemon_running, ownership
 from labkit.client.endpoint import resolve
 from labkit.client.inherited import chosen_environment
 from labkit.client.lesson_variables import record_variables
 from labkit.client.ownership import files, removal
 from labkit.client.ownership.actor import CHAPTER_VARIABLE
-from labkit.lesson_labs.labs import current_lab
-from labkit.outline.lesson import Lesson, Part, Step, without_task_label
-from labkit.progress.store import parts_done, steps_done
-from labkit.targets.selection import selected_engine
-from labkit.tutor.attempt import Attempt
-from labkit.tutor.banner import show as show_note
-from labkit.tutor.cell_effects import without_views
-from labkit.tutor.edited_files import appended_by, remove_appended
-from labkit.tutor.gaps import judge_gap, undo_gap
-from labkit.tutor.journal import ChapterJournal, is_between_parts, journal_path
-from labkit.tutor.needs import missing_need
-from labkit.tutor.shared_ports import lend_ports, return_ports
-from labkit.tutor.waits import WaitTimeoutError, run_waits, with_waits
+from labkit.client.targets.selection import selected_engine
+from labkit.lessons.cells.execution import execute, extension_of, hidden
+from labkit.lessons.cells.lesson_entry import entry_of
+from labkit.lessons.outline.lesson import Lesson, Part, Step, without_task_label
+from labkit.lessons.progress.store import parts_done, steps_done
+from labkit.lessons.tutor.attempt import Attempt
+from labkit.lessons.tutor.banner import show as show_note
+from labkit.lessons.tutor.cell_effects import without_views
+from labkit.lessons.tutor.edited_files import appended_by, remove_appended
+from labkit.lessons.tutor.gaps import judge_gap, undo_gap
+from labkit.lessons.tutor.journal import ChapterJournal, is_between_parts, journal_path
+from labkit.lessons.tutor.needs import missing_need
+from labkit.lessons.tutor.shared_ports import lend_ports, return_ports
+from labkit.lessons.tutor.waits import WaitTimeoutError, run_waits, with_waits
+from labkit.records.labs.labs import current_lab
 from labkit.views.common.jobs import Job
 from labkit.views.common.output import show
 from labkit.views.common.style import note_html

@@ -19,28 +19,28 @@ from collections import Counter
 from dataclasses import replace
 from typing import NamedTuple
 
-from labkit.cells.execution import extension_of
-from labkit.cells.pipeline import request_part
-from labkit.coursefiles.course_panel import IN_SIGHT
-from labkit.diagnosis.findings import Finding
-from labkit.judging.card import Card, Remark
-from labkit.judging.checklist import Checklist
-from labkit.outline.lesson import Gap, Step
-from labkit.progress.store import steps_done
-from labkit.tutor.attempt import Attempt
-from labkit.tutor.banner import answer_note, notice, open_task, show
-from labkit.tutor.edited_files import unapplied_files
-from labkit.tutor.feedback import (
+from labkit.client.diagnosis.findings import Finding
+from labkit.lessons.cells.execution import extension_of
+from labkit.lessons.cells.pipeline import request_part
+from labkit.lessons.checks.card import Card, Remark
+from labkit.lessons.checks.checklist import Checklist
+from labkit.lessons.outline.lesson import Gap, Step
+from labkit.lessons.progress.store import steps_done
+from labkit.lessons.tutor.attempt import Attempt
+from labkit.lessons.tutor.banner import answer_note, notice, open_task, show
+from labkit.lessons.tutor.edited_files import unapplied_files
+from labkit.lessons.tutor.feedback import (
     not_judged_card,
     obstacle_card,
     unapplied_card,
     wrong_answer_card,
 )
-from labkit.tutor.gaps import judge_gap
-from labkit.tutor.journal import ChapterJournal
-from labkit.tutor.needs import missing_need
-from labkit.tutor.obstacles import Obstacle
-from labkit.tutor.verdicts import Verdicts, evidence_of
+from labkit.lessons.tutor.gaps import judge_gap
+from labkit.lessons.tutor.journal import ChapterJournal
+from labkit.lessons.tutor.needs import missing_need
+from labkit.lessons.tutor.obstacles import Obstacle
+from labkit.lessons.tutor.verdicts import Verdicts, evidence_of
+from labkit.records.course.course_panel import IN_SIGHT
 
 _NO_GAP = "There is no unanswered gap or task below the cell that ran last."
 _NEEDS_OUTPUT = Obstacle(

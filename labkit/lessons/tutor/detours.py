@@ -23,15 +23,15 @@ import shlex
 from dataclasses import asdict
 from enum import Enum
 
-from labkit.base.listing import join_names
-from labkit.judging.card import Card, Remark
-from labkit.judging.checks import describe_exception
-from labkit.judging.state.errors import Missing
-from labkit.outline.lesson import Premise, Step
-from labkit.recording.terminal_record import TerminalRecord
-from labkit.tutor.attempt import Attempt
-from labkit.tutor.cell_effects import only_looks, waits_for_lab
-from labkit.tutor.chapter_state import ChapterState
+from labkit.base.output.listing import join_names
+from labkit.lessons.checks.card import Card, Remark
+from labkit.lessons.checks.checks import describe_exception
+from labkit.lessons.checks.state.errors import Missing
+from labkit.lessons.outline.lesson import Premise, Step
+from labkit.lessons.recording.terminal_record import TerminalRecord
+from labkit.lessons.tutor.attempt import Attempt
+from labkit.lessons.tutor.cell_effects import only_looks, waits_for_lab
+from labkit.lessons.tutor.chapter_state import ChapterState
 from labkit.views.common.actions import Effect
 
 _NAMED_MAX = 3

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 
-from labkit.cells.execution import execute, record
-from labkit.outline.lesson import Step
-from labkit.tutor.chapter_state import ChapterState
+from labkit.lessons.cells.execution import execute, record
+from labkit.lessons.outline.lesson import Step
+from labkit.lessons.tutor.chapter_state import ChapterState
 from labkit.views.common.display import has_frontend
 from labkit.views.common.dock import docked, undock
 

@@ -15,13 +15,13 @@ from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.cells.lesson_entry import entry_of
-from labkit.cells.pipeline import CellRun, Slot, Stage, pipeline_of
 from labkit.client.ownership.actor import CHAPTER_VARIABLE, act_for
-from labkit.coursecopy.learner_copy import outdated_copy
-from labkit.coursefiles.files import chapter_document
-from labkit.progress.upgrade import earlier_steps
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.lessons.cells.lesson_entry import entry_of
+from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
+from labkit.lessons.copy.learner_copy import outdated_copy
+from labkit.lessons.progress.upgrade import earlier_steps
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.course.files import chapter_document
 from labkit.views.common.display import has_frontend
 from labkit.views.common.output import show
 from labkit.views.common.style import note_html

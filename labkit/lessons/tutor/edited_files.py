@@ -8,10 +8,10 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
-from labkit.base.text_files import read_text
-from labkit.coursefiles.writefile_cell import parse_writefile
-from labkit.diagnosis.findings import Finding
-from labkit.outline.lesson import BLANK, Step
+from labkit.base.files.text_files import read_text
+from labkit.client.diagnosis.findings import Finding
+from labkit.lessons.outline.lesson import BLANK, Step
+from labkit.records.course.writefile_cell import parse_writefile
 
 _EDITS = re.compile(r"# Task \S+: edit (\w[\w./-]*\w)")
 _MAGIC = re.compile(r"^%(\w.*)", re.MULTILINE)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from labkit.diagnosis.findings import Finding
-from labkit.judging.card import Card, Remark
-from labkit.judging.checklist import Checklist
-from labkit.outline.lesson import Step
-from labkit.tutor.obstacles import Obstacle
+from labkit.client.diagnosis.findings import Finding
+from labkit.lessons.checks.card import Card, Remark
+from labkit.lessons.checks.checklist import Checklist
+from labkit.lessons.outline.lesson import Step
+from labkit.lessons.tutor.obstacles import Obstacle
 
 
 def unsolved_link(step: Step) -> Remark:

@@ -5,15 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from labkit.base.cell_phase import phase
 from labkit.base.errors import CommandError
-from labkit.cells.execution import hidden
-from labkit.judging.checklist import Checklist, evaluate_all
-from labkit.judging.error_excerpt import error_excerpt
-from labkit.outline.lesson import Gap
-from labkit.tutor.attempt import Attempt
-from labkit.tutor.banner import Note, reset_note
-from labkit.tutor.cell_effects import command_only_looks
+from labkit.base.output.cell_phase import phase
+from labkit.lessons.cells.execution import hidden
+from labkit.lessons.checks.checklist import Checklist, evaluate_all
+from labkit.lessons.checks.error_excerpt import error_excerpt
+from labkit.lessons.outline.lesson import Gap
+from labkit.lessons.tutor.attempt import Attempt
+from labkit.lessons.tutor.banner import Note, reset_note
+from labkit.lessons.tutor.cell_effects import command_only_looks
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell

@@ -16,30 +16,30 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError
-from labkit.cells.execution import Recording, extension_of, record
-from labkit.cells.pipeline import CellRun, Slot, Stage, pipeline_of, request_part
-from labkit.cells.rejection import CellRejectedError, NotRunError
-from labkit.coursefiles.course_panel import PANEL_CELL
-from labkit.coursefiles.markup import without_marks
-from labkit.judging.card import Card, Remark
-from labkit.outline.lesson import BLANK, Lesson, Step, Wait, without_task_label
-from labkit.tutor.banner import notice, show
-from labkit.tutor.cell_identity import CellMatcher, ChapterCell
-from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.chapter_state import ChapterState, describe_failure
-from labkit.tutor.checker import Checker
-from labkit.tutor.docked_view import DockedView
-from labkit.tutor.edited_files import answer_from_file
-from labkit.tutor.gaps import judge_gap
-from labkit.tutor.journal import ChapterJournal, journal_path
-from labkit.tutor.needs import missing_need
-from labkit.tutor.part_change import enter_part, prepare_part
-from labkit.tutor.questions import question_of
-from labkit.tutor.verdicts import StepRun, Verdicts
-from labkit.tutor.view_steps import ViewSteps
-from labkit.tutor.waits import WaitTimeoutError, run_wait, with_waits
-from labkit.tutor.way_back import return_to
-from labkit.tutor.why_question import WhyQuestion
+from labkit.lessons.cells.execution import Recording, extension_of, record
+from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of, request_part
+from labkit.lessons.cells.rejection import CellRejectedError, NotRunError
+from labkit.lessons.checks.card import Card, Remark
+from labkit.lessons.outline.lesson import BLANK, Lesson, Step, Wait, without_task_label
+from labkit.lessons.tutor.banner import notice, show
+from labkit.lessons.tutor.cell_identity import CellMatcher, ChapterCell
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.lessons.tutor.chapter_state import ChapterState, describe_failure
+from labkit.lessons.tutor.checker import Checker
+from labkit.lessons.tutor.docked_view import DockedView
+from labkit.lessons.tutor.edited_files import answer_from_file
+from labkit.lessons.tutor.gaps import judge_gap
+from labkit.lessons.tutor.journal import ChapterJournal, journal_path
+from labkit.lessons.tutor.needs import missing_need
+from labkit.lessons.tutor.part_change import enter_part, prepare_part
+from labkit.lessons.tutor.questions import question_of
+from labkit.lessons.tutor.verdicts import StepRun, Verdicts
+from labkit.lessons.tutor.view_steps import ViewSteps
+from labkit.lessons.tutor.waits import WaitTimeoutError, run_wait, with_waits
+from labkit.lessons.tutor.way_back import return_to
+from labkit.lessons.tutor.why_question import WhyQuestion
+from labkit.records.course.course_panel import PANEL_CELL
+from labkit.records.course.markup import without_marks
 from labkit.views.common import actions
 from labkit.views.common.display import has_frontend
 

@@ -1,7 +1,7 @@
 """The record of the steps that a learner has run and solved in one chapter's lab.
 
-It is stored in that lab, and is removed with it. `labkit.progress` records what the learner has
-ever finished, in any lab.
+It is stored in that lab, and is removed with it. `labkit.lessons.progress` records what the learner
+has ever finished, in any lab.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
-from labkit.outline.lesson import Lesson, Step
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
+from labkit.lessons.outline.lesson import Lesson, Step
 
 
 def journal_path(owner: str, paths: LabPaths | None = None) -> Path:
@@ -63,7 +63,7 @@ class ChapterJournal:
     prepared: set[str] = field(default_factory=set)
     """The gaps in `done` that labkit has filled with the model answer, to reach a later step."""
     can_stop: bool = False
-    """`is_between_parts` at the last save, for `lesson_labs/labs.py`, which knows no chapters."""
+    """`is_between_parts` at the last save, for `records/labs/labs.py`, which knows no chapters."""
 
     @classmethod
     def read(cls, path: Path) -> ChapterJournal | None:

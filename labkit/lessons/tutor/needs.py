@@ -6,12 +6,12 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, InvalidParameter
+from labkit.base.kubeapi.programs import find_program, installed_programs
 from labkit.client.kustomize import find_kubectl
-from labkit.kubeapi.programs import find_program, installed_programs
 
 if TYPE_CHECKING:
-    from labkit.cells.execution import LabConnections
     from labkit.client import LabClient
+    from labkit.lessons.cells.execution import LabConnections
 
 
 _DOCTOR = "`%lab doctor` shows how to get"

@@ -5,18 +5,18 @@ from __future__ import annotations
 import os
 from contextlib import suppress
 
-from labkit.base.cell_phase import SERVER_VARIABLE
 from labkit.base.errors import LabkitError
-from labkit.cells.execution import extension_of
-from labkit.cells.unattended import is_attended
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.outline.index import lesson_of
-from labkit.outline.lesson import Lesson, Part
-from labkit.outline.navigation import Navigation
-from labkit.progress.store import chosen_route
-from labkit.targets.selection import selected_engine
-from labkit.tutor.chapter_state import ChapterState
+from labkit.base.output.cell_phase import SERVER_VARIABLE
+from labkit.client.targets.selection import selected_engine
+from labkit.lessons.cells.execution import extension_of
+from labkit.lessons.cells.unattended import is_attended
+from labkit.lessons.outline.index import lesson_of
+from labkit.lessons.outline.lesson import Lesson, Part
+from labkit.lessons.outline.navigation import Navigation
+from labkit.lessons.progress.store import chosen_route
+from labkit.lessons.tutor.chapter_state import ChapterState
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import course_files
 from labkit.views.common.output import in_vs_code
 
 

@@ -9,14 +9,14 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from labkit.base.disk_space import require_free_space
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
+from labkit.base.files.disk_space import require_free_space
+from labkit.base.lab.paths import LabPaths
 from labkit.client.lesson_labs import spare_ports
-from labkit.outline.lesson import Lesson, Step
-from labkit.tutor.attempt import Attempt
-from labkit.tutor.journal import ChapterJournal
-from labkit.tutor.shared_ports import creating_step, port_holder
+from labkit.lessons.outline.lesson import Lesson, Step
+from labkit.lessons.tutor.attempt import Attempt
+from labkit.lessons.tutor.journal import ChapterJournal
+from labkit.lessons.tutor.shared_ports import creating_step, port_holder
 
 # Package managers run inside a build, so their messages are the only record of these failures.
 _NO_SERVER = re.compile(

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import contextlib
 
-from labkit.base.cell_phase import phase
 from labkit.base.errors import LabkitError
-from labkit.cells.execution import hidden
-from labkit.outline.lesson import Step
-from labkit.progress.store import steps_done
-from labkit.tutor.banner import part_banner, show
-from labkit.tutor.checker import Checker
-from labkit.tutor.next_images import prepare_next_images
+from labkit.base.output.cell_phase import phase
+from labkit.lessons.cells.execution import hidden
+from labkit.lessons.outline.lesson import Step
+from labkit.lessons.progress.store import steps_done
+from labkit.lessons.tutor.banner import part_banner, show
+from labkit.lessons.tutor.checker import Checker
+from labkit.lessons.tutor.next_images import prepare_next_images
 
 
 @phase("Preparing the lab for this part")

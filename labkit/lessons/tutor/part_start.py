@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.cells.execution import execute, extension_of, omit_traceback
-from labkit.cells.lesson_entry import entry_of
-from labkit.cells.rejection import NotRunError
-from labkit.progress.store import steps_done
-from labkit.tutor.banner import notice, part_banner, show
-from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.guide import Guide, guide_of, load_guide
-from labkit.tutor.needs import missing_need, single_id_warning
-from labkit.tutor.next_images import prepare_next_images
+from labkit.lessons.cells.execution import execute, extension_of, omit_traceback
+from labkit.lessons.cells.lesson_entry import entry_of
+from labkit.lessons.cells.rejection import NotRunError
+from labkit.lessons.progress.store import steps_done
+from labkit.lessons.tutor.banner import notice, part_banner, show
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.lessons.tutor.guide import Guide, guide_of, load_guide
+from labkit.lessons.tutor.needs import missing_need, single_id_warning
+from labkit.lessons.tutor.next_images import prepare_next_images
 
 
 def enter_chapter(place: str, *, earlier: bool = False) -> None:

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 def part(place: str) -> None:
     """Start a part of a chapter that includes its answers, restoring the state it needs."""
-    from labkit.tutor.part_start import enter_chapter, start_part
+    from labkit.lessons.tutor.part_start import enter_chapter, start_part
 
     enter_chapter(place)
     start_part(place, tells=False)
@@ -21,8 +21,8 @@ def learn(place: str, *, earlier: bool = False) -> None:
 
     `earlier` marks a notebook that an update kept. Its cells run, but nothing checks them.
     """
-    from labkit.tutor.earlier_version import start_if_earlier
-    from labkit.tutor.part_start import enter_chapter, start_part
+    from labkit.lessons.tutor.earlier_version import start_if_earlier
+    from labkit.lessons.tutor.part_start import enter_chapter, start_part
 
     enter_chapter(place, earlier=earlier)
     if not start_if_earlier(place.partition(".")[0], is_kept=earlier):
@@ -31,11 +31,11 @@ def learn(place: str, *, earlier: bool = False) -> None:
 
 def resume(shell: InteractiveShell, number: str) -> None:
     """Prepare a new kernel for any cell of a chapter. Raises LabkitError."""
-    from labkit.cells.lesson_entry import entry_of
-    from labkit.coursefiles.course_directory import is_course
-    from labkit.tutor.chapter_checks import load_lesson
-    from labkit.tutor.earlier_version import start_if_earlier
-    from labkit.tutor.guide import load_guide
+    from labkit.lessons.cells.lesson_entry import entry_of
+    from labkit.lessons.tutor.chapter_checks import load_lesson
+    from labkit.lessons.tutor.earlier_version import start_if_earlier
+    from labkit.lessons.tutor.guide import load_guide
+    from labkit.records.course.course_directory import is_course
 
     entry = entry_of(shell)
     entry.enter(f"chapter:{number}", own_lab=True)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, TypeVar
 
-from labkit.progress.rewording import chosen_among
-from labkit.progress.store import expected_for, record_choice
-from labkit.tutor.cards import verdict_card
+from labkit.lessons.progress.rewording import chosen_among
+from labkit.lessons.progress.store import expected_for, record_choice
+from labkit.lessons.tutor.cards import verdict_card
 from labkit.views.common.style import as_code
 
 _Displayable = TypeVar("_Displayable")

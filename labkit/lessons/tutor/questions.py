@@ -13,14 +13,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
-from labkit.cells.execution import evaluate
-from labkit.coursefiles.markup import without_marks
-from labkit.outline.lesson import Lesson, Step
-from labkit.outline.question import parse_question, question_before
-from labkit.outline.why import parse_why
-from labkit.progress.store import expected_for
-from labkit.tutor.predictions import Outcome, Question
-from labkit.tutor.why_question import WhyQuestion
+from labkit.lessons.cells.execution import evaluate
+from labkit.lessons.outline.lesson import Lesson, Step
+from labkit.lessons.outline.question import parse_question, question_before
+from labkit.lessons.outline.why import parse_why
+from labkit.lessons.progress.store import expected_for
+from labkit.lessons.tutor.predictions import Outcome, Question
+from labkit.lessons.tutor.why_question import WhyQuestion
+from labkit.records.course.markup import without_marks
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell

@@ -10,13 +10,13 @@ from html import escape
 from pathlib import Path
 from typing import NamedTuple
 
-from labkit.outline.index import lesson_of
-from labkit.outline.lesson import Lesson, Step
-from labkit.outline.navigation import Navigation
-from labkit.outline.question import question_before
-from labkit.progress.store import counted_predictions, finished, steps_done
-from labkit.tutor.banner import Note
-from labkit.tutor.cards import verdict_card
+from labkit.lessons.outline.index import lesson_of
+from labkit.lessons.outline.lesson import Lesson, Step
+from labkit.lessons.outline.navigation import Navigation
+from labkit.lessons.outline.question import question_before
+from labkit.lessons.progress.store import counted_predictions, finished, steps_done
+from labkit.lessons.tutor.banner import Note
+from labkit.lessons.tutor.cards import verdict_card
 from labkit.views.common.style import as_code, read_css
 
 _CSS = read_css(Path(__file__).with_suffix(".css"))

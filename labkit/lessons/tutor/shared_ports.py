@@ -9,11 +9,11 @@ from __future__ import annotations
 import re
 
 from labkit.client import ownership
-from labkit.judging.state.engine_view import Container
-from labkit.outline.lesson import Lesson, Step
-from labkit.targets.selection import selected_engine
-from labkit.tutor.attempt import Attempt
-from labkit.tutor.journal import ChapterJournal
+from labkit.client.targets.selection import selected_engine
+from labkit.lessons.checks.state.engine_view import Container
+from labkit.lessons.outline.lesson import Lesson, Step
+from labkit.lessons.tutor.attempt import Attempt
+from labkit.lessons.tutor.journal import ChapterJournal
 
 _PUBLISHED = re.compile(r"(?:-p|--publish)[ =](?:[\d.]+:)?\{(\w+)\}:")
 

@@ -20,11 +20,11 @@ from dataclasses import replace
 from functools import cache, partial
 from typing import Any
 
-from labkit.cells.execution import evaluate, execute
-from labkit.coursefiles.upgrade_imports import upgrade_imports
-from labkit.judging.checks import Check, Verdict, expect
-from labkit.outline.lesson import Gap, Lesson, Step, Wait
-from labkit.tutor.attempt import Attempt
+from labkit.lessons.cells.execution import evaluate, execute
+from labkit.lessons.checks.checks import Check, Verdict, expect
+from labkit.lessons.outline.lesson import Gap, Lesson, Step, Wait
+from labkit.lessons.tutor.attempt import Attempt
+from labkit.records.course.upgrade_imports import upgrade_imports
 
 _NEEDS = {"MemoryLimit": "memory-limit", "CpuCfsQuota": "cpu-limit", "PidsLimit": "pids-limit"}
 """0.2.0 named a need by its field in `docker info`."""

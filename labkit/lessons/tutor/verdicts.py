@@ -10,29 +10,27 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
 from labkit.base.errors import LabkitError
-from labkit.cells.execution import Recording, evaluate, hidden
-from labkit.coursecopy.learner_copy import refresh_start_page
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.judging.card import Card, Remark
-from labkit.judging.checklist import Checklist
-from labkit.outline.lesson import BLANK, Gap, Step
-from labkit.outline.navigation import Navigation
-from labkit.progress.store import (
+from labkit.lessons.cells.execution import Recording, evaluate, hidden
+from labkit.lessons.checks.card import Card, Remark
+from labkit.lessons.checks.checklist import Checklist
+from labkit.lessons.copy.learner_copy import refresh_start_page
+from labkit.lessons.outline.lesson import BLANK, Gap, Step
+from labkit.lessons.outline.navigation import Navigation
+from labkit.lessons.progress.store import (
     chosen_route,
     complete_step,
     record_attempt,
     record_last_part,
     settle_prediction,
 )
-from labkit.recording.terminal_record import TerminalRecord
-from labkit.tutor.attempt import Attempt
-from labkit.tutor.banner import answer_note, finish_text, notice, show
-from labkit.tutor.cell_identity import ChapterCell
-from labkit.tutor.chapter_state import ChapterState
-from labkit.tutor.detours import Detours
-from labkit.tutor.edited_files import answer_from_file, edits_file, unapplied_files
-from labkit.tutor.feedback import (
+from labkit.lessons.recording.terminal_record import TerminalRecord
+from labkit.lessons.tutor.attempt import Attempt
+from labkit.lessons.tutor.banner import answer_note, finish_text, notice, show
+from labkit.lessons.tutor.cell_identity import ChapterCell
+from labkit.lessons.tutor.chapter_state import ChapterState
+from labkit.lessons.tutor.detours import Detours
+from labkit.lessons.tutor.edited_files import answer_from_file, edits_file, unapplied_files
+from labkit.lessons.tutor.feedback import (
     broken_step_card,
     failed_repeat_card,
     not_judged_card,
@@ -41,11 +39,13 @@ from labkit.tutor.feedback import (
     unsolved_link,
     wrong_answer_card,
 )
-from labkit.tutor.gaps import judge_gap
-from labkit.tutor.obstacles import Obstacle, find_obstacle
-from labkit.tutor.questions import outcome_of, question_of
-from labkit.tutor.recap import recap
-from labkit.tutor.waits import run_waits
+from labkit.lessons.tutor.gaps import judge_gap
+from labkit.lessons.tutor.obstacles import Obstacle, find_obstacle
+from labkit.lessons.tutor.questions import outcome_of, question_of
+from labkit.lessons.tutor.recap import recap
+from labkit.lessons.tutor.waits import run_waits
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import course_files
 
 _MISSES = 3
 _ADDED_CELLS = 10

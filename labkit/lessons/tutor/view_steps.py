@@ -24,15 +24,15 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from labkit.cells.statuses import report_status
-from labkit.coursefiles.action_marks import action_lines, logical_lines, matches
-from labkit.outline.lesson import Step
-from labkit.progress.store import expected_for
-from labkit.tutor.banner import show, unwrapped
-from labkit.tutor.cell_effects import only_looks
-from labkit.tutor.chapter_state import ChapterState
-from labkit.tutor.detours import Detours
-from labkit.tutor.waits import WAIT_CALL
+from labkit.lessons.cells.statuses import report_status
+from labkit.lessons.outline.lesson import Step
+from labkit.lessons.progress.store import expected_for
+from labkit.lessons.tutor.banner import show, unwrapped
+from labkit.lessons.tutor.cell_effects import only_looks
+from labkit.lessons.tutor.chapter_state import ChapterState
+from labkit.lessons.tutor.detours import Detours
+from labkit.lessons.tutor.waits import WAIT_CALL
+from labkit.records.course.action_marks import action_lines, logical_lines, matches
 from labkit.views.common import actions
 from labkit.views.common.actions import ActionResult, Effect
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from labkit.base.cell_phase import phase
-from labkit.base.sanitize import for_terminal
-from labkit.judging.checks import Verdict, eventually, expect
-from labkit.judging.state.lab_view import obstacle_of
-from labkit.outline.lesson import Step, Wait
-from labkit.tutor.attempt import Attempt
+from labkit.base.output.cell_phase import phase
+from labkit.base.output.sanitize import for_terminal
+from labkit.lessons.checks.checks import Verdict, eventually, expect
+from labkit.lessons.checks.state.lab_view import obstacle_of
+from labkit.lessons.outline.lesson import Step, Wait
+from labkit.lessons.tutor.attempt import Attempt
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell

@@ -11,15 +11,15 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Sequence
 
-from labkit.base.cell_phase import phase
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.outline.lesson import Step
-from labkit.tutor.attempt import Attempt
-from labkit.tutor.banner import notice, show
-from labkit.tutor.checker import Checker
-from labkit.tutor.detours import Detours, Repair
-from labkit.tutor.edited_files import keeping_file
-from labkit.tutor.part_change import enter_part
+from labkit.base.output.cell_phase import phase
+from labkit.lessons.outline.lesson import Step
+from labkit.lessons.tutor.attempt import Attempt
+from labkit.lessons.tutor.banner import notice, show
+from labkit.lessons.tutor.checker import Checker
+from labkit.lessons.tutor.detours import Detours, Repair
+from labkit.lessons.tutor.edited_files import keeping_file
+from labkit.lessons.tutor.part_change import enter_part
 from labkit.views.common.actions import run_command, terminal_environment
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from labkit.outline.why import Why
-from labkit.progress.store import store_judged_choice
-from labkit.tutor.predictions import Question
+from labkit.lessons.outline.why import Why
+from labkit.lessons.progress.store import store_judged_choice
+from labkit.lessons.tutor.predictions import Question
 from labkit.views.common.style import as_code
 
 

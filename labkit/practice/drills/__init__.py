@@ -14,8 +14,8 @@ generated. For example, `labkit drill start` goes like this:
    them again. So a repair fails if it hard-codes the API's current IP address.
 5. The result decides when this kind of fault returns for `review`.
 
-`cli` has the commands. `assignment` turns a drill into an exercise, and `labkit.exam` builds its
-tasks from drills.
+`cli` has the commands. `assignment` turns a drill into an exercise, and `labkit.practice.exam`
+builds its tasks from drills.
 
 An *incident* is a drill that ends an exercise, and so earns marks. It has *scenes* in place of a
 scenario, and *variants* in place of faults (`scene`). Each student's seed selects one variant

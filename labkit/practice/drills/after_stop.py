@@ -7,13 +7,13 @@ from contextlib import closing
 from pathlib import Path
 
 from labkit.base.errors import LabkitError, NotFound
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client import inherited
-from labkit.lesson_labs.drill_records import read_records
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident_file import load_incidents
 from labkit.practice.drills.runner import Runner
+from labkit.records.labs.drill_records import read_records
 
 
 def main() -> None:

@@ -9,14 +9,14 @@ from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.commands.grammar.tree import Call
-from labkit.coursefiles.judged_by import is_added_since
-from labkit.coursefiles.notebook_file import serialize
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.errors import CannotJudge
-from labkit.judging.state.world import World
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.errors import CannotJudge
+from labkit.lessons.checks.state.world import World
 from labkit.practice.drills.drill import MAX_FAULTS, Drill, choose_drill, verdict_of
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.session import say
+from labkit.records.course.judged_by import is_added_since
+from labkit.records.course.notebook_file import serialize
 
 _CHECKS = '''\
 """The check of an assigned drill. The student's seed determines the faults."""

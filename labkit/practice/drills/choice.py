@@ -8,26 +8,26 @@ from pathlib import Path
 from random import Random
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError
-from labkit.base.paths import LabPaths
-from labkit.coursecopy.copy_seed import stored_seed
-from labkit.coursecopy.start_page import entries
-from labkit.coursefiles.course_copy import copy_around, last_copy
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.editions import edition_folder
-from labkit.coursefiles.notebook_file import read_notebook
+from labkit.base.lab.paths import LabPaths
 from labkit.grading.exercise_lookup import find_exercise
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.grading.submissions.variants import saved_variants
-from labkit.lesson_labs.incident_records import read_incident
-from labkit.lesson_labs.labs import all_labs
+from labkit.lessons.copy.copy_seed import stored_seed
+from labkit.lessons.copy.start_page import entries
+from labkit.lessons.progress.review import DRILL_KEY, cards
+from labkit.lessons.progress.store import load_state
 from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.catalog.starters import STARTER
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
 from labkit.practice.drills.incident import REPAIRED_VARIANTS, drill_of
 from labkit.practice.drills.model import Fault
 from labkit.practice.drills.variants import find_offer
-from labkit.progress.review import DRILL_KEY, cards
-from labkit.progress.store import load_state
+from labkit.records.course.course_copy import copy_around, last_copy
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.editions import edition_folder
+from labkit.records.course.notebook_file import read_notebook
+from labkit.records.labs.incident_records import read_incident
+from labkit.records.labs.labs import all_labs
 
 _SOLVED_FOR_SEVERAL_FAULTS = 3
 _BASICS = {

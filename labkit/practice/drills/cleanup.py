@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import LabkitError, SystemFailure
-from labkit.base.listing import abbreviate
+from labkit.base.output.listing import abbreviate
 from labkit.client import ownership
 from labkit.client.ownership.engine_guard import full_tag
 from labkit.client.ownership.engine_objects import (
@@ -35,9 +35,9 @@ from labkit.client.trash import notice
 from labkit.client.trash.displaced import trash_files
 from labkit.client.trash.files import FileTrash
 from labkit.commands.docker.swarm.routing import engine_managers
+from labkit.lessons.recording.incident_restarts import is_named_after
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.upgrade import unrecorded_swarm
-from labkit.recording.incident_restarts import is_named_after
 
 _GROUP_LABELS = ("com.docker.compose.project", "com.docker.stack.namespace")
 

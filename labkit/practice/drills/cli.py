@@ -13,15 +13,15 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, Forbidden, InvalidParameter, LabkitError, NotFound
+from labkit.client.diagnosis.practice import set_unsolved_drill
 from labkit.client.lab_selection import current_name
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.surface import Table
 from labkit.commands.terminal import run_for_lab
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.course_panel import DRILL_NOTEBOOK, PLAYGROUND
-from labkit.diagnosis.practice import set_unsolved_drill
-from labkit.judging.state.errors import NotGradableHere
+from labkit.lessons.checks.state.errors import NotGradableHere
+from labkit.lessons.progress.review import DRILL_KEY, cards, due_cards
+from labkit.lessons.progress.store import TOPICS, change_state, load_state, save_state
 from labkit.practice.drills import choice, session
 from labkit.practice.drills.catalog import FAULTS, INCIDENT_OF
 from labkit.practice.drills.catalog.starters import STARTER
@@ -33,8 +33,8 @@ from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.scene import Scene
 from labkit.practice.drills.session import open_runner, program, say
 from labkit.practice.drills.solution import command, lesson, replay
-from labkit.progress.review import DRILL_KEY, cards, due_cards
-from labkit.progress.store import TOPICS, change_state, load_state, save_state
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.course_panel import DRILL_NOTEBOOK, PLAYGROUND
 
 if TYPE_CHECKING:
     from labkit.client import LabClient

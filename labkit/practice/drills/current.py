@@ -6,9 +6,9 @@ The Jupyter server asks this for the course panel, so it imports nothing that ru
 from __future__ import annotations
 
 from labkit.client.lab_selection import OWN, current_name, existing_labs
-from labkit.coursefiles.course_panel import DRILL_NOTEBOOK, PLAYGROUND
-from labkit.lesson_labs.labs import PRACTICE
-from labkit.progress.store import load_state
+from labkit.lessons.progress.store import load_state
+from labkit.records.course.course_panel import DRILL_NOTEBOOK, PLAYGROUND
+from labkit.records.labs.labs import PRACTICE
 
 
 def stored_lab(command: str) -> str | None:

@@ -9,21 +9,28 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import NotFound
-from labkit.coursecopy.learner_copy import refresh_start_page
-from labkit.coursefiles.answers_directory import answers_of_copy
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import course_of
-from labkit.coursefiles.notebook_file import read_document
-from labkit.coursefiles.pictures import source_with_pictures
-from labkit.coursefiles.private_content import public_document
-from labkit.coursefiles.writefile_cell import parse_writefile
-from labkit.exam_journal import refuse_during_exam
-from labkit.outline.lesson import Lesson, Step, learners_form, read_lesson
-from labkit.outline.question import QuestionText, parse_question
-from labkit.outline.why import Why
+from labkit.lessons.copy.learner_copy import refresh_start_page
+from labkit.lessons.outline.lesson import Lesson, Step, learners_form, read_lesson
+from labkit.lessons.outline.question import QuestionText, parse_question
+from labkit.lessons.outline.why import Why
+from labkit.lessons.progress.review import (
+    DAY_S,
+    DRILL_KEY,
+    ReviewCard,
+    cards,
+    record_result,
+    topic_results,
+)
+from labkit.lessons.progress.store import steps_done
 from labkit.practice.drills.catalog import FAULTS
-from labkit.progress.review import DAY_S, DRILL_KEY, ReviewCard, cards, record_result, topic_results
-from labkit.progress.store import steps_done
+from labkit.records.course.answers_directory import answers_of_copy
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import course_of
+from labkit.records.course.notebook_file import read_document
+from labkit.records.course.pictures import source_with_pictures
+from labkit.records.course.private_content import public_document
+from labkit.records.course.writefile_cell import parse_writefile
+from labkit.records.exam_journal import refuse_during_exam
 
 _NEAREST_CELLS = 3
 _DEFINED_NAME = re.compile(

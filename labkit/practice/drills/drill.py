@@ -11,13 +11,14 @@ from pathlib import Path
 from random import Random
 
 from labkit.base.errors import Conflict, InvalidParameter
-from labkit.base.paths import LabPaths
-from labkit.base.sanitize import for_terminal
-from labkit.judging.checklist import Checklist, evaluate_all
-from labkit.judging.checks import Check, CheckResult, Verdict, evaluate, eventually, expect
-from labkit.judging.state.commands import record_command
-from labkit.judging.state.errors import CannotJudge
-from labkit.judging.state.world import World
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.sanitize import for_terminal
+from labkit.lessons.checks.checklist import Checklist, evaluate_all
+from labkit.lessons.checks.checks import Check, CheckResult, Verdict, evaluate, eventually, expect
+from labkit.lessons.checks.state.commands import record_command
+from labkit.lessons.checks.state.errors import CannotJudge
+from labkit.lessons.checks.state.world import World
+from labkit.lessons.progress.store import TOPICS
 from labkit.practice.drills.assigned_faults import ASSIGNED_FAULTS
 from labkit.practice.drills.catalog import FAULTS, INCIDENT_OF
 from labkit.practice.drills.catalog.shop import (
@@ -39,7 +40,6 @@ from labkit.practice.drills.model import (
     fill,
 )
 from labkit.practice.drills.scene import Incident, Scene, Variant
-from labkit.progress.store import TOPICS
 
 MAX_FAULTS = 3
 _RECONNECT_S = 15.0

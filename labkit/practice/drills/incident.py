@@ -12,17 +12,12 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from labkit.coursefiles.course_panel import START_AGAIN
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.commands import recording
-from labkit.judging.state.errors import CannotJudge, Missing, NotGradableHere
-from labkit.judging.state.world import World
-from labkit.lesson_labs.incident_records import (
-    VariantRecord,
-    read_incident,
-    recorded_variants,
-    save_incident,
-)
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.commands import recording
+from labkit.lessons.checks.state.errors import CannotJudge, Missing, NotGradableHere
+from labkit.lessons.checks.state.world import World
+from labkit.lessons.progress.store import load_state, save_state
+from labkit.lessons.recording.incident_restarts import restart_line
 from labkit.practice.drills import session
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.drill import Drill
@@ -31,8 +26,13 @@ from labkit.practice.drills.model import App
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.scene import Evidence
 from labkit.practice.drills.variants import Offer, find_offer
-from labkit.progress.store import load_state, save_state
-from labkit.recording.incident_restarts import restart_line
+from labkit.records.course.course_panel import START_AGAIN
+from labkit.records.labs.incident_records import (
+    VariantRecord,
+    read_incident,
+    recorded_variants,
+    save_incident,
+)
 
 OTHER_ENGINE = "an incident breaks things on purpose, so it runs only in labkit's own lab"
 REPAIRED_VARIANTS = "incidents"

@@ -9,11 +9,11 @@ from pathlib import Path
 
 from labkit.base.errors import LabkitError
 from labkit.client.ownership import history
-from labkit.coursefiles.incident_files import CARRIED, read_variant_lists
-from labkit.exercise.instant import find_edition
-from labkit.grader_mode import is_grading
-from labkit.lesson_labs.incident_records import read_incident
-from labkit.sandbox.plan import STUDENT_HOME
+from labkit.grading.handin.instant import find_edition
+from labkit.grading.sandbox.plan import STUDENT_HOME
+from labkit.records.course.incident_files import CARRIED, read_variant_lists
+from labkit.records.grader_mode import is_grading
+from labkit.records.labs.incident_records import read_incident
 
 
 def exercise_with(incident: str) -> Path | None:

@@ -10,7 +10,7 @@ from pathlib import Path
 from types import ModuleType
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import read_text
+from labkit.base.files.text_files import read_text
 from labkit.practice.drills.scene import Incident
 
 _MODULE = "labkit_own_incidents"

@@ -16,19 +16,11 @@ from pathlib import Path
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
 from labkit.base.version import __version__
 from labkit.client.ownership import history
+from labkit.client.targets.selection import is_lab_selected
 from labkit.commands.grammar.tree import Call
-from labkit.coursefiles.course_panel import START_AGAIN
-from labkit.coursefiles.judged_by import JudgedBy
-from labkit.coursefiles.notebook_file import read_notebook
-from labkit.grader_mode import is_grading
 from labkit.grading.exercise_lookup import find_exercise
 from labkit.grading.submissions.variants import encode_variants, replayed_variants, saved_variants
-from labkit.lesson_labs.incident_records import (
-    IncidentRecord,
-    VariantRecord,
-    read_incident,
-    save_incident,
-)
+from labkit.lessons.recording.incident_restarts import Restart, note_restart, restart_line
 from labkit.practice.drills import session
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import (
@@ -40,8 +32,16 @@ from labkit.practice.drills.incident_exercise import exercise_with
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.upgrade import upgrade_incident_record
 from labkit.practice.drills.variants import Offer, find_offer
-from labkit.recording.incident_restarts import Restart, note_restart, restart_line
-from labkit.targets.selection import is_lab_selected
+from labkit.records.course.course_panel import START_AGAIN
+from labkit.records.course.judged_by import JudgedBy
+from labkit.records.course.notebook_file import read_notebook
+from labkit.records.grader_mode import is_grading
+from labkit.records.labs.incident_records import (
+    IncidentRecord,
+    VariantRecord,
+    read_incident,
+    save_incident,
+)
 
 
 def start(call: Call) -> None:

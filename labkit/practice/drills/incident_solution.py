@@ -13,13 +13,13 @@ import yaml
 
 from labkit.base.errors import LabkitError
 from labkit.base.polling import wait_until
+from labkit.client.targets.selection import is_lab_selected
 from labkit.practice.drills import session
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import evidence_key, evidence_of, own_drill
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.scripts import command_lines
 from labkit.practice.drills.variants import Offer
-from labkit.targets.selection import is_lab_selected
 
 _SETTLE_S = 60.0
 

@@ -9,11 +9,11 @@ from pathlib import Path
 
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.polling import wait_until
-from labkit.coursefiles.answers import record
-from labkit.judging.checks import Verdict
+from labkit.lessons.checks.checks import Verdict
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.incident import evidence_of, own_drill
 from labkit.practice.drills.runner import Runner
+from labkit.records.course.answers import record
 
 PROBLEM = "problem"
 """The key of the answer with which the result leaves the sandbox."""

@@ -7,10 +7,10 @@ from functools import partial
 from typing import Literal
 
 from labkit.base.types import Json
-from labkit.judging.state.engine_view import Container, ExecResult
-from labkit.judging.state.errors import Missing
-from labkit.judging.state.swarm import Task
-from labkit.judging.state.world import World
+from labkit.lessons.checks.state.engine_view import Container, ExecResult
+from labkit.lessons.checks.state.errors import Missing
+from labkit.lessons.checks.state.swarm import Task
+from labkit.lessons.checks.state.world import World
 
 Platform = Literal["docker", "compose", "swarm", "kubernetes"]
 Shell = Callable[[Sequence[str]], ExecResult]

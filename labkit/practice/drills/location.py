@@ -22,9 +22,9 @@ from labkit.client.lab_selection import (
 )
 from labkit.client.lesson_labs import use
 from labkit.commands.grammar.tree import Call
-from labkit.lesson_labs.labs import PRACTICE, current_lab, is_enabled
 from labkit.practice.drills.current import stored_lab
 from labkit.practice.drills.session import program, say
+from labkit.records.labs.labs import PRACTICE, current_lab, is_enabled
 
 _T = TypeVar("_T")
 

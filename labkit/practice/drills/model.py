@@ -12,12 +12,12 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Any, Literal, Protocol
 
-from labkit.judging.availability import expect_available
-from labkit.judging.checks import Check, Verdict, verdicts_of
-from labkit.judging.state.commands import recording
-from labkit.judging.state.engine_view import ExecResult
-from labkit.judging.state.errors import Missing
-from labkit.judging.state.world import World
+from labkit.lessons.checks.availability import expect_available
+from labkit.lessons.checks.checks import Check, Verdict, verdicts_of
+from labkit.lessons.checks.state.commands import recording
+from labkit.lessons.checks.state.engine_view import ExecResult
+from labkit.lessons.checks.state.errors import Missing
+from labkit.lessons.checks.state.world import World
 from labkit.practice.drills.instances import Platform, Shell, find_shells
 
 Need = Literal["freezer", "gateway", "memory", "nodes", "upstream-kubernetes", "user-ids"]

@@ -15,14 +15,14 @@ import json
 from collections.abc import Callable
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client import LabClient
-from labkit.lesson_labs.drill_records import is_interrupted, read_records, record_path
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.model import Fault
 from labkit.practice.drills.scene import Variant
+from labkit.records.labs.drill_records import is_interrupted, read_records, record_path
 
 _ANY = "any"
 """The carrier of a fault that is put back in any case, as after an interrupted attempt."""

@@ -12,10 +12,10 @@ from labkit.base.errors import InvalidParameter, NotFound
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Call, Command
 from labkit.commands.terminal import run_for_lab
-from labkit.coursefiles.course_directory import course_files
+from labkit.lessons.progress.review import ReviewCard, cards, due_cards
 from labkit.practice.drills.deck import judge_answer, question_on, summary
 from labkit.practice.drills.session import chapter_title, program, say, update_start_page
-from labkit.progress.review import ReviewCard, cards, due_cards
+from labkit.records.course.course_directory import course_files
 
 if TYPE_CHECKING:
     from labkit.client import LabClient

@@ -13,15 +13,16 @@ from io import BytesIO
 from pathlib import Path
 from typing import Any
 
-from labkit.base.disk_space import require_free_space
 from labkit.base.errors import (
     CommandError,
     Conflict,
     SystemFailure,
 )
-from labkit.base.paths import LabPaths
+from labkit.base.files.disk_space import require_free_space
+from labkit.base.files.text_files import read_text
+from labkit.base.kubeapi.programs import find_program
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
-from labkit.base.text_files import read_text
 from labkit.client import Client, LabClient
 from labkit.client.kustomize import require_kubectl
 from labkit.client.ownership import record
@@ -30,12 +31,12 @@ from labkit.commands import docker_cli, kubectl
 from labkit.commands.lab import gateway
 from labkit.commands.lab.locked_images import prefer_locked
 from labkit.commands.surface import BufferSurface
-from labkit.exercise.instant import local_world
-from labkit.judging.checklist import Checklist
-from labkit.judging.state.errors import CannotJudge
-from labkit.judging.state.world import World
-from labkit.kubeapi.programs import find_program
-from labkit.lesson_labs.labs import current_lab
+from labkit.grading.handin.instant import local_world
+from labkit.lessons.checks.checklist import Checklist
+from labkit.lessons.checks.state.errors import CannotJudge
+from labkit.lessons.checks.state.world import World
+from labkit.lessons.recording.command_line import CommandLine
+from labkit.lessons.recording.incident_restarts import is_named_after
 from labkit.practice.drills.catalog.shop import PAGE, WRONG_PAGE
 from labkit.practice.drills.cleanup import file_entry, owner_of, remove_drill, trash_edited
 from labkit.practice.drills.drill import DEPLOY_SCRIPT, Drill, Problem
@@ -43,8 +44,7 @@ from labkit.practice.drills.model import App, BuildTask, Fault, Need
 from labkit.practice.drills.relapse import RelapseRecord
 from labkit.practice.drills.scene import Variant
 from labkit.practice.drills.scripts import command_lines
-from labkit.recording.command_line import CommandLine
-from labkit.recording.incident_restarts import is_named_after
+from labkit.records.labs.labs import current_lab
 
 _READY_S = 60.0
 _POLL_S = 0.2

@@ -16,27 +16,27 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import Conflict, LabkitError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.sanitize import for_terminal
 from labkit.base.polling import wait_until
-from labkit.base.sanitize import for_terminal
 from labkit.client import Client, inherited
 from labkit.client.lab_selection import selected
 from labkit.commands.grammar.tree import Call
 from labkit.commands.surface import Table
-from labkit.coursecopy.learner_copy import refresh_start_page
-from labkit.coursefiles.course_directory import course_files
-from labkit.judging.card import Remark, printable
-from labkit.judging.checklist import Checklist
-from labkit.judging.state.errors import CannotJudge
-from labkit.lesson_labs.labs import current_lab
-from labkit.outline.index import chapters
+from labkit.lessons.checks.card import Remark, printable
+from labkit.lessons.checks.checklist import Checklist
+from labkit.lessons.checks.state.errors import CannotJudge
+from labkit.lessons.copy.learner_copy import refresh_start_page
+from labkit.lessons.outline.index import chapters
+from labkit.lessons.progress.review import DRILL_KEY, ReviewCard, record_result
 from labkit.practice.drills.catalog import FAULTS, INCIDENT_OF
 from labkit.practice.drills.catalog.shop import PAGE
 from labkit.practice.drills.drill import Drill, topic_of_fault
 from labkit.practice.drills.incident_file import load_incidents
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.upgrade import upgrade_relapse_record
-from labkit.progress.review import DRILL_KEY, ReviewCard, record_result
+from labkit.records.course.course_directory import course_files
+from labkit.records.labs.labs import current_lab
 from labkit.views.common.style import as_code, with_style
 
 _RESTART_S = 20.0

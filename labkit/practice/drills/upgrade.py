@@ -11,10 +11,10 @@ from labkit.client.ownership.record import OwnershipEntry
 
 if TYPE_CHECKING:
     from labkit.base.types import JsonDict
-    from labkit.lesson_labs.incident_records import IncidentRecord
     from labkit.practice.drills.drill import Drill
     from labkit.practice.drills.relapse import RelapseRecord
     from labkit.practice.drills.scene import Incident
+    from labkit.records.labs.incident_records import IncidentRecord
 
 _VARIANTS_OF_0_8 = {
     "access": "access-binding-subject access-borrowed-account access-read-only-root "

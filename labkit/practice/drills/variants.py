@@ -9,13 +9,13 @@ from pathlib import Path
 from random import Random
 
 from labkit.base.errors import InvalidParameter, NotFound
-from labkit.coursefiles.incident_files import INCIDENTS_FILE, read_variant_lists, read_withdrawn
-from labkit.lesson_labs.incident_records import VariantRecord
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident_file import load_incidents
 from labkit.practice.drills.scene import Incident
 from labkit.practice.drills.upgrade import unlisted_variants
+from labkit.records.course.incident_files import INCIDENTS_FILE, read_variant_lists, read_withdrawn
+from labkit.records.labs.incident_records import VariantRecord
 
 
 @dataclass(frozen=True)

@@ -20,5 +20,6 @@ replayed. For example:
 If the replay earns less than the recorded state would, the task gets no mark until the instructor
 has reviewed it (`left_state`).
 
-Every command must know whether an exam is running, so that fact is in `labkit.exam_journal`.
+Every command must know whether an exam is running, so that fact is in
+`labkit.records.exam_journal`.
 """

@@ -13,19 +13,14 @@ from shlex import quote
 from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
-from labkit.base.text_files import read_text
+from labkit.base.files.text_files import read_text
 from labkit.commands.grammar.tree import Call
-from labkit.coursefiles.answers import record
-from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
-from labkit.exam.cli import DOMAINS
-from labkit.exam.definition import EXAM_FILE, TASKS
-from labkit.exam.supervised import INSTRUCTIONS, checked_minutes, variant
-from labkit.exam.task_points import task_verdicts
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.grading.submissions.written import written_questions
-from labkit.judging.checks import Verdict
-from labkit.judging.exercise import Exercise
-from labkit.judging.state.world import World
+from labkit.lessons.checks.checks import Verdict
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.state.world import World
+from labkit.lessons.progress.store import TOPICS
 from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.catalog.kube_requirements import INGRESS
 from labkit.practice.drills.catalog.starters import STARTER
@@ -33,7 +28,12 @@ from labkit.practice.drills.drill import topic_of_fault
 from labkit.practice.drills.model import BuildTask
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.session import say
-from labkit.progress.store import TOPICS
+from labkit.practice.exam.cli import DOMAINS
+from labkit.practice.exam.definition import EXAM_FILE, TASKS
+from labkit.practice.exam.supervised import INSTRUCTIONS, checked_minutes, variant
+from labkit.practice.exam.task_points import task_verdicts
+from labkit.records.course.answers import record
+from labkit.records.course.notebook_file import notebook_cell, notebook_text
 
 _POINTS = 10
 _MAX_ANSWER = 20_000

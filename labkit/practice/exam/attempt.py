@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.exam.upgrade import upgrade_journal
+from labkit.practice.exam.upgrade import upgrade_journal
 
 ExamEntry = dict[str, Any]
 METADATA_KEY = "labkit_exam"

@@ -6,10 +6,10 @@ import sys
 from contextlib import ExitStack
 
 from labkit.base.errors import LabkitError
-from labkit.cells.pipeline import CellRun, Slot, Stage
-from labkit.cells.statuses import collect_statuses
-from labkit.coursefiles.markup import is_work
-from labkit.exam_journal import note, running_exam
+from labkit.lessons.cells.pipeline import CellRun, Slot, Stage
+from labkit.lessons.cells.statuses import collect_statuses
+from labkit.records.course.markup import is_work
+from labkit.records.exam_journal import note, running_exam
 
 
 class ExamCells(Stage):
@@ -35,7 +35,7 @@ class ExamCells(Stage):
         directory, source = running_exam(), cell.source
         if directory is None or not is_work(source.replace("%load_ext labkit", "")):
             return
-        from labkit.exam.recorder import Recorder
+        from labkit.practice.exam.recorder import Recorder
 
         try:
             recorder = Recorder(directory)

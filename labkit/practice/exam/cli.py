@@ -17,14 +17,10 @@ from labkit.commands.advice.exam_mode import pause_advice, resume_advice
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.terminal import run_for_lab
-from labkit.exam.definition import is_exam
-from labkit.exam.practice_state import STATE_NAME, PracticeState, load_practice_state
-from labkit.exam.supervised import checked_minutes
-from labkit.exam.task_points import earned_share
-from labkit.exam_journal import running_exam
-from labkit.judging.checklist import Checklist
-from labkit.judging.checks import Check, CheckResult, Verdict
-from labkit.judging.state.errors import CannotJudge
+from labkit.lessons.checks.checklist import Checklist
+from labkit.lessons.checks.checks import Check, CheckResult, Verdict
+from labkit.lessons.checks.state.errors import CannotJudge
+from labkit.lessons.progress.store import load_state, save_state
 from labkit.practice.drills import session
 from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.drill import Drill
@@ -33,7 +29,11 @@ from labkit.practice.drills.model import BuildTask, Fault
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.session import open_runner, program, say
 from labkit.practice.drills.solution import replay, run_diagnosis, show_solution, solve
-from labkit.progress.store import load_state, save_state
+from labkit.practice.exam.definition import is_exam
+from labkit.practice.exam.practice_state import STATE_NAME, PracticeState, load_practice_state
+from labkit.practice.exam.supervised import checked_minutes
+from labkit.practice.exam.task_points import earned_share
+from labkit.records.exam_journal import running_exam
 
 if TYPE_CHECKING:
     from labkit.client import LabClient

@@ -9,8 +9,8 @@ from functools import cached_property
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import read_settings
-from labkit.judging.exercise import Exercise, Limits
+from labkit.base.files.text_files import read_settings
+from labkit.lessons.checks.exercise import Exercise, Limits
 
 EXAM_FILE = "exam.json"
 TASKS = "tasks"

@@ -13,11 +13,6 @@ from dataclasses import astuple, dataclass, fields, replace
 from functools import cached_property
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.notebook_file import Attachment, parse_notebook
-from labkit.exam.attempt import METADATA_KEY, ExamAttempt
-from labkit.exam.definition import Exam, identity
-from labkit.exam.left_state import compare_with_state, judge_state
-from labkit.exam.replay import Replay, transcript
 from labkit.grading.findings import report_json
 from labkit.grading.reports.result import Result, private_folder
 from labkit.grading.reports.result_json import GradedCheck, GradedReport
@@ -26,9 +21,14 @@ from labkit.grading.runner import Grader
 from labkit.grading.self_check import SelfCheck, format_duration, run_self_check
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.written import WrittenAnswer, written_answers
-from labkit.judging.checks import CheckResult, Verdict
-from labkit.judging.report import Report
-from labkit.judging.solution_calls import solution_call
+from labkit.lessons.checks.checks import CheckResult, Verdict
+from labkit.lessons.checks.report import Report
+from labkit.lessons.checks.solution_calls import solution_call
+from labkit.practice.exam.attempt import METADATA_KEY, ExamAttempt
+from labkit.practice.exam.definition import Exam, identity
+from labkit.practice.exam.left_state import compare_with_state, judge_state
+from labkit.practice.exam.replay import Replay, transcript
+from labkit.records.course.notebook_file import Attachment, parse_notebook
 
 _GRACE_S = 120
 """The time after the deadline in which work is not yet late.

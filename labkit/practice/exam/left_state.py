@@ -14,15 +14,15 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from labkit.base.sanitize import replace_surrogates
-from labkit.exam.attempt import ExamEntry
+from labkit.base.output.sanitize import replace_surrogates
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.result_json import GradedCheck, StateComparison
-from labkit.judging.checks import CheckResult, Verdict, expect
-from labkit.judging.exercise import Exercise
-from labkit.judging.report import Report, format_points, run_all
-from labkit.judging.state.snapshot import snapshot_world
-from labkit.judging.state.waiting import SharedWaits
+from labkit.lessons.checks.checks import CheckResult, Verdict, expect
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.report import Report, format_points, run_all
+from labkit.lessons.checks.state.snapshot import snapshot_world
+from labkit.lessons.checks.state.waiting import SharedWaits
+from labkit.practice.exam.attempt import ExamEntry
 
 _MAX_BYTES = 32 << 20
 _MAX_VERDICTS = 50

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import NotRequired, TypedDict, cast
 
+from labkit.lessons.progress.store import load_state
 from labkit.practice.drills import session
-from labkit.progress.store import load_state
 
 STATE_NAME = "exam"
 

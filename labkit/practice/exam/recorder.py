@@ -13,23 +13,23 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from labkit import exam_journal
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.client import inherited
 from labkit.client.lab_selection import selected
 from labkit.client.lesson_labs import hold, release
 from labkit.commands.terminal import TerminalSurface
-from labkit.coursefiles.notebook_file import parse_document
-from labkit.exam.attempt import ExamAttempt
-from labkit.exam.definition import EXAM_FILE, Exam
-from labkit.exam_journal import STEP_VARIABLE, VIEW_HOME_VARIABLE
-from labkit.judging.state.inventory import selected_inventory
-from labkit.lesson_labs.labs import LessonLab, lab_of
-from labkit.recording.capture import record_run, stream, used_variables
-from labkit.recording.command_line import CommandLine, flagged_files
-from labkit.recording.folder import MAX_FILES, read_file, work_files
-from labkit.recording.recorded_ids import describe_pasted
-from labkit.recording.store import Store
+from labkit.lessons.checks.state.inventory import selected_inventory
+from labkit.lessons.recording.capture import record_run, stream, used_variables
+from labkit.lessons.recording.command_line import CommandLine, flagged_files
+from labkit.lessons.recording.folder import MAX_FILES, read_file, work_files
+from labkit.lessons.recording.recorded_ids import describe_pasted
+from labkit.lessons.recording.store import Store
+from labkit.practice.exam.attempt import ExamAttempt
+from labkit.practice.exam.definition import EXAM_FILE, Exam
+from labkit.records import exam_journal
+from labkit.records.course.notebook_file import parse_document
+from labkit.records.exam_journal import STEP_VARIABLE, VIEW_HOME_VARIABLE
+from labkit.records.labs.labs import LessonLab, lab_of
 
 
 @contextmanager

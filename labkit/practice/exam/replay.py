@@ -9,22 +9,22 @@ from base64 import b64decode
 from collections.abc import Sequence
 from contextlib import suppress
 
-from labkit.coursefiles.notebook_file import Cell, Notebook
-from labkit.exam.attempt import ExamEntry
 from labkit.grading.replay.setup_cells import SETUP_TAG
-from labkit.judging.exercise import Exercise
-from labkit.recording.cell_source import CellSource
-from labkit.recording.exported_manifests import portable_data
-from labkit.recording.timeline import TimedCommand, timeline
-from labkit.recording.typed_command import TypedCommand, read_commands
-from labkit.sandbox.plan import LAB_HOME, LAB_RUN, STUDENT_HOME
+from labkit.grading.sandbox.plan import LAB_HOME, LAB_RUN, STUDENT_HOME
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.recording.cell_source import CellSource
+from labkit.lessons.recording.exported_manifests import portable_data
+from labkit.lessons.recording.timeline import TimedCommand, timeline
+from labkit.lessons.recording.typed_command import TypedCommand, read_commands
+from labkit.practice.exam.attempt import ExamEntry
+from labkit.records.course.notebook_file import Cell, Notebook
 
 _EXAM_COMMAND = re.compile(r"(?m)^(%lab|!labkit) (exam\b|drill\b(?! incident\b)).*")
 _SANDBOX_PATHS = {"exam": STUDENT_HOME, "home": LAB_HOME, "run": LAB_RUN, "python": sys.executable}
 # `kubectl edit` opens no editor in a replay. Its change is repeated by a later patch.
 _PREAMBLE = """\
 import os
-from labkit.recording import repeat as _exam
+from labkit.lessons.recording import repeat as _exam
 os.environ["KUBE_EDITOR"] = "true"
 %load_ext labkit"""
 

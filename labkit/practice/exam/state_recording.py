@@ -12,15 +12,15 @@ from pathlib import Path
 
 from labkit.base.errors import LabkitError
 from labkit.client.lesson_labs import use
-from labkit.exam.left_state import pack_state
-from labkit.exam.recorder import Recorder
-from labkit.exam.task_points import task_verdicts
-from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
-from labkit.judging.state.snapshot import take_snapshot
-from labkit.judging.state.world import World
-from labkit.lesson_labs.labs import LessonLab
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.lessons.checks.state.snapshot import take_snapshot
+from labkit.lessons.checks.state.world import World
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.runner import Runner
+from labkit.practice.exam.left_state import pack_state
+from labkit.practice.exam.recorder import Recorder
+from labkit.practice.exam.task_points import task_verdicts
+from labkit.records.labs.labs import LessonLab
 
 _TIMEOUT_S = 180.0
 

@@ -13,27 +13,27 @@ from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
 
-from labkit import exam_journal
 from labkit.base.errors import Conflict, InvalidParameter, NotFound
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
-from labkit.base.text_files import read_text
+from labkit.base.files.stored_file import replace_file
+from labkit.base.files.text_files import read_text
+from labkit.base.lab.paths import LabPaths
 from labkit.client.lesson_labs import use
 from labkit.client.shutdown import take_down
 from labkit.commands.grammar.tree import Call
-from labkit.coursefiles.notebook_file import notebook_cell, read_notebook, serialize
-from labkit.coursefiles.seed_cell import with_seed
-from labkit.exam.attempt import METADATA_KEY
-from labkit.exam.definition import TASKS, UNOPENED, Exam, ExamTask, identity
-from labkit.exam.recorder import Recorder, task_lab
-from labkit.exam.state_recording import record_states
-from labkit.exercise.packing import Work
-from labkit.lesson_labs.labs import all_labs, lab_of
+from labkit.grading.handin.packing import Work
 from labkit.practice.drills import session
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.location import name_ignored_settings
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.session import program, say
+from labkit.practice.exam.attempt import METADATA_KEY
+from labkit.practice.exam.definition import TASKS, UNOPENED, Exam, ExamTask, identity
+from labkit.practice.exam.recorder import Recorder, task_lab
+from labkit.practice.exam.state_recording import record_states
+from labkit.records import exam_journal
+from labkit.records.course.notebook_file import notebook_cell, read_notebook, serialize
+from labkit.records.course.seed_cell import with_seed
+from labkit.records.labs.labs import all_labs, lab_of
 
 _MAX_MINUTES = 24 * 60
 INSTRUCTIONS = """\

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from labkit.judging.checklist import Checklist
-from labkit.judging.checks import Verdict, expect
+from labkit.lessons.checks.checklist import Checklist
+from labkit.lessons.checks.checks import Verdict, expect
 from labkit.practice.drills.drill import Drill, verdict_of
 
 

@@ -10,15 +10,15 @@ import json
 from pathlib import Path
 
 from labkit.base.errors import Conflict, SystemFailure
-from labkit.coursefiles.judged_by import is_added_since
-from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.world import World
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.world import World
 from labkit.practice.project.check import check_project
 from labkit.practice.project.files import files_after, files_of
 from labkit.practice.project.findings import Findings, judge_here
 from labkit.practice.project.milestones import LIMITS, MILESTONES, Milestone
 from labkit.practice.project.trial import is_lab_disposable
+from labkit.records.course.judged_by import is_added_since
+from labkit.records.course.notebook_file import notebook_cell, notebook_text
 
 _INTRODUCTION = """\
 # Project, milestone {number}: {title}

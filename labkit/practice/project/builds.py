@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from labkit.base import image_reference
+from labkit.base.dockerapi import image_reference
 from labkit.base.errors import InvalidParameter
 from labkit.host.image.builder.dockerfile.expand import expand
 from labkit.host.image.builder.dockerfile.instructions import origins_of

@@ -10,9 +10,9 @@ from contextlib import closing
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, NotFound, SystemFailure
+from labkit.grading.sandbox.work_directory import WorkFolder
 from labkit.practice.project.findings import Findings, judge
 from labkit.practice.project.milestones import MILESTONES, Milestone
-from labkit.sandbox.work_directory import WorkFolder
 
 _MAX_PROJECT_BYTES = 500 << 20
 _NOT_COPIED = {".git", ".venv", "venv", ".ipynb_checkpoints"}

@@ -12,7 +12,8 @@ from textwrap import TextWrapper
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.paths import LabPaths
+from labkit.base.kubeapi.programs import tools_directory
+from labkit.base.lab.paths import LabPaths
 from labkit.client import LabClient, ensure_daemon, inherited
 from labkit.client.lab_selection import OWN, changes_since, current_name, selected, selection
 from labkit.commands.grammar.dispatch import dispatch
@@ -20,19 +21,18 @@ from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.lab.shell import wrappers_without
 from labkit.commands.lab.shell_lab import assignments
 from labkit.commands.terminal import run_for_lab
-from labkit.coursecopy.learner_copy import refresh_start_page
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.judging.card import EVIDENCE_INDENT, Card, Remark, RequirementRow
-from labkit.kubeapi.programs import tools_directory
-from labkit.outline.navigation import Navigation
+from labkit.lessons.checks.card import EVIDENCE_INDENT, Card, Remark, RequirementRow
+from labkit.lessons.copy.learner_copy import refresh_start_page
+from labkit.lessons.outline.navigation import Navigation
+from labkit.lessons.progress.store import chosen_route, milestones_done, record_milestone
 from labkit.practice.drills.session import chapter_title, program, say
 from labkit.practice.project import files
 from labkit.practice.project.assignment import write_exercise
 from labkit.practice.project.check import check_project
 from labkit.practice.project.findings import Findings
 from labkit.practice.project.milestones import MILESTONES, Milestone
-from labkit.progress.store import chosen_route, milestones_done, record_milestone
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import course_files
 
 if TYPE_CHECKING:
     from labkit.commands.surface import Surface

@@ -8,7 +8,7 @@ from typing import Any
 
 import yaml
 
-from labkit.judging.state.engine_view import Container
+from labkit.lessons.checks.state.engine_view import Container
 from labkit.practice.project.builds import base_images, valid_references
 from labkit.practice.project.trial import PORT, Trial, require, tail
 

@@ -6,11 +6,11 @@ from collections.abc import Collection
 from pathlib import Path
 
 from labkit.base.errors import LabkitError, SystemFailure
-from labkit.base.written_files import WrittenFiles, content_hash
+from labkit.base.files.written_files import WrittenFiles, content_hash
 from labkit.commands.kubectl.serialization import read_yaml
-from labkit.coursefiles.course_copy import MARK
-from labkit.coursefiles.course_directory import builtin_course
 from labkit.practice.project.upgrade import earlier_versions
+from labkit.records.course.course_copy import MARK
+from labkit.records.course.course_directory import builtin_course
 
 
 def default_directory(cwd: Path) -> Path:

@@ -10,12 +10,12 @@ from pathlib import Path
 from textwrap import dedent
 from typing import Any
 
-from labkit.coursefiles.answers import record
-from labkit.judging.card import RequirementRow
-from labkit.judging.checklist import row_of
-from labkit.judging.checks import evaluate
+from labkit.lessons.checks.card import RequirementRow
+from labkit.lessons.checks.checklist import row_of
+from labkit.lessons.checks.checks import evaluate
 from labkit.practice.project.milestones import MILESTONES, Milestone
 from labkit.practice.project.trial import is_lab_disposable
+from labkit.records.course.answers import record
 
 _MAX_PROBLEM = 2000
 

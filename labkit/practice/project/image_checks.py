@@ -8,10 +8,10 @@ import shutil
 from collections.abc import Callable
 from pathlib import Path
 
-from labkit.judging.checks import Verdict, check, expect, expect_all
-from labkit.judging.state.commands import recording
-from labkit.judging.state.errors import CannotJudge, NotGradableHere
-from labkit.judging.state.image_archive import layers_holding
+from labkit.lessons.checks.checks import Verdict, check, expect, expect_all
+from labkit.lessons.checks.state.commands import recording
+from labkit.lessons.checks.state.errors import CannotJudge, NotGradableHere
+from labkit.lessons.checks.state.image_archive import layers_holding
 from labkit.practice.project.builds import build_steps
 from labkit.practice.project.processes import server_processes
 from labkit.practice.project.trial import PORT, Trial, Unmet, tail

@@ -11,15 +11,15 @@ from functools import partial
 from typing import Any
 
 from labkit.base.errors import LabkitError
+from labkit.base.kubeapi.crash_loop import is_crash_looping
+from labkit.base.kubeapi.programs import find_program
 from labkit.client import LabClient
 from labkit.commands.kubectl.serialization import read_yaml
 from labkit.commands.lab import gateway
-from labkit.judging.state.commands import recording
-from labkit.judging.state.engine_view import Container, ExecResult
-from labkit.judging.state.errors import CannotJudge
-from labkit.judging.state.world import World
-from labkit.kubeapi.crash_loop import is_crash_looping
-from labkit.kubeapi.programs import find_program
+from labkit.lessons.checks.state.commands import recording
+from labkit.lessons.checks.state.engine_view import Container, ExecResult
+from labkit.lessons.checks.state.errors import CannotJudge
+from labkit.lessons.checks.state.world import World
 from labkit.practice.drills.instances import Shell
 from labkit.practice.project.builds import valid_references
 from labkit.practice.project.trial import PORT, Trial, Unmet, require, tail

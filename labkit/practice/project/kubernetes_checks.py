@@ -11,11 +11,11 @@ from typing import Any
 from urllib.parse import urlencode
 
 from labkit.base.polling import wait_until
-from labkit.judging.checks import Verdict, check, eventually, expect, expect_all
-from labkit.judging.expectations import expect_output
-from labkit.judging.state.commands import recording
-from labkit.judging.state.errors import CannotJudge
-from labkit.judging.state.reachability import other_sources
+from labkit.lessons.checks.checks import Verdict, check, eventually, expect, expect_all
+from labkit.lessons.checks.expectations import expect_output
+from labkit.lessons.checks.state.commands import recording
+from labkit.lessons.checks.state.errors import CannotJudge
+from labkit.lessons.checks.state.reachability import other_sources
 from labkit.practice.project.image_checks import expect_page
 from labkit.practice.project.kubernetes import ChartTrial, KubeTrial, containers_in, values_of
 from labkit.practice.project.processes import server_processes

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 
-from labkit.judging.checks import Check, check_of
-from labkit.judging.exercise import Limits
+from labkit.lessons.checks.checks import Check, check_of
+from labkit.lessons.checks.exercise import Limits
 from labkit.practice.project import image_checks as image
 from labkit.practice.project import kubernetes_checks as kube
 from labkit.practice.project import release

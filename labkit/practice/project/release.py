@@ -9,12 +9,12 @@ import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
+from labkit.base.kubeapi.programs import find_program
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.lab.shell import wrappers_without
-from labkit.judging.checks import Verdict, check, eventually, expect
-from labkit.judging.state.commands import record_command, recording
-from labkit.judging.state.errors import CannotJudge
-from labkit.kubeapi.programs import find_program
+from labkit.lessons.checks.checks import Verdict, check, eventually, expect
+from labkit.lessons.checks.state.commands import record_command, recording
+from labkit.lessons.checks.state.errors import CannotJudge
 from labkit.practice.project.kubernetes import ChartTrial
 from labkit.practice.project.trial import START_S, TIMED_OUT, require, tail
 

@@ -9,14 +9,14 @@ from pathlib import Path
 from labkit.base.errors import LabkitError, Unavailable
 from labkit.client.storage import shrinking_grader_store
 from labkit.grading.replay.saved_outputs import output_text
+from labkit.grading.sandbox.factory import open_factory
+from labkit.grading.sandbox.interface import BaseLab
+from labkit.grading.sandbox.outer_index import PACKAGES_NEED
 from labkit.grading.self_check import prepare_images
-from labkit.judging.exercise import Exercise
+from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.project.builds import base_images
 from labkit.practice.project.findings import Findings
 from labkit.practice.project.milestones import LIMITS, Milestone
-from labkit.sandbox.factory import open_factory
-from labkit.sandbox.interface import BaseLab
-from labkit.sandbox.outer_index import PACKAGES_NEED
 
 _Notify = Callable[[str], None]
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.lab.locked_images import prefer_locked
-from labkit.judging.state.errors import CannotJudge
-from labkit.sandbox.temporary_lab import TemporaryLab, run_labkit
+from labkit.grading.sandbox.temporary_lab import TemporaryLab, run_labkit
+from labkit.lessons.checks.state.errors import CannotJudge
 
 
 class SecondLab(TemporaryLab):

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from labkit.base.types import JsonDict
-from labkit.judging.availability import expect_no_failures
-from labkit.judging.checks import Verdict, check, eventually, expect
-from labkit.judging.probes import expect_failing_health_check
-from labkit.judging.state.errors import CannotJudge
+from labkit.lessons.checks.availability import expect_no_failures
+from labkit.lessons.checks.checks import Verdict, check, eventually, expect
+from labkit.lessons.checks.probes import expect_failing_health_check
+from labkit.lessons.checks.state.errors import CannotJudge
 from labkit.practice.project.compose import ComposeTrial, StackTrial
 from labkit.practice.project.image_checks import expect_page, expect_votes_survive
 from labkit.practice.project.kubernetes import KubeTrial

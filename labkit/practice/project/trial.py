@@ -15,26 +15,26 @@ from functools import cached_property, partial
 from pathlib import Path
 from urllib.parse import urlencode
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.base.types import JsonDict
 from labkit.client import LabClient
-from labkit.grader_mode import is_grading
-from labkit.judging.availability import REQUESTS, expect_available
-from labkit.judging.checks import Verdict, eventually, expect
-from labkit.judging.error_excerpt import error_excerpt
-from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
-from labkit.judging.state.commands import record_command, recording
-from labkit.judging.state.engine_view import Container, ExecResult
-from labkit.judging.state.errors import CannotJudge, Missing
-from labkit.judging.state.images import image_ids
-from labkit.judging.state.world import World
+from labkit.client.targets.running_load import RunningLoad
+from labkit.grading.sandbox.plan import LAB_HOME
+from labkit.grading.sandbox.temporary_lab import lab_environment
+from labkit.lessons.checks.availability import REQUESTS, expect_available
+from labkit.lessons.checks.checks import Verdict, eventually, expect
+from labkit.lessons.checks.error_excerpt import error_excerpt
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.lessons.checks.state.commands import record_command, recording
+from labkit.lessons.checks.state.engine_view import Container, ExecResult
+from labkit.lessons.checks.state.errors import CannotJudge, Missing
+from labkit.lessons.checks.state.images import image_ids
+from labkit.lessons.checks.state.world import World
 from labkit.practice.drills.instances import Shell
 from labkit.practice.project.builds import base_images, download_failure
 from labkit.practice.project.second_lab import SecondLab
-from labkit.sandbox.plan import LAB_HOME
-from labkit.sandbox.temporary_lab import lab_environment
-from labkit.targets.running_load import RunningLoad
+from labkit.records.grader_mode import is_grading
 
 PORT = 5000
 START_S = 60.0

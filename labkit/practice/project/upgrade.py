@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from labkit.coursefiles.course_directory import builtin_course
+from labkit.records.course.course_directory import builtin_course
 
 
 def earlier_versions(number: int) -> list[tuple[str, str]]:

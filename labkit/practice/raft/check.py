@@ -8,10 +8,10 @@ from functools import partial
 from pathlib import PurePath
 from typing import Any
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.errors import CannotJudge, Missing
-from labkit.judging.state.program import ProgramTimeout
-from labkit.judging.state.world import World
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.errors import CannotJudge, Missing
+from labkit.lessons.checks.state.program import ProgramTimeout
+from labkit.lessons.checks.state.world import World
 from labkit.practice.raft.history import EDITION, PROPERTIES, History, RaftStage
 from labkit.practice.raft.search import examine
 

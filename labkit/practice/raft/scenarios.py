@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import NamedTuple
 
+from labkit.base.environment.sim.rng import seeded
 from labkit.practice.raft.history import EDITION, LogEntry, RaftStage, RpcMessage, ServerState
 from labkit.practice.raft.liveness import (
     require_accepted_heartbeats,
@@ -17,7 +18,6 @@ from labkit.practice.raft.liveness import (
     require_stable_leader,
 )
 from labkit.practice.raft.simulation import RaftSimulation
-from labkit.world.sim.rng import seeded
 
 Script = Callable[[RaftSimulation], None]
 

@@ -10,9 +10,9 @@ from typing import Any
 
 from labkit.base.types import JsonDict
 from labkit.controller import KubeError, View, Write
-from labkit.judging.state.errors import CannotJudge, Missing
-from labkit.judging.state.program import Program, ProgramTimeout
-from labkit.judging.state.world import World
+from labkit.lessons.checks.state.errors import CannotJudge, Missing
+from labkit.lessons.checks.state.program import Program, ProgramTimeout
+from labkit.lessons.checks.state.world import World
 from labkit.practice.scheduler import worker
 
 ENDLESS = (

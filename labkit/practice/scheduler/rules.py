@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from fractions import Fraction
 
+from labkit.base.kubeapi.pod_resources import format_amount, pod_totals
+from labkit.base.kubeapi.pods import has_ended, is_active, node_of
+from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import JsonDict
 from labkit.cluster.kube.scheduler.preemption import priority
 from labkit.cluster.kube.taints import tolerates
-from labkit.kubeapi.pod_resources import format_amount, pod_totals
-from labkit.kubeapi.pods import has_ended, is_active, node_of
-from labkit.kubeapi.quantity import exact
 from labkit.practice.scheduler.program import SchedulerMistake
 
 SCHEDULER_NAME = "my-scheduler"

@@ -10,8 +10,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from labkit.base.kubeapi.merge_patch import merge_patched
 from labkit.base.types import JsonDict
-from labkit.kubeapi.merge_patch import merge_patched
 from labkit.practice.scheduler.rules import SCHEDULER_NAME
 
 EDITION = 2

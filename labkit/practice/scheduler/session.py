@@ -6,11 +6,11 @@ import re
 import time
 from typing import Any
 
+from labkit.base.kubeapi.pods import node_of
 from labkit.base.types import JsonDict
+from labkit.client.controller.api import collection_path, key_of, send_write
 from labkit.controller import NEW, RESOURCE, KubeError, View, Write
-from labkit.controller.api import collection_path, key_of, send_write
-from labkit.judging.state.kube_api import LabKubeApi
-from labkit.kubeapi.pods import node_of
+from labkit.lessons.checks.state.kube_api import LabKubeApi
 from labkit.practice.scheduler.program import ENDLESS, LearnerProgram, SchedulerMistake
 from labkit.practice.scheduler.rules import Placement, name_of
 from labkit.views.scheduler.placement import PlacementStep

@@ -9,11 +9,11 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.types import JsonDict
+from labkit.client.controller.api import define_pod_sets
 from labkit.controller import Fault, judge
-from labkit.controller.api import define_pod_sets
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.kube_api import LabKubeApi
-from labkit.judging.state.world import World
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.kube_api import LabKubeApi
+from labkit.lessons.checks.state.world import World
 from labkit.practice.scheduler.program import LearnerProgram, SchedulerMistake, start_program
 from labkit.practice.scheduler.scenarios import EDITION, SCENARIOS, SchedulerScenario, scenarios_of
 from labkit.practice.scheduler.session import SchedulerRun

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from labkit.base.kubeapi.pods import is_active, node_of
 from labkit.base.types import JsonDict
+from labkit.client.controller.api import MERGE_PATCH, collection_path, key_of, send_write
 from labkit.controller import NEW, RESOURCE, Write
-from labkit.controller.api import MERGE_PATCH, collection_path, key_of, send_write
-from labkit.kubeapi.pods import is_active, node_of
 from labkit.practice.scheduler.program import LearnerProgram, SchedulerMistake
 from labkit.practice.scheduler.rules import name_of
 from labkit.practice.scheduler.scenarios import SchedulerScenario

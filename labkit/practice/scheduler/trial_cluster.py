@@ -10,11 +10,11 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
+from labkit.base.kubeapi.merge_patch import merge_patched
 from labkit.base.types import JsonDict
+from labkit.client.controller.api import MERGE_PATCH, collection_path, define_pod_sets
 from labkit.controller import RESOURCE, KubeError
-from labkit.controller.api import MERGE_PATCH, collection_path, define_pod_sets
-from labkit.judging.state.kube_api import LabKubeApi
-from labkit.kubeapi.merge_patch import merge_patched
+from labkit.lessons.checks.state.kube_api import LabKubeApi
 from labkit.practice.scheduler.rules import name_of
 from labkit.practice.scheduler.scenarios import NAMESPACES, PRIORITIES, SchedulerScenario
 

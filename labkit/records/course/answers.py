@@ -26,11 +26,11 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter, SystemFailure
-from labkit.base.sanitize import replace_surrogates
-from labkit.base.stored_file import locked, replace_file
-from labkit.coursefiles.answers_directory import answers_directory
-from labkit.coursefiles.course_copy import STATE
-from labkit.coursefiles.course_location import has_exercise
+from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.output.sanitize import replace_surrogates
+from labkit.records.course.answers_directory import answers_directory
+from labkit.records.course.course_copy import STATE
+from labkit.records.course.course_location import has_exercise
 
 MAX_BYTES = 1 << 20
 """The size of an answers file that the grader accepts, and that recording does not exceed."""

@@ -14,10 +14,10 @@ from contextvars import ContextVar
 from pathlib import Path
 
 from labkit.base.errors import CommandError
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import locked, replace_file
-from labkit.coursefiles.course_copy import STATE, copy_around, last_copy, remember_copy
-from labkit.coursefiles.course_directory import SOURCE, builtin_course, course_files
+from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.lab.paths import LabPaths
+from labkit.records.course.course_copy import STATE, copy_around, last_copy, remember_copy
+from labkit.records.course.course_directory import SOURCE, builtin_course, course_files
 
 _selected: ContextVar[Path | None] = ContextVar("course_copy", default=None)
 

@@ -1,8 +1,8 @@
-"""The latest score of each check of an exercise, as `progress/store.py` records it."""
+"""The latest score of each check of an exercise, as `lessons/progress/store.py` records it."""
 
 from __future__ import annotations
 
-from labkit.coursefiles.answers import answers_file, read_answers
+from labkit.records.course.answers import answers_file, read_answers
 
 MARKS = "marks"
 """The name of the answers file."""

@@ -13,11 +13,11 @@ from typing import Any, TypeVar
 from zoneinfo import ZoneInfo, available_timezones
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import describe_unusual_whitespace, read_settings, read_text
-from labkit.coursefiles.course_directory import COURSE_FILE, SOURCE, builtin_course
-from labkit.coursefiles.image_sources import ImageSources, parse_sources
-from labkit.coursefiles.upgrade_clone import replacements
-from labkit.coursefiles.upgrade_course import (
+from labkit.base.files.text_files import describe_unusual_whitespace, read_settings, read_text
+from labkit.records.course.course_directory import COURSE_FILE, SOURCE, builtin_course
+from labkit.records.course.image_sources import ImageSources, parse_sources
+from labkit.records.course.upgrade_clone import replacements
+from labkit.records.course.upgrade_course import (
     THIS_VERSION,
     Version,
     current_parts,

@@ -6,8 +6,8 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
 
 MARK = ".labkit-course.json"
 """The file that makes a directory a course copy."""

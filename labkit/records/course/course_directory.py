@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from labkit.base.errors import CommandError
-from labkit.coursefiles.course_copy import MARK
+from labkit.records.course.course_copy import MARK
 
 COURSE_FILE = "course.toml"
 SOURCE = ".course"
@@ -33,7 +33,7 @@ def course_settings() -> tuple[Path, dict[str, object]]:
     """Return the current course's course.toml and its unchecked values. Raises CommandError."""
     import tomllib
 
-    from labkit.base.text_files import read_text
+    from labkit.base.files.text_files import read_text
 
     file = course_files() / COURSE_FILE
     try:
@@ -63,7 +63,7 @@ def builtin_course() -> Path:
     Only labkit's own directory is accepted, never an unrelated one with the same layout.
     """
     here = Path(__file__).resolve()
-    for directory in (here.parents[1] / "coursefiles" / "builtin", here.parents[2]):
+    for directory in (here.with_name("builtin"), here.parents[3]):
         has_both = (directory / "notebooks").is_dir() and (directory / "exercises").is_dir()
         if has_both and (directory.name == "builtin" or (directory / "native").is_dir()):
             return directory

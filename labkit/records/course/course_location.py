@@ -6,9 +6,9 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.coursefiles.course_config import Course, load_course
-from labkit.coursefiles.course_directory import SOURCE, builtin_course, course_files
-from labkit.coursefiles.upgrade_clone import own_first
+from labkit.records.course.course_config import Course, load_course
+from labkit.records.course.course_directory import SOURCE, builtin_course, course_files
+from labkit.records.course.upgrade_clone import own_first
 
 
 def current_course() -> Course:

@@ -1,6 +1,6 @@
 """An earlier edition's exercises in one file, EDITION.zip, which has a directory for each.
 
-`python -m labkit.coursefiles.edition_archive ARCHIVE DIRECTORY...` adds exercises to it.
+`python -m labkit.records.course.edition_archive ARCHIVE DIRECTORY...` adds exercises to it.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, SystemFailure
-from labkit.base.stored_file import replace_file
-from labkit.base.written_files import WrittenFiles
+from labkit.base.files.stored_file import replace_file
+from labkit.base.files.written_files import WrittenFiles
 
 ORIGIN_LINK = ".packed-in"
 """In a temporary stand-in for `exercises`: a link to the real one, with the current edition."""
@@ -134,7 +134,7 @@ def _zipped(files: dict[str, tuple[bytes, int]]) -> bytes:
 
 if __name__ == "__main__":
     if len(sys.argv) < 3 or not sys.argv[1].endswith(".zip"):
-        sys.exit("usage: python -m labkit.coursefiles.edition_archive EDITION.zip DIRECTORY...")
+        sys.exit("usage: python -m labkit.records.course.edition_archive EDITION.zip DIRECTORY...")
     try:
         pack(Path(sys.argv[1]), [Path(argument) for argument in sys.argv[2:]])
     except (LabkitError, OSError) as failure:

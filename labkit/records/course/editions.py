@@ -27,10 +27,15 @@ from functools import cached_property
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.coursefiles.edition_archive import ORIGIN_LINK, packed_exercises, read_packed, unpacked
-from labkit.coursefiles.incident_files import parse_variant_lists
-from labkit.coursefiles.judged_by import EDITION_LINE, recorded_edition
-from labkit.coursefiles.notebook_file import Notebook, parse_notebook, read_notebook
+from labkit.records.course.edition_archive import (
+    ORIGIN_LINK,
+    packed_exercises,
+    read_packed,
+    unpacked,
+)
+from labkit.records.course.incident_files import parse_variant_lists
+from labkit.records.course.judged_by import EDITION_LINE, recorded_edition
+from labkit.records.course.notebook_file import Notebook, parse_notebook, read_notebook
 
 EDITIONS_DIRECTORY = "earlier-editions"
 EDITIONS_FILE = "earlier-editions.json"

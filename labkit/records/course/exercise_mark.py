@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
-from labkit.coursefiles.notebook_file import read_notebook
+from labkit.records.course.notebook_file import read_notebook
 
 BEGIN_LINE = re.compile(r"(?m)^%lab begin\b.*\n?")
 

@@ -1,4 +1,4 @@
-"""Reading an exercise's exercise.toml. `labkit.judging.exercise` lists and validates its keys."""
+"""Reading an exercise's exercise.toml. `lessons/checks/exercise.py` validates its keys."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import describe_unusual_whitespace, read_text
+from labkit.base.files.text_files import describe_unusual_whitespace, read_text
 
 SETTINGS_FILE = "exercise.toml"
 

@@ -7,10 +7,10 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import CommandError
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.markup import read_marks
-from labkit.coursefiles.notebook_file import read_document
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.markup import read_marks
+from labkit.records.course.notebook_file import read_document
 
 
 def chapter_path(number: str) -> Path:

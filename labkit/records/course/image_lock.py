@@ -8,10 +8,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from labkit.base.dockerapi.image_reference import Reference, parse
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.image_reference import Reference, parse
-from labkit.base.text_files import read_text
-from labkit.coursefiles.course_directory import builtin_course, course_settings
+from labkit.base.files.text_files import read_text
+from labkit.records.course.course_directory import builtin_course, course_settings
 
 LOCK_NAME = "images.lock"
 _FIELDS = {"version": str, "digest": str, "size": int, "install": str}

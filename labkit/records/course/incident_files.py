@@ -13,7 +13,7 @@ import re
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.exercise_settings import SETTINGS_FILE, read_exercise_settings
+from labkit.records.course.exercise_settings import SETTINGS_FILE, read_exercise_settings
 
 INCIDENTS_FILE = "incidents.py"
 CARRIED = ".labkit-incidents"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from labkit.coursefiles.notebook_file import Notebook, parse_notebook, serialize
+from labkit.records.course.notebook_file import Notebook, parse_notebook, serialize
 
 ANSWER_ID = "incident-explanation"
 _QUESTION_ID = f"{ANSWER_ID}-text"

@@ -24,7 +24,7 @@ import re
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from labkit.coursefiles.notebook_file import (
+from labkit.records.course.notebook_file import (
     Notebook,
     output_records,
     parse_document,
@@ -46,7 +46,7 @@ class JudgedBy:
     edition: int = 0
     """The number of the exercise's edition, from 1."""
     checks: str = ""
-    """The identity of the visible checks: see `labkit.judging.fingerprint.checks_identity`."""
+    """The identity of the visible checks: see `lessons/checks/fingerprint.py`."""
     labkit: str = ""
 
     def to_json(self) -> dict[str, Any]:

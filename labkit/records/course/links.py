@@ -9,13 +9,13 @@ from collections.abc import Container, Iterator
 from pathlib import Path
 from urllib.parse import unquote
 
-from labkit.base.text_files import read_text
-from labkit.coursefiles.course_config import Course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.markdown import link_addresses
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import read_document
-from labkit.coursefiles.private_content import public_document, public_markdown
+from labkit.base.files.text_files import read_text
+from labkit.records.course.course_config import Course
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.markdown import link_addresses
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import read_document
+from labkit.records.course.private_content import public_document, public_markdown
 
 AGENTS = "AGENTS.md"
 """The file in which coding assistants look for instructions."""

@@ -23,7 +23,7 @@ from copy import deepcopy
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.action_marks import action_lines
+from labkit.records.course.action_marks import action_lines
 
 OPTIONAL = "(optional)"
 """In the title of a part or of an exercise's check: the lesson can be finished without it."""

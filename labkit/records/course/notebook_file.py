@@ -18,11 +18,11 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.sanitize import replace_surrogates
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.pictures import pasted_pictures
-from labkit.coursefiles.private_content import public_document
-from labkit.coursefiles.upgrade_imports import upgrade_imports
+from labkit.base.output.sanitize import replace_surrogates
+from labkit.records.course.markup import source_of
+from labkit.records.course.pictures import pasted_pictures
+from labkit.records.course.private_content import public_document
+from labkit.records.course.upgrade_imports import upgrade_imports
 
 MAX_NOTEBOOK_BYTES = 64 << 20
 _NO_CELLS = "the file is not a notebook: it has no list of cells"

@@ -12,8 +12,8 @@ from typing import Any
 from urllib.parse import unquote
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.markdown import without_comments
-from labkit.coursefiles.markup import source_of
+from labkit.records.course.markdown import without_comments
+from labkit.records.course.markup import source_of
 
 INSTRUCTOR_TAG = "instructor"
 _DELIMITER = re.compile(

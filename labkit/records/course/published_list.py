@@ -12,11 +12,11 @@ from pathlib import Path
 from unicodedata import normalize
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.listing import abbreviate
-from labkit.base.sanitize import for_terminal
-from labkit.base.text_files import read_settings
+from labkit.base.files.text_files import read_settings
+from labkit.base.files.written_files import content_hash
+from labkit.base.output.listing import abbreviate
+from labkit.base.output.sanitize import for_terminal
 from labkit.base.version import __version__
-from labkit.base.written_files import content_hash
 
 LIST_FILE = "published.json"
 """In .course."""

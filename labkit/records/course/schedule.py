@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
-from labkit.coursefiles.course_config import Course, Section, load_course, number_of
-from labkit.coursefiles.course_directory import course_files, is_course
+from labkit.records.course.course_config import Course, Section, load_course, number_of
+from labkit.records.course.course_directory import course_files, is_course
 
 
 @dataclass(frozen=True, slots=True)

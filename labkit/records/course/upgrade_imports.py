@@ -18,7 +18,9 @@ _UP_TO_0_7 = (
     (".notebook.course.box", ""),
     (".notebook.drills", ".practice.drills"),
     (".notebook.project", ".practice.project"),
-    (".cluster.kube.selectors", ".kubeapi.label_selector"),
+    (".cluster.kube.selectors", ".base.kubeapi.label_selector"),
+    (".kubeapi.quantity", ".base.kubeapi.quantity"),
+    (".base.paths", ".base.lab.paths"),
     (".practice.drills.exam_assignment import build_task", ".exam.assignment import build_task"),
 )
 _UP_TO_0_10 = (

@@ -8,8 +8,8 @@ from __future__ import annotations
 import json
 
 from labkit.base.errors import CommandError
-from labkit.coursefiles.course_directory import SOURCE, course_files
-from labkit.coursefiles.published_list import LIST_FILE, minor_version
+from labkit.records.course.course_directory import SOURCE, course_files
+from labkit.records.course.published_list import LIST_FILE, minor_version
 
 
 def is_published_before(version: str) -> bool:

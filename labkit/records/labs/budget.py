@@ -8,11 +8,11 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import NamedTuple
 
-from labkit.base.available_memory import total_bytes, total_cores
+from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import InvalidParameter
-from labkit.base.paths import LabPaths
-from labkit.base.quantities import parse_bytes
-from labkit.base.start_options import start_option
+from labkit.base.lab.paths import LabPaths
+from labkit.base.lab.start_options import start_option
+from labkit.base.linux.available_memory import total_bytes, total_cores
 
 MEMORY_SETTING = "LABKIT_LESSON_MEMORY"
 CPU_SETTING = "LABKIT_LESSON_CPU"

@@ -9,9 +9,9 @@ from collections import Counter, defaultdict
 from contextlib import suppress
 from pathlib import Path
 
-from labkit.base.paths import LabPaths
-from labkit.lesson_labs.labs import all_labs
-from labkit.lesson_labs.trash import volume_trash_path
+from labkit.base.lab.paths import LabPaths
+from labkit.records.labs.labs import all_labs
+from labkit.records.labs.trash import volume_trash_path
 
 OWN, CACHE, HAND_INS, TRASH = "own", "cache", "hand-ins", "trash"
 UNUSED_CACHE = "unused cache"
@@ -25,7 +25,7 @@ def grader_store(paths: LabPaths) -> Path:
 
 def package_directories(own: LabPaths) -> list[Path]:
     """Return the directories with downloaded packages, whose files may be deleted at any time."""
-    from labkit.base.package_index import KINDS
+    from labkit.base.lab.package_index import KINDS
 
     parents = (own.home / "catalog", own.image_cache / "packages")
     return [parent / kind for parent in parents for kind in KINDS]

@@ -15,12 +15,12 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from labkit.base.disk_space import WAY_OUT, has_room
 from labkit.base.errors import InvalidParameter, SystemFailure
-from labkit.base.paths import LESSON_RECORD, LabPaths
-from labkit.base.stored_file import locked, replace_file
-from labkit.coursefiles.course_copy import STATE, copy_around, last_copy
-from labkit.grader_mode import is_grading
+from labkit.base.files.disk_space import WAY_OUT, has_room
+from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.lab.paths import LESSON_RECORD, LabPaths
+from labkit.records.course.course_copy import STATE, copy_around, last_copy
+from labkit.records.grader_mode import is_grading
 
 PRACTICE = "practice"
 """The owner and the name of the lab that all drills share."""

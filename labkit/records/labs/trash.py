@@ -20,9 +20,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from labkit.base.listing import abbreviate
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.listing import abbreviate
 
 MAX_AGE_DAYS = 90
 MAX_BYTES = 10**9

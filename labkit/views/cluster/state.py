@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from labkit.base.listing import abbreviate, join_names
+from labkit.base.output.listing import abbreviate, join_names
 from labkit.views.cluster.causes import News, news_of
 from labkit.views.cluster.rows import Row, Rows, node_name, of_kind
 

@@ -1,7 +1,7 @@
 """The actions of a live view: commands that its state offers, and that run as if they were typed.
 
 The browser sends only the ID of an offered action. The command runs in a process of its own, as in
-the lesson's terminal, so `terminal/recorded.py` records it in a chapter, an exercise or an exam.
+the lesson's terminal, so `cli/typed/recorded.py` records it in a chapter, an exercise or an exam.
 """
 
 from __future__ import annotations
@@ -15,13 +15,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any, NamedTuple, Protocol
 
-from labkit.base.paths import LabPaths
-from labkit.base.sanitize import for_terminal
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.sanitize import for_terminal
 from labkit.client.ownership.actor import OWNER_VARIABLE
 from labkit.client.ownership.history import RUN_VARIABLE
 from labkit.commands.lab.shell import exec_line
 from labkit.commands.terminal import IN_CELL_VARIABLE
-from labkit.exam_journal import STEP_VARIABLE, VIEW_HOME_VARIABLE
+from labkit.records.exam_journal import STEP_VARIABLE, VIEW_HOME_VARIABLE
 
 _PROGRAMS = ("docker", "kubectl", "labkit")
 _TIMEOUT_S = 120

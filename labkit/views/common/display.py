@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 
 
 def has_frontend() -> bool:

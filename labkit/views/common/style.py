@@ -31,7 +31,7 @@ def read_css(path: Path) -> str:
 
 CSS = read_css(Path(__file__).with_suffix(".css"))
 # It is among the extension's files, because JupyterLab loads nothing from elsewhere.
-CARDS_CSS = read_css(Path(__file__).parents[2] / "notebook/jupyter/labextension/style/cards.css")
+CARDS_CSS = read_css(Path(__file__).parents[2] / "jupyter/labextension/style/cards.css")
 
 
 def with_style(body: str) -> str:

@@ -13,15 +13,21 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
 from labkit.base.types import Json, JsonDict
-from labkit.diagnosis.application import Connection, between_containers, between_pods
-from labkit.diagnosis.collect import Facts
-from labkit.diagnosis.docker_facts import COMPOSE_SERVICE, PROJECT, Container, Engines, Service
-from labkit.diagnosis.practice import is_withheld
-from labkit.targets.source import PublicApiSource
+from labkit.client.diagnosis.application import Connection, between_containers, between_pods
+from labkit.client.diagnosis.collect import Facts
+from labkit.client.diagnosis.docker_facts import (
+    COMPOSE_SERVICE,
+    PROJECT,
+    Container,
+    Engines,
+    Service,
+)
+from labkit.client.diagnosis.practice import is_withheld
+from labkit.client.targets.source import PublicApiSource
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
-    from labkit.diagnosis.kube_facts import Cluster
+    from labkit.client.diagnosis.kube_facts import Cluster
 
 _MIN_AGE_S, _CPU_SHARE_DIVISOR = 2.0, 15
 
@@ -149,7 +155,7 @@ def _task(service: Service, task: Json, container: Container | None) -> JsonDict
 
 
 def _add_namespace(data: JsonDict, cluster: Cluster | None, namespace: str) -> None:
-    from labkit.diagnosis.kube_facts import name_of, why_unready
+    from labkit.client.diagnosis.kube_facts import name_of, why_unready
 
     if cluster is None:
         raise NotFound("no Kubernetes cluster is running", hint="%lab kube start")

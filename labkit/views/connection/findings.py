@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from html import escape
 
-from labkit.base.sanitize import for_terminal
-from labkit.diagnosis.findings import Finding, Report, Section
-from labkit.diagnosis.model import listed
+from labkit.base.output.sanitize import for_terminal
+from labkit.client.diagnosis.findings import Finding, Report, Section
+from labkit.client.diagnosis.model import listed
 
 _RED, _GREY = "var(--jp-error-color1, #d32f2f)", "var(--jp-border-color1, #999)"
 _AMBER = "var(--jp-warn-color1, #f57c00)"

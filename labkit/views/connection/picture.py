@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import textwrap
 
-from labkit.base.sanitize import for_terminal
-from labkit.diagnosis.model import Diagnosis
-from labkit.diagnosis.verdict import headline
+from labkit.base.output.sanitize import for_terminal
+from labkit.client.diagnosis.model import Diagnosis
+from labkit.client.diagnosis.verdict import headline
 from labkit.views.common import diagram
 from labkit.views.common.svg import Drawing, fit
 

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.quantities import format_size
+from labkit.base.dockerapi.quantities import format_size
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Drawing, fit
 

@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.ids import short_id
+from labkit.base.dockerapi.ids import short_id
 from labkit.views.common.style import OKABE_ITO
 
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ class EventFeed:
     def _read_events(self) -> tuple[list[Any], int]:
         """Return the engine's latest events and the time up to which they are complete."""
         from labkit.client import Client
-        from labkit.targets.source import PublicApiSource
+        from labkit.client.targets.source import PublicApiSource
 
         if isinstance(self._client, PublicApiSource):
             response = self._client.json("GET", "/v1/views/events")

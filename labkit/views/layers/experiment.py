@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from labkit.base.types import JsonDict
-from labkit.targets.selection import selected_engine
+from labkit.client.targets.selection import selected_engine
 from labkit.views.common import diagram
 from labkit.views.common.actions import Effect, action
 from labkit.views.common.frames import Frame, Placed, ShapePool

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from labkit.base.listing import abbreviate
+from labkit.base.dockerapi.mount_rows import KUBELET_FILE
+from labkit.base.output.listing import abbreviate
 from labkit.base.types import Json
-from labkit.dockerapi.mount_rows import KUBELET_FILE
 from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH
 from labkit.views.common.svg import Shapes, fit, fit_name

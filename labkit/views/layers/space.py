@@ -10,8 +10,8 @@ from collections.abc import Mapping, Sequence
 from html import escape
 from typing import Any
 
+from labkit.base.dockerapi.layer_rows import change_weight, path_matches
 from labkit.base.types import JsonDict
-from labkit.dockerapi.layer_rows import change_weight, path_matches
 from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH
 from labkit.views.common.svg import Shapes, fit

@@ -7,7 +7,7 @@ from html import escape
 from itertools import groupby
 from typing import Any
 
-from labkit.base.quantities import format_size
+from labkit.base.dockerapi.quantities import format_size
 from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH
 from labkit.views.common.svg import Shapes, fit

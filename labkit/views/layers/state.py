@@ -10,7 +10,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
-from labkit.base.quantities import format_size
+from labkit.base.dockerapi.quantities import format_size
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import text_on
 from labkit.views.layers.mounts import mount_at, own_mounts

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from labkit.base.quantities import format_size
+from labkit.base.dockerapi.quantities import format_size
 from labkit.views.layers.mounts import mount_at
 
 State = dict[str, Any]

@@ -13,7 +13,7 @@ from html import escape
 from itertools import pairwise, starmap
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.quantities import format_duration
+from labkit.base.dockerapi.quantities import format_duration
 from labkit.views.common.diagram import CONTROL, Point, arrowhead
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Drawing, Shapes, fit, fit_name, text_on

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from labkit.base.listing import join_names
+from labkit.base.output.listing import join_names
 from labkit.base.types import JsonDict
 from labkit.views.namespaces.contents import WORDS
 from labkit.views.namespaces.walls import ROOT_KEY, room_key

@@ -10,7 +10,7 @@ import traitlets
 
 from labkit.base.errors import LabkitError
 from labkit.client.seccomp import query_seccomp_verdict
-from labkit.targets.selection import DEFAULT_NODE, selected_engine
+from labkit.client.targets.selection import DEFAULT_NODE, selected_engine
 from labkit.views.common.base import LiveView, Pane, view_module
 from labkit.views.namespaces.changes import Changes
 from labkit.views.namespaces.guest import GUEST, find_guest, guest_actions

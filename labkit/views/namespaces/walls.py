@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from labkit.base.listing import join_names
+from labkit.base.output.listing import join_names
 from labkit.views.common import diagram
 from labkit.views.common.buttons import icon_button
 from labkit.views.common.frames import Placed, ShapePool

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from labkit.base.port_argument import port_in
+from labkit.base.network.port_argument import port_in
 from labkit.client import LabClient
-from labkit.diagnosis.collect import Facts
+from labkit.client.diagnosis.collect import Facts
 from labkit.views.packets.state import no_capture_error
 from labkit.views.subjects import docker_subjects
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from labkit.base.listing import join_names
+from labkit.base.output.listing import join_names
 from labkit.base.types import JsonDict
 from labkit.views.raft.messages import field_of, message_colour, message_name
 from labkit.views.raft.trace import Flight, RaftTrace, role_of

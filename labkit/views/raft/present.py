@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import product
 from typing import Any
 
-from labkit.base.listing import join_names
+from labkit.base.output.listing import join_names
 from labkit.base.types import JsonDict
 from labkit.views.common import faults
 from labkit.views.common.actions import Effect, action

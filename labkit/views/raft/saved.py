@@ -33,7 +33,7 @@ _MESSAGE_LENGTHS = {"Vote": 6, "VoteReply": 5, "Append": 7, "AppendReply": 6}
 
 
 def load_piece(path: Path) -> dict[str, Any]:
-    """Load a saved trace (labkit/world/sim/trace.py): a `meta` line, then one line per event.
+    """Load a saved trace (base/environment/sim/trace.py): a `meta` line, then one line per event.
 
     Raises InvalidParameter, naming the line, if the file is missing or invalid.
     """

@@ -1,7 +1,7 @@
 """A Raft trace from the daemon, indexed for access to the state at any step.
 
-labkit/world/trace_pages.py describes the format of a piece. All states, messages and times come
-from the implementation; this module only looks them up and describes them.
+labkit/base/environment/trace_pages.py describes the format of a piece. All states, messages and
+times come from the implementation; this module only looks them up and describes them.
 """
 
 from __future__ import annotations

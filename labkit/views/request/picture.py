@@ -8,16 +8,16 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, NotFound
-from labkit.base.port_argument import port_in
+from labkit.base.kubeapi.endpoint_slices import SLICES, endpoints_in, group_by_service
+from labkit.base.kubeapi.gateway_api import HTTP_ROUTES
+from labkit.base.network.port_argument import port_in
 from labkit.base.types import JsonDict
-from labkit.diagnosis.collect import Facts
-from labkit.diagnosis.diagnose import failure_of
-from labkit.diagnosis.findings import unix_time
-from labkit.diagnosis.kube_facts import address_of, name_of, namespace_of
-from labkit.diagnosis.model import BROWSER, Destination
-from labkit.diagnosis.service_backends import OtherBackends, other_backends
-from labkit.kubeapi.endpoint_slices import SLICES, endpoints_in, group_by_service
-from labkit.kubeapi.gateway_api import HTTP_ROUTES
+from labkit.client.diagnosis.collect import Facts
+from labkit.client.diagnosis.diagnose import failure_of
+from labkit.client.diagnosis.findings import unix_time
+from labkit.client.diagnosis.kube_facts import address_of, name_of, namespace_of
+from labkit.client.diagnosis.model import BROWSER, Destination
+from labkit.client.diagnosis.service_backends import OtherBackends, other_backends
 from labkit.views.common import diagram
 from labkit.views.common.frames import Frame, Placed, ShapePool, describe, still
 from labkit.views.common.packet_ends import ends

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from labkit.base.kubeapi.endpoint_slices import endpoints_in
+from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL
 from labkit.base.types import Json
-from labkit.kubeapi.endpoint_slices import endpoints_in
-from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL
 
 
 def gateways_at(services: Sequence[Json], slices: Mapping[str, Sequence[Json]]) -> dict[str, str]:

@@ -8,17 +8,17 @@ from __future__ import annotations
 from ipaddress import ip_address
 
 from labkit.base.errors import Conflict
+from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL, GATEWAYS
 from labkit.base.types import Json, JsonDict
-from labkit.diagnosis.kube_facts import (
+from labkit.client.diagnosis.kube_facts import (
     Cluster,
     address_of,
     labels_of,
     name_of,
     namespace_of,
 )
-from labkit.diagnosis.route_samples import sample_requests
-from labkit.diagnosis.service_backends import backend_pods, other_backends, resolve_alias
-from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL, GATEWAYS
+from labkit.client.diagnosis.route_samples import sample_requests
+from labkit.client.diagnosis.service_backends import backend_pods, other_backends, resolve_alias
 from labkit.views.subjects import ROUTE_KINDS, Subject
 
 

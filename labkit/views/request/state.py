@@ -11,10 +11,10 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from labkit.base.kubeapi.endpoint_slices import endpoints_in, group_by_service
+from labkit.base.kubeapi.metadata import labels_of
+from labkit.base.kubeapi.pods import is_ready_for_traffic
 from labkit.base.types import Json, JsonDict
-from labkit.kubeapi.endpoint_slices import endpoints_in, group_by_service
-from labkit.kubeapi.metadata import labels_of
-from labkit.kubeapi.pods import is_ready_for_traffic
 from labkit.views.common.packet_ends import ends, reply_ends
 
 _REQUEST = re.compile(r"(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) (/|\*|http)")

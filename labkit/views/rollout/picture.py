@@ -9,7 +9,7 @@ from shlex import quote
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import NotFound
-from labkit.diagnosis.load_results import as_shown
+from labkit.client.diagnosis.load_results import as_shown
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Drawing, fit
 

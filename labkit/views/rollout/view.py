@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError
-from labkit.diagnosis.load_results import as_shown
-from labkit.targets.source import PublicApiSource
+from labkit.client.diagnosis.load_results import as_shown
+from labkit.client.targets.source import PublicApiSource
 from labkit.views.common.drawing import DrawingView
 from labkit.views.rollout.code import ROLLOUT_STEPS, rollout_code
 from labkit.views.rollout.picture import describe, draw, newest

@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 from fractions import Fraction
 from typing import NamedTuple
 
+from labkit.base.kubeapi.pod_resources import format_amount, pod_totals
+from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import JsonDict
-from labkit.kubeapi.pod_resources import format_amount, pod_totals
-from labkit.kubeapi.quantity import exact
 from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH, Frame, Placed, ShapePool
 from labkit.views.common.svg import Shapes, fit, fit_name

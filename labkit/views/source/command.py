@@ -7,12 +7,12 @@ from html import escape
 from pathlib import Path
 
 from labkit.base.errors import Conflict, NotFound
+from labkit.client.diagnosis.practice import is_advice_paused
 from labkit.commands.advice.typed_line import closest
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.surface import Surface, Table
 from labkit.commands.terminal import TerminalSurface
-from labkit.diagnosis.practice import is_advice_paused
 from labkit.views.common.style import read_css
 from labkit.views.source.listing import as_ansi, as_html, read_listing, upstream_text
 from labkit.views.source.steps import STEPS, SourceStep, spoiler_warning

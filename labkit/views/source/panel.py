@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from labkit.base.errors import NotFound
 from labkit.base.types import JsonDict
-from labkit.diagnosis.practice import is_advice_paused
+from labkit.client.diagnosis.practice import is_advice_paused
 from labkit.views.source.listing import as_html, read_listing, upstream_text
 from labkit.views.source.steps import STEPS, spoiler_warning
 

@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from labkit.base.listing import join_names
-from labkit.coursefiles.check_scores import latest_scores
+from labkit.base.output.listing import join_names
+from labkit.records.course.check_scores import latest_scores
 
 BUILD_STAGES: dict[str, dict[str, float]] = {
     "build-runtime": {

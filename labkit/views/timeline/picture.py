@@ -7,7 +7,7 @@ from html import escape
 from textwrap import wrap
 from typing import Any
 
-from labkit.base.quantities import format_duration
+from labkit.base.dockerapi.quantities import format_duration
 from labkit.views.common.diagram import BAD, PLAIN, arrow, box, legend
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Drawing, fit

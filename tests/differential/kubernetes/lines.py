@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, TypeAlias
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.commands import kubectl
 from labkit.commands.surface import BufferSurface
 from tests.differential.kubernetes.answers import stable

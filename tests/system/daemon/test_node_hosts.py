@@ -6,7 +6,7 @@ import signal
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.daemon.controlplane.node_host import NodeHost
 from labkit.host.isolation.anchor import restart_anchor, start_anchor, stop_anchor
 

@@ -10,13 +10,13 @@ from typing import Any
 
 import pytest
 
-from labkit.coursefiles.notebook_file import parse_notebook
 from labkit.grading.reports.result import Result
 from labkit.grading.runner import Grader
+from labkit.grading.sandbox.lab import LabFactory
+from labkit.grading.sandbox.launcher import Zygote
 from labkit.grading.submissions.attempts import Submission
-from labkit.judging.exercise import Exercise
-from labkit.sandbox.lab import LabFactory
-from labkit.sandbox.launcher import Zygote
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.notebook_file import parse_notebook
 
 from . import tiny
 

@@ -6,13 +6,13 @@ from dataclasses import replace
 import pytest
 from jupyter_client.manager import start_new_kernel
 
-from labkit.coursefiles.notebook_file import parse_notebook
 from labkit.grading.runner import Grader
+from labkit.records.course.notebook_file import parse_notebook
 
 pytestmark = pytest.mark.namespaces
 
 ASK = """\
-from labkit.notebook.magics.surface import NotebookSurface
+from labkit.jupyter.magics.surface import NotebookSurface
 assert NotebookSurface(can_ask=lambda: True).ask("Continue? [y/N] ", flag="-f") == "y"
 """
 

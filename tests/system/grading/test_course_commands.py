@@ -5,14 +5,14 @@ from unittest.mock import patch
 
 import pytest
 
+from labkit.base.kubeapi.programs import find_program
 from labkit.cluster.kube.ingress.manifests import IMAGE as PROXY_IMAGE
-from labkit.coursefiles.course_location import current_course
-from labkit.coursefiles.notebook_file import Cell, Notebook
 from labkit.grading.runner import Grader
 from labkit.grading.self_check import prepare_images
-from labkit.judging.exercise import Limits
-from labkit.kubeapi.programs import find_program
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.lessons.checks.exercise import Limits
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.course.course_location import current_course
+from labkit.records.course.notebook_file import Cell, Notebook
 from tests.support.kustomize import need_kustomize
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.id_range, pytest.mark.timeout(900)]
@@ -66,7 +66,7 @@ def test_the_sandbox_has_the_graders_kustomize(factory, answers_exercise, line):
 
 @pytest.mark.parametrize("line", ["%kubectl kustomize", "!labkit kubectl kustomize || true"])
 def test_a_replay_that_lacked_kustomize_gets_no_mark(factory, answers_exercise, line):
-    with patch("labkit.sandbox.lab.find_kubectl", lambda: None):
+    with patch("labkit.grading.sandbox.lab.find_kubectl", lambda: None):
         result = run_cells(factory, answers_exercise, [KUSTOMIZATION, line], [])
     assert (result.status, result.score) == ("not-gradable-here", None)
     assert "labkit tools install kubectl" in result.reason

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.gradebook.grade_cli import main
+from labkit.instructor.gradebook.grade_cli import main
 from tests.system.grading.conftest import namespaces_missing
 
 from . import tiny
@@ -187,7 +187,7 @@ def test_an_unenforceable_limit_is_not_gradable_rather_than_zero(
 ) -> None:
     settings = (exercise / "exercise.toml").read_text()
     (exercise / "exercise.toml").write_text('needs = ["memory"]\n' + settings)
-    from labkit.sandbox import cgroups
+    from labkit.grading.sandbox import cgroups
 
     monkeypatch.setattr(
         cgroups.CgroupHierarchies, "find", classmethod(lambda cls, *_: cls("none", {}))
@@ -228,7 +228,7 @@ def test_an_interrupted_run_keeps_what_is_done_and_goes_on_later(
     slow = f"{tiny.RIGHT}\nimport time; time.sleep(2.5)"
     for number in range(6):
         hand_in(top, f"zed{number}", tiny.as_bytes(slow, str(number)))
-    command = [sys.executable, "-m", "labkit.gradebook.grade_cli", str(exercise)]
+    command = [sys.executable, "-m", "labkit.instructor.gradebook.grade_cli", str(exercise)]
     command += ["--submissions", str(top), "--out", str(tmp_path / "out"), "--jobs", "1"]
     process = subprocess.Popen(command, env={**os.environ}, stderr=subprocess.PIPE, text=True)
     assert process.stderr is not None
@@ -305,7 +305,7 @@ def test_an_ordinary_user_can_grade_too(short_tmp: Path) -> None:
             os.chown(os.path.join(path, name), uid, uid)
     folders = ["--submissions", str(short_tmp / "subs"), "--out", str(short_tmp / "out")]
     done = subprocess.run(
-        [program, "-m", "labkit.gradebook.grade_cli", str(exercise), *folders],
+        [program, "-m", "labkit.instructor.gradebook.grade_cli", str(exercise), *folders],
         user=uid,
         group=uid,
         extra_groups=[],

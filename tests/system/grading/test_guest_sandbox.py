@@ -7,12 +7,12 @@ from dataclasses import replace
 
 import pytest
 
-from labkit.base.shared_packages import shared_package_directory
-from labkit.base.uml_installation import installed_kernel
-from labkit.coursefiles.notebook_file import parse_notebook
+from labkit.base.lab.shared_packages import shared_package_directory
+from labkit.base.packages.uml_installation import installed_kernel
 from labkit.grading.runner import Grader
+from labkit.grading.sandbox.factory import open_factory
 from labkit.grading.submissions.attempts import Submission
-from labkit.sandbox.factory import open_factory
+from labkit.records.course.notebook_file import parse_notebook
 
 from . import tiny
 from .test_sandbox_properties import PRELUDE, PROPERTIES, Attachment, exercise, run  # noqa: F401

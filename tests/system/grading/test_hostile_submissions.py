@@ -139,7 +139,7 @@ def test_output_of_child_processes_is_cut_too(grade: Any) -> None:
 
 def test_redefining_the_checks_changes_nothing_and_says_so(grade: Any) -> None:
     result = grade(
-        "import labkit.judging.checks as c, labkit.judging.state.world as w\n"
+        "import labkit.lessons.checks.checks as c, labkit.lessons.checks.state.world as w\n"
         "def check(**_): return lambda f: f\n"
         "c.expect = lambda *a, **k: True\n"
         "w.World.answer = lambda *a: 8\n"

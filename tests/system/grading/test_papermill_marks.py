@@ -8,7 +8,7 @@ import tempfile
 
 import pytest
 
-from labkit.judging.report import MIME_TYPE
+from labkit.lessons.checks.report import MIME_TYPE
 
 from . import tiny
 
@@ -56,7 +56,7 @@ def test_an_untidy_notebook_gets_the_mark_of_its_best_check(tmp_path):
         "1 / 0",
         "record('words', open('pets').read().split()[:1])\nreconcile = print",
         "print(type(get_ipython()).__name__, seed)",
-        "from labkit.exercise.instant import check\ncheck()",
+        "from labkit.grading.handin.instant import check\ncheck()",
         "record('sum', 0)",
     ]
     process, notebook = papermill(

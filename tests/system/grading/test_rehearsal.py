@@ -12,19 +12,19 @@ from typing import Any
 
 import pytest
 
-from labkit.authoring.exercise.release import release_exercise
-from labkit.coursefiles.notebook_file import parse_notebook
 from labkit.grading.runner import Grader
+from labkit.grading.sandbox.lab import LabFactory
 from labkit.grading.submissions.attempts import Submission
-from labkit.judging.exercise import Exercise
+from labkit.instructor.authoring.exercise.release import release_exercise
+from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.assignment import exercise_files
-from labkit.sandbox.lab import LabFactory
+from labkit.records.course.notebook_file import parse_notebook
 
 from . import tiny
 
 pytestmark = pytest.mark.namespaces
 
-CHECK = "from labkit.exercise.instant import check\ncheck()"
+CHECK = "from labkit.grading.handin.instant import check\ncheck()"
 
 
 def test_undoing_the_work_after_a_check_in_the_same_cell_keeps_the_mark(grade: Any) -> None:
@@ -63,7 +63,7 @@ def test_a_saved_notebook_is_rehearsed_and_does_not_rehearse_itself(
 ) -> None:
     monkeypatch.setenv("LABKIT_HOME", str(short_tmp / "home"))
     monkeypatch.setenv("LABKIT_RUN", str(short_tmp / "run"))
-    magic = "from labkit.notebook.magics.exercise import run_rehearse\nrun_rehearse(None, '')"
+    magic = "from labkit.jupyter.magics.exercise import run_rehearse\nrun_rehearse(None, '')"
     path = answers_exercise.folder / "mine.ipynb"
     path.write_text(json.dumps(tiny.notebook(f"{tiny.SUM}\n{magic}", tiny.WORDS)))
     command = [sys.executable, "-m", "labkit.cli", "rehearse", path.name]

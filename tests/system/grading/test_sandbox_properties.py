@@ -13,10 +13,10 @@ import pytest
 
 from labkit.base.errors import Unavailable
 from labkit.base.polling import wait_until
-from labkit.coursefiles.notebook_file import Attachment
-from labkit.judging.exercise import Exercise
-from labkit.sandbox.lab import LabFactory
-from labkit.sandbox.launcher import Zygote
+from labkit.grading.sandbox.lab import LabFactory
+from labkit.grading.sandbox.launcher import Zygote
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.notebook_file import Attachment
 
 from . import tiny
 from .conftest import processes_of
@@ -26,7 +26,7 @@ pytestmark = [pytest.mark.quick, pytest.mark.namespaces, pytest.mark.user_namesp
 PRELUDE = """
 import os, resource, signal, socket, stat, subprocess
 from pathlib import Path
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 
 uplink = f"lk-{LabPaths.from_environment().instance}"
 routes = lambda: Path("/proc/net/route").read_text().splitlines()[1:]

@@ -7,16 +7,16 @@ from typing import Any
 
 import pytest
 
+from labkit.grading.sandbox.lab import LabFactory
 from labkit.grading.self_check import prepare_images
-from labkit.judging.exercise import Exercise
-from labkit.sandbox.lab import LabFactory
+from labkit.lessons.checks.exercise import Exercise
 
 from . import tiny
 
 pytestmark = pytest.mark.namespaces
 
 CHECKS = """
-from labkit.judging.checks import check, expect
+from labkit.lessons.checks.checks import check, expect
 
 
 @check(title="a container named web runs", points=2)

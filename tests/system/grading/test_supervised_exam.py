@@ -16,12 +16,12 @@ import nbformat
 import pexpect
 import pytest
 
-from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
-from labkit.exam.definition import Exam
-from labkit.exam.supervised import variant
-from labkit.exam_journal import JOURNAL
 from labkit.practice.drills.incident import drill_of, evidence_of
 from labkit.practice.drills.session import as_magics
+from labkit.practice.exam.definition import Exam
+from labkit.practice.exam.supervised import variant
+from labkit.records.course.notebook_file import notebook_cell, notebook_text
+from labkit.records.exam_journal import JOURNAL
 from tests.notebooks.test_false_starts import write_exercise
 
 pytestmark = [

@@ -11,7 +11,7 @@ __all__ = ["NAME", "RIGHT", "as_bytes", "notebook", "write_exercise"]
 NAME = "07-answers"
 
 CHECKS = """
-from labkit.judging.checks import check, expect
+from labkit.lessons.checks.checks import check, expect
 
 
 @check(title="the sum is right", points=2, hint=["add", "2 + 3 + seed"], cell="sum")
@@ -44,7 +44,7 @@ pids = 64
 disk = "16m"
 """
 
-IMPORT = "from labkit.coursefiles.answers import record"
+IMPORT = "from labkit.records.course.answers import record"
 SUM, WORDS = 'record("sum", 2 + 3 + seed)', 'record("words", ["cat", "dog"])'
 
 RIGHT = f"{IMPORT}\nseed = 3\n{SUM}\n{WORDS}"

@@ -11,7 +11,7 @@ import pytest
 from aiohttp.test_utils import make_mocked_request
 
 from labkit.base import tasks
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.tasks import TaskFailure, failing_tasks, supervise
 from labkit.daemon.controlplane.context import Context
 from labkit.daemon.controlplane.directory import ClusterDirectory

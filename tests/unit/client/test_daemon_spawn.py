@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import SystemFailure, Unavailable
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client import ensure_daemon, is_daemon_running
 from labkit.client.spawn import run_module
 

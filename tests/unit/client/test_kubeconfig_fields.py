@@ -12,7 +12,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from labkit.base.errors import CommandError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client.kube import KubeClient
 from labkit.client.kubeconfig import read_context
 from labkit.daemon.http.certificates import Authority

@@ -3,7 +3,7 @@
 from contextlib import chdir
 
 from labkit.client.lab_selection import name_here
-from labkit.lesson_labs.labs import lab_of
+from labkit.records.labs.labs import lab_of
 
 
 def test_a_name_means_the_lab_of_the_copy_that_one_is_in(short_tmp, monkeypatch):

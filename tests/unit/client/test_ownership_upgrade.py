@@ -1,7 +1,7 @@
 """The file that names the open exercise, as 0.6.0 and later releases wrote it."""
 
 from labkit.client.ownership import history
-from labkit.lesson_labs.labs import lab_of
+from labkit.records.labs.labs import lab_of
 
 
 def test_a_marker_without_a_directory_gets_that_of_its_lab(lab_paths, tmp_path, monkeypatch):

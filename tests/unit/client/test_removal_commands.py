@@ -1,6 +1,6 @@
 """The commands that a refused chapter offers for the objects in its way."""
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client.ownership.names import removal_commands
 
 

@@ -13,7 +13,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client import Client, ConnectFailed
 from labkit.client.kube import KubeClient
 from labkit.client.kube_api import KubeError
@@ -21,7 +21,7 @@ from labkit.client.kubeconfig import read_context
 from labkit.client.ssh import ssh_command
 from labkit.daemon.http.certificates import Authority
 from labkit.daemon.http.tls import Subject
-from labkit.notebook.magics.session import KernelSession
+from labkit.jupyter.magics.session import KernelSession
 
 V1 = "client.authentication.k8s.io/v1"
 

@@ -17,8 +17,8 @@ from labkit.base.errors import LabkitError, SystemFailure
 from labkit.client import ownership
 from labkit.client.trash import notice
 from labkit.client.trash.files import FileTrash
-from labkit.coursefiles.course_copy import MARK
-from labkit.lesson_labs.trash import MAX_AGE_DAYS, MAX_BYTES
+from labkit.records.course.course_copy import MARK
+from labkit.records.labs.trash import MAX_AGE_DAYS, MAX_BYTES
 from tests.notebooks.writes import restore_all, trash
 
 OWNER = "chapter:09"

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from labkit.base.errors import CommandError, InvalidParameter, Unavailable
+from labkit.base.kubeapi.errors import StatusError
 from labkit.cluster.control import View
 from labkit.cluster.kube.apiserver.admission import replica_limit
 from labkit.cluster.kube.controllers.job import JobController
@@ -20,7 +21,6 @@ from labkit.commands.compose.convert.desired_state import scale_of
 from labkit.daemon.controlplane.supervisor import ControlProcesses
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.nodes.kubernetes import KubernetesManager
-from labkit.kubeapi.errors import StatusError
 from tests.support.memory_store import MemoryStore
 
 TYPO = 3_000_000

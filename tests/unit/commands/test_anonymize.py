@@ -51,7 +51,7 @@ def test_personal_data_is_masked_wherever_an_error_quotes_it(mask, line, persona
     [
         "Linux-5.15.153.1-microsoft-standard-WSL2-x86_64-with-glibc2.39",
         "12:30:45 https://registry-1.docker.io/v2/ refused 127.0.0.1:8080, [::1] and 0.0.0.0",
-        "root cannot read daemon.json, run.sh or labkit/cli.py",
+        "root cannot read daemon.json, run.sh or labkit/cli/__init__.py",
     ],
 )
 def test_what_explains_a_failure_is_kept(mask, line):

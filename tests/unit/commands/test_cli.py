@@ -16,11 +16,11 @@ import pytest
 
 from labkit import cli
 from labkit.base.errors import CommandError, Unavailable
-from labkit.base.paths import LabPaths
-from labkit.base.privileges import is_administrator
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.privileges import is_administrator
 from labkit.client.shutdown import take_down
 from labkit.commands.terminal import print_error
-from labkit.coursecopy.launcher import course_folder, open_lab
+from labkit.lessons.copy.launcher import course_folder, open_lab
 
 
 @pytest.fixture(autouse=True)
@@ -146,7 +146,7 @@ def test_a_missing_course_is_an_error_with_a_hint(
     (tmp_path / "notebooks").mkdir()  # somebody else's
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(
-        "labkit.coursefiles.course_directory.__file__", str(tmp_path / "a" / "b" / "c.py")
+        "labkit.records.course.course_directory.__file__", str(tmp_path / "a" / "b" / "c.py")
     )
     with pytest.raises(CommandError) as caught:
         course_folder()

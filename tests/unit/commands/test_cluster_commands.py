@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.node_platform import DEFAULT_PLATFORM
+from labkit.base.lab.node_platform import DEFAULT_PLATFORM
 from labkit.commands.surface import BufferSurface
 from labkit.commands.swarm import run
 

@@ -17,16 +17,16 @@ TREES = {
         f"{COMMANDS}.swarm.{name}": f"{COMMANDS}.swarm"
         for name in ("chaos", "nodes", "raft", "swarm")
     },
-    "labkit.authoring.course.cli": "labkit.authoring.course",
-    "labkit.notebook.terminal": "labkit.notebook",
-    "labkit.authoring.exercise.cli": "labkit.authoring.exercise",
-    "labkit.gradebook.cli": "labkit.gradebook",
+    "labkit.instructor.authoring.course.cli": "labkit.instructor.authoring.course",
+    "labkit.jupyter.terminal": "labkit.jupyter",
+    "labkit.instructor.authoring.exercise.cli": "labkit.instructor.authoring.exercise",
+    "labkit.instructor.gradebook.cli": "labkit.instructor.gradebook",
 }
 SINGLE_COMMANDS = [
-    ("labkit.completion", "main"),
-    ("labkit.gradebook.grade_cli", "main"),
-    ("labkit.exercise.rehearsal", "main"),
-    ("labkit.exercise.hand_in", "main"),
+    ("labkit.cli.completion", "main"),
+    ("labkit.instructor.gradebook.grade_cli", "main"),
+    ("labkit.grading.handin.rehearsal", "main"),
+    ("labkit.grading.handin.hand_in", "main"),
     (f"{COMMANDS}.lab.capture", "run"),
     (f"{COMMANDS}.lab.logs", "main"),
     (f"{COMMANDS}.lab.load", "run"),

@@ -8,13 +8,13 @@ from types import SimpleNamespace
 import pytest
 from IPython.core.inputtransformer2 import TransformerManager
 
-from labkit.notebook.magics.grammar import parse
-from labkit.recording.capture import used_variables
-from labkit.recording.cell_source import CellSource
-from labkit.recording.command_line import CommandLine
-from labkit.recording.folder import FileVersion
-from labkit.recording.timeline import TimedCommand
-from labkit.recording.typed_command import TypedCommand
+from labkit.jupyter.magics.grammar import parse
+from labkit.lessons.recording.capture import used_variables
+from labkit.lessons.recording.cell_source import CellSource
+from labkit.lessons.recording.command_line import CommandLine
+from labkit.lessons.recording.folder import FileVersion
+from labkit.lessons.recording.timeline import TimedCommand
+from labkit.lessons.recording.typed_command import TypedCommand
 
 
 @pytest.mark.parametrize(

@@ -14,8 +14,8 @@ import labkit
 from labkit.commands.lab.capture import table_of
 from labkit.commands.surface import BufferSurface
 from labkit.commands.swarm import raft
-from labkit.coursefiles import course_directory
-from labkit.coursefiles.course_copy import MARK
+from labkit.records.course import course_directory
+from labkit.records.course.course_copy import MARK
 
 PACKAGE = Path(labkit.__file__).parent
 RELEASED = {
@@ -34,9 +34,9 @@ RELEASED = {
     ],
     "commands/swarm/raft.py": ["NAME,ROLE,TERM,VOTE,LEADER,LOG,COMMIT,APPLIED,LAST TERM"],
     "commands/swarm/swarm.py": ["NAME,ROLE,STATUS,MANAGER STATUS,ADDRESS,KIND"],
-    "exam/cli.py": ["TASK,WEIGHT,DOMAIN,STATE", "DOMAIN,SOLVED,POINTS"],
-    "exam/supervised.py": ["TASK,POINTS,RECORDED STEPS,STATE"],
-    "notebook/magics/lab.py": ["JOB,STATE,EXIT CODE,COMMAND", "OK,WHAT,FOUND,MEANS,FIX"],
+    "practice/exam/cli.py": ["TASK,WEIGHT,DOMAIN,STATE", "DOMAIN,SOLVED,POINTS"],
+    "practice/exam/supervised.py": ["TASK,POINTS,RECORDED STEPS,STATE"],
+    "jupyter/magics/lab.py": ["JOB,STATE,EXIT CODE,COMMAND", "OK,WHAT,FOUND,MEANS,FIX"],
     "practice/drills/cli.py": ["TOPIC,FAULTS,TASKS", "KIND,TYPE,CHAPTER"],
     "practice/drills/session.py": [],  # it prints its callers' columns
     "views/source/command.py": ["TOPIC,STEP,WHAT HAPPENS"],

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from labkit.cli import COMMANDS, main
-from labkit.completion import next_words
+from labkit.cli.completion import next_words
 
 
 def completions(line):

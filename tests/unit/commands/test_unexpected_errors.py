@@ -7,8 +7,8 @@ import pytest
 
 from labkit import cli
 from labkit.commands.advice import RuleGuard
-from labkit.notebook.magics.line import NotebookKernel
-from labkit.notebook.magics.session import KernelSession
+from labkit.jupyter.magics.line import NotebookKernel
+from labkit.jupyter.magics.session import KernelSession
 
 
 def crash(*_):
@@ -21,7 +21,7 @@ def crash(*_):
 @pytest.fixture(autouse=True)
 def log(tmp_path, monkeypatch):
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
-    monkeypatch.setattr("labkit.terminal.entry_points.kubectl", crash)
+    monkeypatch.setattr("labkit.cli.typed.entry_points.kubectl", crash)
     return tmp_path / "home" / "client-errors.log"
 
 

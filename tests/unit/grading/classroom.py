@@ -8,10 +8,10 @@ from types import SimpleNamespace
 from labkit.cli import main
 from labkit.grading.reports.status import RunEvidence, decide
 from labkit.grading.runner import Cancelled, Grader
-from labkit.judging.report import run_all
-from labkit.judging.state.world import World
+from labkit.lessons.checks.report import run_all
+from labkit.lessons.checks.state.world import World
 from tests.system.grading import tiny
-from tests.unit.gradebook.test_gradebook import rows
+from tests.unit.instructor.gradebook.test_gradebook import rows
 
 
 class InProcessGrader(Grader):

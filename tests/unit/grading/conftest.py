@@ -2,9 +2,9 @@
 
 import pytest
 
-from labkit.authoring.exercise import cli as authoring_cli
-from labkit.gradebook import grade_class
-from labkit.judging import exercise
+from labkit.instructor.authoring.exercise import cli as authoring_cli
+from labkit.instructor.gradebook import grade_class
+from labkit.lessons.checks import exercise
 from tests.unit.grading.classroom import Classroom
 
 

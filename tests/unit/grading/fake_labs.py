@@ -4,14 +4,14 @@ import json
 from contextlib import contextmanager
 from pathlib import Path
 
-from labkit.coursefiles.notebook_file import parse_notebook
 from labkit.grading.runner import Grader
+from labkit.grading.sandbox.session import CellOutcome
 from labkit.grading.submissions.attempts import Submission
-from labkit.judging.exercise import Exercise
-from labkit.judging.state.world import World
-from labkit.sandbox.session import CellOutcome
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.state.world import World
+from labkit.records.course.notebook_file import parse_notebook
 from tests.system.grading import tiny
-from tests.unit.judging.fake_api import FakeApi
+from tests.unit.lessons.checks.fake_api import FakeApi
 
 SOLVED = f"{tiny.SUM}\n{tiny.WORDS}"
 

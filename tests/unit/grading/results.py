@@ -1,10 +1,10 @@
 """Results and seen marks for the tables of cases: 4 visible points, and 1 in a hidden check."""
 
-from labkit.coursefiles.judged_by import JudgedBy
 from labkit.grading.replay.saved_outputs import SavedCheck
 from labkit.grading.reports.result import Result
 from labkit.grading.seen_marks import SeenMarks, seen_marks
 from labkit.grading.submissions.receipt import Receipt
+from labkit.records.course.judged_by import JudgedBy
 
 TODAY = JudgedBy(1, "a" * 16, "0.10.0")
 BEFORE_CORRECTION = JudgedBy(1, "b" * 16, "0.10.0")

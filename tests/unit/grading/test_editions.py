@@ -7,23 +7,23 @@ from pathlib import Path
 
 import pytest
 
-from labkit.authoring.course.publish import publish
-from labkit.coursecopy.learner_copy import copy_course, given_cells
-from labkit.coursecopy.origin import install_source
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_location import exercise_files
-from labkit.coursefiles.editions import EDITIONS_DIRECTORY, Editions, read_handouts
-from labkit.coursefiles.notebook_file import Cell, Notebook, read_notebook
-from labkit.exercise import instant, rehearsal
-from labkit.exercise.hand_in import hand_in
+from labkit.grading.handin import instant, rehearsal
+from labkit.grading.handin.hand_in import hand_in
 from labkit.grading.runner import Grader
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.grading.submissions.original import original_exercise
-from labkit.judging.exercise import Exercise
+from labkit.instructor.authoring.course.publish import publish
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.copy.learner_copy import copy_course, given_cells
+from labkit.lessons.copy.origin import install_source
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_location import exercise_files
+from labkit.records.course.editions import EDITIONS_DIRECTORY, Editions, read_handouts
+from labkit.records.course.notebook_file import Cell, Notebook, read_notebook
 from tests.system.grading import tiny
-from tests.unit.authoring.test_own_course import change, everything
 from tests.unit.grading.fake_labs import FakeLabs
 from tests.unit.grading.test_dask_grading import cluster, scheduler  # noqa: F401 - fixtures
+from tests.unit.instructor.authoring.test_own_course import change, everything
 
 NOTEBOOK = f"{tiny.NAME}.ipynb"
 IN_COPY = f"exercises/{tiny.NAME}/{NOTEBOOK}"

@@ -9,7 +9,7 @@ import pytest
 
 from labkit.grading.cell_runner import ExecutionJournal
 from labkit.grading.papermill_engine import LabkitEngine
-from labkit.sandbox.session import CellOutcome
+from labkit.grading.sandbox.session import CellOutcome
 
 PRINTED = [
     {"output_type": "stream", "name": "stdout", "text": "out"},

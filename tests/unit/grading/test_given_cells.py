@@ -6,14 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from labkit.authoring.exercise.editions import editions_text
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.editions import EDITIONS_FILE
-from labkit.coursefiles.notebook_file import Cell, Notebook, parse_notebook
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.grading.submissions.given_cells import notebook_seed, restore_given_cells
-from labkit.judging.exercise import Exercise
-from labkit.judging.similarity import is_same_code
+from labkit.instructor.authoring.exercise.editions import editions_text
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.similarity import is_same_code
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.editions import EDITIONS_FILE
+from labkit.records.course.notebook_file import Cell, Notebook, parse_notebook
 from tests.support.releases import LAST_RELEASE, since
 
 EDITIONS = json.loads((course_files() / "exercises" / EDITIONS_FILE).read_bytes())

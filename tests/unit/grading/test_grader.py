@@ -8,18 +8,18 @@ from unittest.mock import MagicMock
 import pytest
 
 from labkit.base.errors import InvalidParameter, Unavailable
-from labkit.coursefiles.judged_by import JudgedBy
-from labkit.coursefiles.notebook_file import Attachment
 from labkit.grading import runner
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.runner import Cancelled, open_grader
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.receipt import Receipt
-from labkit.judging.report import MIME_TYPE
-from labkit.judging.state.world import World
-from labkit.lesson_labs.incident_records import VariantRecord
-from labkit.recording.cell_source import heading
+from labkit.lessons.checks.report import MIME_TYPE
+from labkit.lessons.checks.state.world import World
+from labkit.lessons.recording.cell_source import heading
+from labkit.records.course.judged_by import JudgedBy
+from labkit.records.course.notebook_file import Attachment
+from labkit.records.labs.incident_records import VariantRecord
 from tests.system.grading import tiny
 from tests.unit.grading.fake_labs import SOLVED, FakeLab, submission, tiny_grader
 

@@ -9,8 +9,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import NotFound, Unavailable
-from labkit.base.image_reference import parse
 from labkit.grading import downloads, self_check
 from labkit.grading.findings import missing_images
 from labkit.host.offline.catalog import Catalog

@@ -8,22 +8,22 @@ from pathlib import Path
 
 import pytest
 
-from labkit.authoring.exercise.release import release_exercise
 from labkit.base.version import __version__
-from labkit.coursefiles.course_location import exercise_files
-from labkit.coursefiles.editions import Editions
-from labkit.coursefiles.judged_by import JudgedBy, notebook_records, with_record
-from labkit.coursefiles.notebook_file import parse_notebook
-from labkit.exercise import instant, rehearsal
-from labkit.exercise.hand_in import hand_in
-from labkit.exercise.last_check import last_check, remember_check
+from labkit.grading.handin import instant, rehearsal
+from labkit.grading.handin.hand_in import hand_in
+from labkit.grading.handin.last_check import last_check, remember_check
 from labkit.grading.reports.result import ResultStore
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.original import original_exercise
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
-from labkit.judging.exercise import Exercise
+from labkit.instructor.authoring.exercise.release import release_exercise
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.course_location import exercise_files
+from labkit.records.course.editions import Editions
+from labkit.records.course.judged_by import JudgedBy, notebook_records, with_record
+from labkit.records.course.notebook_file import parse_notebook
 from tests.system.grading import tiny
-from tests.unit.authoring.test_own_course import change
+from tests.unit.instructor.authoring.test_own_course import change
 
 NOTEBOOK = f"{tiny.NAME}.ipynb"
 

@@ -7,8 +7,8 @@ from labkit.grading.replay.saved_outputs import SavedCheck
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.seen_marks import SeenMarks, compare_with_seen, seen_marks
 from labkit.grading.submissions.receipt import Receipt
-from labkit.judging.checks import Check, CheckResult, Verdict
-from labkit.judging.report import Report
+from labkit.lessons.checks.checks import Check, CheckResult, Verdict
+from labkit.lessons.checks.report import Report
 from tests.support.tables import table
 from tests.unit.grading.results import BEFORE_CORRECTION as OLD
 from tests.unit.grading.results import TODAY, UNRECORDED, replayed, saw

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.judging.solution_calls import solution_call
+from labkit.lessons.checks.solution_calls import solution_call
 from tests.support.seed import COPY_SEED
 from tests.system.grading import tiny
 

@@ -12,9 +12,6 @@ from dataclasses import asdict
 
 import pytest
 
-from labkit.coursefiles.notebook_file import parse_notebook
-from labkit.gradebook.pages.html_report import render
-from labkit.gradebook.tables import Gradebook
 from labkit.grading.reports.result import (
     ResultStore,
     private_file,
@@ -24,8 +21,11 @@ from labkit.grading.reports.result import (
 )
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.attempts import Submission
-from tests.unit.gradebook.test_gradebook import result
+from labkit.instructor.gradebook.pages.html_report import render
+from labkit.instructor.gradebook.tables import Gradebook
+from labkit.records.course.notebook_file import parse_notebook
 from tests.unit.grading.test_submissions import NAME, by_student, exercise, notebook, put
+from tests.unit.instructor.gradebook.test_gradebook import result
 
 __all__ = ["exercise"]  # the fixture
 

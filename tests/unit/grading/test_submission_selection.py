@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.course_directory import course_files
 from labkit.grading.reports.result import submission_digest
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.discovery import find_submissions
-from labkit.judging.exercise import Exercise
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.records.course.course_directory import course_files
 
 FOLDERS = sorted(path.parent for path in course_files().glob("exercises/*/checks.py"))
 NAME = "01-what-is-a-container"

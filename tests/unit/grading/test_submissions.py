@@ -13,7 +13,7 @@ import pytest
 from labkit.base.errors import InvalidParameter
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.discovery import find_submissions
-from labkit.judging.exercise import Exercise
+from labkit.lessons.checks.exercise import Exercise
 
 NAME = "03-walls"
 TASK = "# Describe the walls of a container in your own words, please."
@@ -25,7 +25,7 @@ def exercise(tmp_path: Path) -> Exercise:
     folder.mkdir(parents=True)
     (folder / f"{NAME}.ipynb").write_bytes(notebook("# write here"))
     (folder / "checks.py").write_text(
-        "from labkit.judging.checks import check, expect\n"
+        "from labkit.lessons.checks.checks import check, expect\n"
         "@check(title='t')\ndef a(world): return True\n"
     )
     return Exercise.load(folder)
@@ -206,7 +206,7 @@ def test_a_place_without_submissions_says_what_is_expected(
 
 
 def test_a_notebook_with_only_comments_in_its_answers_is_blank(exercise: Exercise) -> None:
-    from labkit.coursefiles.notebook_file import parse_notebook
+    from labkit.records.course.notebook_file import parse_notebook
 
     assert exercise.is_blank(parse_notebook(notebook("# write here  \n\n")))
     assert exercise.is_blank(parse_notebook(notebook("# a comment of mine")))

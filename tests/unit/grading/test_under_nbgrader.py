@@ -15,12 +15,12 @@ from typing import Any
 import pytest
 
 from labkit.base.errors import CommandError
-from labkit.coursefiles.course_directory import course_files
-from labkit.exercise import instant
-from labkit.judging.checks import Check, CheckResult
-from labkit.judging.report import Report
-from labkit.notebook.magics.exercise import run_check
-from labkit.sandbox.temporary_lab import wait_for_abandoned_labs
+from labkit.grading.handin import instant
+from labkit.grading.sandbox.temporary_lab import wait_for_abandoned_labs
+from labkit.jupyter.magics.exercise import run_check
+from labkit.lessons.checks.checks import Check, CheckResult
+from labkit.lessons.checks.report import Report
+from labkit.records.course.course_directory import course_files
 
 
 class Notebook:

@@ -5,12 +5,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from labkit.coursefiles.course_directory import course_files
 from labkit.daemon.labkitd.status import one_id_warning
 from labkit.grading.self_check import run_self_check, unmet_needs
-from labkit.judging.exercise import Exercise
-from labkit.judging.state.errors import NotGradableHere
-from labkit.judging.state.world import World
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.state.errors import NotGradableHere
+from labkit.lessons.checks.state.world import World
+from labkit.records.course.course_directory import course_files
 
 
 def test_the_grader_needs_a_range_for_exercise_21() -> None:

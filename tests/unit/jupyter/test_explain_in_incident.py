@@ -4,14 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
+from labkit.client.diagnosis.findings import Finding, Report, Section
+from labkit.client.diagnosis.practice import names_drill
 from labkit.client.ownership.history import open_exercise
 from labkit.commands.surface import BufferSurface
-from labkit.diagnosis.findings import Finding, Report, Section
-from labkit.diagnosis.practice import names_drill
-from labkit.exercise.hint_counts import EXPLAIN, hint_counts
-from labkit.lesson_labs.incident_records import IncidentRecord, save_incident
-from labkit.notebook import explain_command
+from labkit.grading.handin.hint_counts import EXPLAIN, hint_counts
+from labkit.jupyter import explain_command
+from labkit.records.labs.incident_records import IncidentRecord, save_incident
 
 INCIDENT = IncidentRecord("volumes", 1, "07-volumes", "/", ["bakery123"], "Read the logs.")
 

@@ -13,15 +13,15 @@ import pexpect
 import pytest
 from tornado.web import HTTPError
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client.lab_selection import record_last_cell, selected
 from labkit.client.lesson_variables import record_variables
 from labkit.client.shutdown import take_down
 from labkit.commands.lab.client_scripts import write_scripts
-from labkit.lesson_labs.labs import all_labs, lab_of
-from labkit.notebook.jupyter.lesson_files import describe_workspace
-from labkit.notebook.jupyter.lesson_terminals import start_in_lessons
-from labkit.notebook.jupyter.workloads import lesson_workloads
+from labkit.jupyter.server.lesson_files import describe_workspace
+from labkit.jupyter.server.lesson_terminals import start_in_lessons
+from labkit.jupyter.server.workloads import lesson_workloads
+from labkit.records.labs.labs import all_labs, lab_of
 
 
 @pytest.fixture
@@ -88,7 +88,7 @@ def test_the_panel_and_its_terminal_follow_the_tour_into_the_separate_lab(root, 
 
 
 def test_a_lab_that_does_not_answer_yet_is_busy(root, monkeypatch):
-    monkeypatch.setattr("labkit.notebook.jupyter.workloads._TIMEOUT_S", 0.05)
+    monkeypatch.setattr("labkit.jupyter.server.workloads._TIMEOUT_S", 0.05)
     paths = LabPaths.from_environment().own
     paths.prepare()
     with socket.socket(socket.AF_UNIX) as listener:

@@ -2,7 +2,7 @@
 
 from jupyter_server.serverapp import ServerApp
 
-from labkit.notebook.jupyter.redirect_file import move_redirect_file
+from labkit.jupyter.server.redirect_file import move_redirect_file
 
 
 def test_the_page_is_private_and_replaces_only_an_abandoned_one(tmp_path, monkeypatch):

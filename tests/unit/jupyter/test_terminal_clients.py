@@ -3,9 +3,9 @@
 import os
 import subprocess
 
-from labkit.base.paths import LabPaths
+from labkit.base.kubeapi.programs import tools_directory
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.lab.client_scripts import write_scripts
-from labkit.kubeapi.programs import tools_directory
 
 
 def test_kubectl_is_the_real_one_once_it_is_installed_and_a_cluster_runs(tmp_path, monkeypatch):

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.diagnosis.load_results import as_shown, load_notes
+from labkit.client.diagnosis.load_results import as_shown, load_notes
 from labkit.load.causes import Kind, attribute
 from labkit.load.pressure import Sample, add_period
 from labkit.load.record import LoadRecord, Loss
@@ -354,7 +354,7 @@ def test_explain_repeats_the_causes_and_says_if_they_are_outdated():
 
 
 def test_an_exam_gets_the_verdict_without_the_causes(monkeypatch):
-    monkeypatch.setattr("labkit.diagnosis.load_results.is_diagnosis_withheld", lambda: True)
+    monkeypatch.setattr("labkit.client.diagnosis.load_results.is_diagnosis_withheld", lambda: True)
     result = {"verdict": "failed", "causes": [{"cause": "closed"}]}
     shown = as_shown({**result, "disturbances": [result]})
     assert "closed" not in str(shown)

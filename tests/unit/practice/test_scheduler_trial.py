@@ -7,13 +7,13 @@ from types import SimpleNamespace
 
 import pytest
 
+from labkit.base.kubeapi.merge_patch import merge_patched
+from labkit.client.controller.api import collection_path
 from labkit.controller import RESOURCE, KubeError
-from labkit.controller.api import collection_path
-from labkit.coursefiles.notebook_file import read_notebook
-from labkit.kubeapi.merge_patch import merge_patched
 from labkit.practice.scheduler.program import SchedulerMistake
 from labkit.practice.scheduler.scenarios import NAMESPACES, PRIORITIES, SCENARIOS
 from labkit.practice.scheduler.trial import SchedulerTrial
+from labkit.records.course.notebook_file import read_notebook
 
 ROOT = Path(__file__).parents[3]
 SOLUTION = read_notebook(ROOT / "exercises/build-scheduler/solution.ipynb")

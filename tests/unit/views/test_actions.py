@@ -10,8 +10,8 @@ import pytest
 
 from labkit.client.ownership.actor import OWNER_VARIABLE
 from labkit.client.ownership.history import RUN_VARIABLE
-from labkit.coursefiles.action_marks import action_lines, matches
-from labkit.exam_journal import STEP_VARIABLE
+from labkit.records.course.action_marks import action_lines, matches
+from labkit.records.exam_journal import STEP_VARIABLE
 from labkit.views.common.actions import action, terminal_environment
 from labkit.views.common.base import LiveView, Pane
 

@@ -5,12 +5,12 @@ from unittest.mock import patch
 
 import pytest
 
+from labkit.base.environment.trace_pages import recorded
 from labkit.cluster.raft_simulation.scenarios import SCENARIOS, play
 from labkit.daemon.controlplane.members.trace import Recorder
 from labkit.views.raft.drawing import draw_moment
 from labkit.views.raft.election import election_steps
 from labkit.views.raft.trace import RaftTrace
-from labkit.world.trace_pages import recorded
 
 
 def test_an_old_election_and_an_old_cut_are_still_shown():

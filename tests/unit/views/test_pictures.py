@@ -11,7 +11,7 @@ import pytest
 
 from labkit import views as widgets
 from labkit.base.errors import NotFound
-from labkit.notebook.magics.explain import RecordedRequests, timeline_state
+from labkit.jupyter.magics.explain import RecordedRequests, timeline_state
 from labkit.views.common.svg import Drawing, fit, text_on
 from labkit.views.lifecycle import picture
 from labkit.views.lifecycle.picture import lifecycle_state
@@ -143,7 +143,7 @@ def test_every_row_of_the_table_is_an_arrow_in_the_lifecycle() -> None:
 
 
 def test_the_engines_own_table_fits_the_picture() -> None:
-    states = pytest.importorskip("labkit.dockerapi.container_states")
+    states = pytest.importorskip("labkit.base.dockerapi.container_states")
     table = [{"from": t.source, "to": t.target, "action": t.action} for t in states.TRANSITIONS]
     state = lifecycle_state({"states": list(states.STATES), "transitions": table, "containers": []})
     arrows = picture._ARROWS

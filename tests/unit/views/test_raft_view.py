@@ -12,6 +12,7 @@ from xml.dom import minidom
 
 import pytest
 
+from labkit.base.environment.trace_pages import RollingTrace, recorded
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.cluster.raft import types
 from labkit.cluster.raft_simulation.scenarios import SCENARIOS, play
@@ -21,7 +22,6 @@ from labkit.views.raft.messages import FIELDS, message_name
 from labkit.views.raft.picture import describe, draw, parse_raft_args, picture
 from labkit.views.raft.saved import load_piece
 from labkit.views.raft.trace import RaftTrace, in_flight, is_significant
-from labkit.world.trace_pages import RollingTrace, recorded
 
 
 @lru_cache(maxsize=16)

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.kubeapi.endpoint_slices import SLICES
-from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL, HTTP_ROUTES
+from labkit.base.kubeapi.endpoint_slices import SLICES
+from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL, HTTP_ROUTES
 from labkit.views.common.diagram import NET
 from labkit.views.common.frames import describe, still
 from labkit.views.request.picture import read, request_story

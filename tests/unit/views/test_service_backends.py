@@ -3,10 +3,10 @@
 import pytest
 
 from labkit.base.errors import Conflict
+from labkit.base.kubeapi.gateway_api import GATEWAYS
+from labkit.client.diagnosis.kube_facts import cluster_of, key_of
+from labkit.client.diagnosis.service_backends import backend_pods, other_backends, resolve_alias
 from labkit.cluster.kube.controllers.gateway_service import service_key
-from labkit.diagnosis.kube_facts import cluster_of, key_of
-from labkit.diagnosis.service_backends import backend_pods, other_backends, resolve_alias
-from labkit.kubeapi.gateway_api import GATEWAYS
 from labkit.views.request.sending import plan_request
 from labkit.views.subjects import Subject
 from tests.unit.cluster.kube.slices import slice_of

@@ -11,6 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from labkit.base.environment.trace_pages import recorded
 from labkit.base.errors import Conflict, NotFound
 from labkit.cluster.kube.scheduler.filters import FILTERS
 from labkit.cluster.kube.scheduler.scores import SCORES
@@ -19,10 +20,10 @@ from labkit.cluster.raft_simulation import tour
 from labkit.cluster.raft_simulation.scenarios import play
 from labkit.commands.advice.exam_mode import pause_advice
 from labkit.commands.surface import BufferSurface
-from labkit.coursefiles.answers import record
-from labkit.coursefiles.check_scores import MARKS
-from labkit.judging.checks import load_checks
-from labkit.notebook.magics.reasons import REASONS
+from labkit.jupyter.magics.reasons import REASONS
+from labkit.lessons.checks.checks import load_checks
+from labkit.records.course.answers import record
+from labkit.records.course.check_scores import MARKS
 from labkit.views.overlay.code import OVERLAY_STEPS
 from labkit.views.overlay.state import overlay_state
 from labkit.views.raft.code import RAFT_STEPS, RECEIVERS, SENDERS, TOUR_CODE
@@ -36,7 +37,6 @@ from labkit.views.source.listing import as_ansi, as_html, read_listing
 from labkit.views.source.panel import panel_listings
 from labkit.views.source.steps import BUILD_STAGES, STEPS
 from labkit.views.timeline.code import REQUESTS, STEP_CODE, step_code
-from labkit.world.trace_pages import recorded
 from tests.unit.views.test_overlay_view import RECORDED as CAPTURE
 from tests.unit.views.test_rollout_view import RECORDED as LOAD
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from labkit.world.interfaces import Rng
+from labkit.base.environment.interfaces import Rng
 
 
 class SimDisk:

@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from labkit.world.interfaces import Rng
-from labkit.world.sim.loop import Loop
+from labkit.base.environment.interfaces import Rng
+from labkit.base.environment.sim.loop import Loop
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from labkit.world.interfaces import Rng
+from labkit.base.environment.interfaces import Rng
 
 
 def seeded(seed: int) -> Rng:

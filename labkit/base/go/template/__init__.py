@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from labkit.base.gotemplate.eval import Evaluator, TemplateError
-from labkit.base.gotemplate.functions import CallError
-from labkit.base.gotemplate.lex import TemplateSyntaxError
-from labkit.base.gotemplate.nodes import Template
-from labkit.base.gotemplate.parse import parse
-from labkit.base.gotemplate.values import (
+from labkit.base.go.template.eval import Evaluator, TemplateError
+from labkit.base.go.template.functions import CallError
+from labkit.base.go.template.lex import TemplateSyntaxError
+from labkit.base.go.template.nodes import Template
+from labkit.base.go.template.parse import parse
+from labkit.base.go.template.values import (
     GO_NIL,
     GoMap,
     GoNil,

@@ -6,8 +6,8 @@ import functools
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from labkit.base.go_strconv import go_quote
-from labkit.base.gotemplate.functions import (
+from labkit.base.go.strconv import go_quote
+from labkit.base.go.template.functions import (
     FUNCTIONS,
     SIGNATURES,
     CallError,
@@ -15,8 +15,8 @@ from labkit.base.gotemplate.functions import (
     kind_of,
     type_name,
 )
-from labkit.base.gotemplate.nodes import Node, Template
-from labkit.base.gotemplate.values import GO_NIL, NO_VALUE, GoMap, GoStruct, go_format
+from labkit.base.go.template.nodes import Node, Template
+from labkit.base.go.template.values import GO_NIL, NO_VALUE, GoMap, GoStruct, go_format
 
 # Go stops a template that includes itself at 100000 levels; Python's stack is not as deep.
 _DEPTH_MAX = 100

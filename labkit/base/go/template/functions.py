@@ -7,8 +7,8 @@ from collections.abc import Callable, Mapping
 from typing import Any
 from urllib.parse import quote_plus
 
-from labkit.base.gotemplate.printf import sprintf
-from labkit.base.gotemplate.values import (
+from labkit.base.go.template.printf import sprintf
+from labkit.base.go.template.values import (
     GO_NIL,
     NO_VALUE,
     GoMap,

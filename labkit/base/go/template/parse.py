@@ -6,9 +6,9 @@ import re
 from collections.abc import Collection
 from typing import Any
 
-from labkit.base.go_strconv import go_quote
-from labkit.base.gotemplate.lex import Lexer, TemplateSyntaxError, Token, unquote
-from labkit.base.gotemplate.nodes import Node, Template
+from labkit.base.go.strconv import go_quote
+from labkit.base.go.template.lex import Lexer, TemplateSyntaxError, Token, unquote
+from labkit.base.go.template.nodes import Node, Template
 
 FUNCTION_NAMES = frozenset(
     (

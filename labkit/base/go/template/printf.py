@@ -6,8 +6,8 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
-from labkit.base.go_strconv import go_quote, go_quote_rune, go_rune
-from labkit.base.gotemplate.values import GoBytes, go_format
+from labkit.base.go.strconv import go_quote, go_quote_rune, go_rune
+from labkit.base.go.template.values import GoBytes, go_format
 
 _VERB = re.compile(r"%([-+# 0]*)(\*|\d+)?(?:\.(\*|\d+)?)?(\[\d+\])?(.)", re.DOTALL)
 _NUMBER_MAX = 1_000_000  # fmt's tooLarge: a width or precision beyond it is a mistake

@@ -6,15 +6,14 @@ import time
 from collections.abc import Sequence
 from http import HTTPStatus
 
+from labkit.base.kubeapi.timestamps import micro_stamp
 from labkit.base.polling import wait_until
 from labkit.base.types import JsonDict
 from labkit.client import LabClient
 from labkit.client.kube import KubeClient
 from labkit.client.kube_api import KubeError
-from labkit.kubeapi.timestamps import micro_stamp
-from labkit.load.record import Replica
-from labkit.targets.disturbances.field_owners import FIELD_MANAGER, owners_of, with_owners
-from labkit.targets.disturbances.workload import (
+from labkit.client.targets.disturbances.field_owners import FIELD_MANAGER, owners_of, with_owners
+from labkit.client.targets.disturbances.workload import (
     BLOCKED_S,
     RESTORE_S,
     NotApplicable,
@@ -22,6 +21,7 @@ from labkit.targets.disturbances.workload import (
     Workload,
     field_of,
 )
+from labkit.load.record import Replica
 
 _ATTEMPTS = 20
 _NODES = "/api/v1/nodes"

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from copy import deepcopy
 
 from labkit.base.types import JsonDict
-from labkit.targets.disturbances.workload import field_of
+from labkit.client.targets.disturbances.workload import field_of
 
 FIELD_MANAGER = "labkit-load"
 

@@ -13,9 +13,9 @@ from contextlib import contextmanager, suppress
 
 from labkit.base.errors import LabkitError
 from labkit.client import LabClient
-from labkit.targets.disturbances.journal import DisturbanceJournal
-from labkit.targets.disturbances.selection import open_workload
-from labkit.targets.views import load_source
+from labkit.client.targets.disturbances.journal import DisturbanceJournal
+from labkit.client.targets.disturbances.selection import open_workload
+from labkit.client.targets.views import load_source
 
 
 @contextmanager

@@ -9,8 +9,8 @@ from collections.abc import Callable
 from typing import Self
 
 from labkit.base.errors import Conflict, LabkitError, SystemFailure
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 
 

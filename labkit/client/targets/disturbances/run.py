@@ -8,12 +8,12 @@ from shlex import quote
 
 from labkit.base.errors import Conflict, InvalidParameter, Unavailable
 from labkit.base.types import JsonDict
+from labkit.client.targets.disturbances.guard import guarded
+from labkit.client.targets.disturbances.selection import open_workload
+from labkit.client.targets.disturbances.workload import BLOCKED_S, NotApplicable, Plan, Workload
+from labkit.client.targets.running_load import RunningLoad
+from labkit.client.targets.source import PublicApiSource
 from labkit.load.record import Replica
-from labkit.targets.disturbances.guard import guarded
-from labkit.targets.disturbances.selection import open_workload
-from labkit.targets.disturbances.workload import BLOCKED_S, NotApplicable, Plan, Workload
-from labkit.targets.running_load import RunningLoad
-from labkit.targets.source import PublicApiSource
 
 # A drain crowds the replicas onto fewer nodes. It therefore follows the node's failure, and the
 # rollout spreads them again.

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client import LabClient
 from labkit.client.kube import KubeClient
 from labkit.client.kubeconfig import read_context
-from labkit.targets.disturbances.deployment import Deployment
-from labkit.targets.disturbances.service import Service
-from labkit.targets.disturbances.workload import Workload, node_engine
-from labkit.targets.selection import ClusterTarget
-from labkit.targets.source import PublicApiSource
+from labkit.client.targets.disturbances.deployment import Deployment
+from labkit.client.targets.disturbances.service import Service
+from labkit.client.targets.disturbances.workload import Workload, node_engine
+from labkit.client.targets.selection import ClusterTarget
+from labkit.client.targets.source import PublicApiSource
 
 
 def open_workload(source: LabClient, service: str, namespace: str, sender: str) -> Workload:

@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from labkit.base.types import JsonDict
 from labkit.client import Client, LabClient
 from labkit.client.errors import ApiError
+from labkit.client.targets.disturbances.workload import NotApplicable, Plan, Workload, field_of
 from labkit.load.record import Replica
-from labkit.targets.disturbances.workload import NotApplicable, Plan, Workload, field_of
 
 _ATTEMPTS = 5
 _FORCE_UPDATE = ("TaskTemplate", "ForceUpdate")

@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 from labkit.base.polling import wait_until
 from labkit.base.types import JsonDict
 from labkit.client import Client, LabClient
+from labkit.client.targets.disturbances.journal import DisturbanceJournal
 from labkit.load.record import Replica
-from labkit.targets.disturbances.journal import DisturbanceJournal
 
 BLOCKED_S = 60.0
 """How long nothing may change before a workload counts as not recovering."""

@@ -9,9 +9,9 @@ from typing import Any
 
 import orjson
 
+from labkit.base.kubeapi.errors import Cause
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.custom_schema import SchemaValidator
-from labkit.kubeapi.errors import Cause
 
 CRD_CLEANUP_FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
 """The finalizer that keeps a CRD until its custom resources are deleted."""

@@ -14,8 +14,8 @@ from typing import Any
 
 import orjson
 
+from labkit.base.kubeapi.errors import Cause
 from labkit.base.types import Json, JsonDict
-from labkit.kubeapi.errors import Cause
 
 SCHEMA_TYPES = ("array", "boolean", "integer", "number", "object", "string")
 _TYPE_NAMES: Mapping[type, str] = {

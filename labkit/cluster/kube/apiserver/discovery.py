@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from labkit.base.kubeapi import version as release
 from labkit.cluster.kube.apiserver.resources import Catalog, Resource
-from labkit.kubeapi import version as release
 
 VERSION = {
     "major": "1",

@@ -6,13 +6,13 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, TypeAlias
 
+from labkit.base.kubeapi.errors import bad_request
+from labkit.base.kubeapi.label_selector import matches_expressions, parse_label_selector
+from labkit.base.kubeapi.metadata import labels_of
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
-from labkit.kubeapi.errors import bad_request
-from labkit.kubeapi.label_selector import matches_expressions, parse_label_selector
-from labkit.kubeapi.metadata import labels_of
 
 ObjectFilter: TypeAlias = Callable[[Json], bool]
 

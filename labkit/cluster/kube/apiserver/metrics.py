@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Object, View
-from labkit.kubeapi.timestamps import stamp
 
 GROUP = "metrics.k8s.io"
 _PODS = "pods.metrics.k8s.io"

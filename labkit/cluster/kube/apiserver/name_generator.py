@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from labkit.world.interfaces import Rng
+from labkit.base.environment.interfaces import Rng
 
 SUFFIX_LETTERS = "bcdfghjklmnpqrstvwxz2456789"
 """The alphabet of generated names: no vowels, so that they never spell a word, and no

@@ -10,12 +10,12 @@ from typing import Any
 
 import orjson
 
+from labkit.base.kubeapi.schema_types import definition_name
+from labkit.base.kubeapi.version import VERSION
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.kube.apiserver.openapi_v3 import standard_fields
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
-from labkit.kubeapi.schema_types import definition_name
-from labkit.kubeapi.version import VERSION
 
 _REF = "#/definitions/"
 _META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"

@@ -7,10 +7,10 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from labkit.base.kubeapi.schema_types import definition_name
+from labkit.base.kubeapi.version import VERSION
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
-from labkit.kubeapi.schema_types import definition_name
-from labkit.kubeapi.version import VERSION
 
 _REF = "#/components/schemas/"
 _META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
+from labkit.base.kubeapi.schema_types import SchemaType, type_of
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
@@ -12,7 +13,6 @@ from labkit.cluster.kube.ingress.annotations import ANNOTATION_PREFIX, IMPLEMENT
 from labkit.cluster.kube.ingress.routes import INGRESS_CLASS
 from labkit.cluster.kube.system_pods import COREFILE_KEY, ignored_plugins
 from labkit.cluster.kube.volumes import UNSUPPORTED_SOURCES
-from labkit.kubeapi.schema_types import SchemaType, type_of
 
 _CEL = " (CEL)"
 UNIMPLEMENTED_KINDS = frozenset(

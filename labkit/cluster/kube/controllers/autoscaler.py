@@ -13,18 +13,18 @@ from collections.abc import Iterable, Mapping, Sequence
 from math import ceil
 from typing import Any, ClassVar, NamedTuple
 
+from labkit.base.kubeapi.conditions import condition, conditions_of, with_condition
+from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.metadata import annotations_of
+from labkit.base.kubeapi.pods import has_ended, is_ready, is_terminating, phase
+from labkit.base.kubeapi.quantity import amount, canonical, exact
+from labkit.base.kubeapi.timestamps import seconds_of, stamp
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import Event
 from labkit.cluster.control.view import IndexOf, kind_of
 from labkit.cluster.kube.controllers.owners import RESOURCES
 from labkit.cluster.kube.selectors import selector_of
-from labkit.kubeapi.conditions import condition, conditions_of, with_condition
-from labkit.kubeapi.label_selector import matches
-from labkit.kubeapi.metadata import annotations_of
-from labkit.kubeapi.pods import has_ended, is_ready, is_terminating, phase
-from labkit.kubeapi.quantity import amount, canonical, exact
-from labkit.kubeapi.timestamps import seconds_of, stamp
 
 _TOLERANCE = 0.1
 _CPU_INITIALIZATION_PERIOD_S = 300

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import ClassVar
 
+from labkit.base.kubeapi.label_selector import matches
 from labkit.base.types import Json
 from labkit.cluster.control import Update, View, Write
 from labkit.cluster.control.view import IndexOf, kind_of
-from labkit.kubeapi.label_selector import matches
 
 _RESOURCE = "clusterroles.rbac.authorization.k8s.io"
 

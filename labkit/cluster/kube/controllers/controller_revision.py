@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import json
 
+from labkit.base.kubeapi.metadata import labels_of
 from labkit.cluster.control import Object, View, Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.kube.controllers.owners import claim_children, controller_reference, text_hash
-from labkit.kubeapi.metadata import labels_of
 
 REVISION_HASH_LABEL = "controller-revision-hash"
 _RESOURCE = "controllerrevisions.apps"

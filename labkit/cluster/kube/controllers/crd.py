@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import ClassVar
 
+from labkit.base.kubeapi.conditions import conditions_of, with_condition
 from labkit.cluster.control import Update, View, Write
 from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.apiserver.crd import CRD_CLEANUP_FINALIZER, resource_fields_of_crd
 from labkit.cluster.kube.apiserver.resources import BUILT_IN_NAMES
-from labkit.kubeapi.conditions import conditions_of, with_condition
 
 _KIND = "customresourcedefinitions.apiextensions.k8s.io"
 

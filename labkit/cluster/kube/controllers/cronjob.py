@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, ClassVar
 
+from labkit.base.kubeapi.conditions import condition, is_condition_true
+from labkit.base.kubeapi.timestamps import seconds_of, stamp
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.controller import NEW, Event
@@ -17,8 +19,6 @@ from labkit.cluster.kube.controllers.owners import (
     status_write,
 )
 from labkit.cluster.kube.cron import parse, zone
-from labkit.kubeapi.conditions import condition, is_condition_true
-from labkit.kubeapi.timestamps import seconds_of, stamp
 
 _RESOURCE = "cronjobs.batch"
 _MISSED_MAX = 100

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar
 
+from labkit.base.kubeapi.metadata import labels_of
+from labkit.base.kubeapi.pods import has_ended, is_active, is_available, is_ready, is_terminating
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import NEW, Event
@@ -25,8 +27,6 @@ from labkit.cluster.kube.controllers.owners import (
 from labkit.cluster.kube.controllers.replicaset import next_available, pod_from
 from labkit.cluster.kube.selectors import matches_node_terms
 from labkit.cluster.kube.taints import tolerates
-from labkit.kubeapi.metadata import labels_of
-from labkit.kubeapi.pods import has_ended, is_active, is_available, is_ready, is_terminating
 
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _RESOURCE = "daemonsets.apps"

@@ -10,6 +10,15 @@ import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, ClassVar, NamedTuple
 
+from labkit.base.kubeapi.conditions import (
+    condition,
+    conditions_of,
+    with_condition,
+    without_condition,
+)
+from labkit.base.kubeapi.metadata import annotations_of
+from labkit.base.kubeapi.pods import has_ended, is_active, is_available
+from labkit.base.kubeapi.timestamps import seconds_of, stamp
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.controller import NEW, Event
@@ -25,10 +34,6 @@ from labkit.cluster.kube.controllers.owners import (
     status_write,
     text_hash,
 )
-from labkit.kubeapi.conditions import condition, conditions_of, with_condition, without_condition
-from labkit.kubeapi.metadata import annotations_of
-from labkit.kubeapi.pods import has_ended, is_active, is_available
-from labkit.kubeapi.timestamps import seconds_of, stamp
 
 
 class ReplicaSetSize(NamedTuple):

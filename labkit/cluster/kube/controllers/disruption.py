@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar
 
+from labkit.base.kubeapi.conditions import conditions_of, with_condition
+from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.pods import is_active, is_ready
 from labkit.base.types import Json
 from labkit.cluster.control import Update, View, Write
 from labkit.cluster.control.controller import Event
 from labkit.cluster.control.view import IndexOf, kind_of
 from labkit.cluster.kube.controllers.owners import controller_key, owned_by
-from labkit.kubeapi.conditions import conditions_of, with_condition
-from labkit.kubeapi.label_selector import matches
-from labkit.kubeapi.pods import is_active, is_ready
 
 _KIND = "poddisruptionbudgets.policy"
 _CONDITION = "DisruptionAllowed"

@@ -10,6 +10,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import ClassVar, NamedTuple
 
+from labkit.base.kubeapi.endpoint_slices import SERVICE_NAME_LABEL, SLICES, service_of
+from labkit.base.kubeapi.metadata import labels_of
+from labkit.base.kubeapi.pods import is_ready, is_terminating
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.controller import NEW
@@ -26,9 +29,6 @@ from labkit.cluster.kube.service_pods import (
     services_affected_by,
     slice_objects_of,
 )
-from labkit.kubeapi.endpoint_slices import SERVICE_NAME_LABEL, SLICES, service_of
-from labkit.kubeapi.metadata import labels_of
-from labkit.kubeapi.pods import is_ready, is_terminating
 
 MANAGED_BY_LABEL = "endpointslice.kubernetes.io/managed-by"
 SLICE_CONTROLLER = "endpointslice-controller.k8s.io"

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import ClassVar
 
+from labkit.base.kubeapi.pods import is_terminating
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Outcome, Update, View, Write
 from labkit.cluster.control.controller import NEW
@@ -21,7 +22,6 @@ from labkit.cluster.kube.service_pods import (
     selected_pods,
     services_affected_by,
 )
-from labkit.kubeapi.pods import is_terminating
 
 _MANAGED = {"endpoints.kubernetes.io/managed-by": "endpoint-controller"}
 

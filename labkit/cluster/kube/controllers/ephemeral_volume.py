@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import ClassVar
 
+from labkit.base.kubeapi.pods import is_terminating
 from labkit.base.types import Json
 from labkit.cluster.control import Outcome, Update, View, Write
 from labkit.cluster.control.controller import NEW, Event
 from labkit.cluster.control.view import IndexOf, kind_of
 from labkit.cluster.kube.controllers.owners import controller_reference
 from labkit.cluster.kube.volumes import CLAIMS, claim_name_of, foreign_claim_error
-from labkit.kubeapi.pods import is_terminating
 
 
 def _claim_templates(pod: Json) -> dict[str, Json]:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import ClassVar
 
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.cluster.control import Outcome, Update, View, Write
 from labkit.cluster.control.view import IndexOf
-from labkit.kubeapi.timestamps import stamp
 
 _TTL_S = 3600.0
 _SYNC_PERIOD_S = 60.0

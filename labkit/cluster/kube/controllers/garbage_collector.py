@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
+from labkit.base.kubeapi.metadata import owners_of
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.view import IndexOf, kind_of
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.controllers.owners import delete_gracefully
-from labkit.kubeapi.metadata import owners_of
 
 _BURST = 500
 _BURST_DELAY_S = 0.05

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import re
 
+from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL
+from labkit.base.kubeapi.metadata import is_owned_by
 from labkit.base.types import Json
 from labkit.cluster.control import Object, View, Write
 from labkit.cluster.control.controller import NEW
@@ -15,8 +17,6 @@ from labkit.cluster.kube.controllers.owners import controller_reference, text_ha
 from labkit.cluster.kube.gateway.listeners import Gateway
 from labkit.cluster.kube.ingress.manifests import SERVICE
 from labkit.cluster.kube.service_pods import slices_of
-from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL
-from labkit.kubeapi.metadata import is_owned_by
 
 _MANAGER = "gateway-controller.labkit.io"
 

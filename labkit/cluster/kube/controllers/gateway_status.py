@@ -4,6 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from labkit.base.kubeapi.conditions import condition
+from labkit.base.kubeapi.endpoint_slices import endpoints_in
+from labkit.base.kubeapi.gateway_api import CONTROLLER_NAME, GATEWAY_GROUP
+from labkit.base.kubeapi.metadata import is_owned_by
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Object, View, Write
 from labkit.cluster.kube.controllers.gateway_service import service_key
@@ -18,11 +23,6 @@ from labkit.cluster.kube.gateway.listeners import (
 from labkit.cluster.kube.gateway.references import Problem
 from labkit.cluster.kube.ingress.manifests import NAMESPACE
 from labkit.cluster.kube.service_pods import slices_of
-from labkit.kubeapi.conditions import condition
-from labkit.kubeapi.endpoint_slices import endpoints_in
-from labkit.kubeapi.gateway_api import CONTROLLER_NAME, GATEWAY_GROUP
-from labkit.kubeapi.metadata import is_owned_by
-from labkit.kubeapi.timestamps import stamp
 
 _MESSAGE_MAX = 2000
 

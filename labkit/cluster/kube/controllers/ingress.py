@@ -7,6 +7,9 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import ClassVar
 
+from labkit.base.kubeapi.endpoint_slices import SLICES
+from labkit.base.kubeapi.gateway_api import GATEWAY_CLASSES, GATEWAY_RESOURCES, GATEWAYS
+from labkit.base.kubeapi.metadata import annotations_of
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import NEW, Event
@@ -38,9 +41,6 @@ from labkit.cluster.kube.ingress.routes import (
     is_managed_ingress,
 )
 from labkit.cluster.kube.service_pods import slices_of
-from labkit.kubeapi.endpoint_slices import SLICES
-from labkit.kubeapi.gateway_api import GATEWAY_CLASSES, GATEWAY_RESOURCES, GATEWAYS
-from labkit.kubeapi.metadata import annotations_of
 
 _KIND = "ingresses.networking.k8s.io"
 _WATCHED_RESOURCES = (_KIND, "services", SLICES, "secrets", "namespaces", "deployments.apps")

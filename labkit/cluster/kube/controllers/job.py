@@ -9,6 +9,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
+from labkit.base.kubeapi.conditions import (
+    condition,
+    conditions_of,
+    is_condition_true,
+    with_condition,
+)
+from labkit.base.kubeapi.metadata import annotations_of
+from labkit.base.kubeapi.pods import has_ended, is_active, is_ready, is_terminating, phase
+from labkit.base.kubeapi.timestamps import seconds_of, stamp
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import NEW, Event
@@ -26,10 +35,6 @@ from labkit.cluster.kube.controllers.owners import (
 )
 from labkit.cluster.kube.controllers.replicaset import pod_from
 from labkit.cluster.kube.index_set import IndexSet
-from labkit.kubeapi.conditions import condition, conditions_of, is_condition_true, with_condition
-from labkit.kubeapi.metadata import annotations_of
-from labkit.kubeapi.pods import has_ended, is_active, is_ready, is_terminating, phase
-from labkit.kubeapi.timestamps import seconds_of, stamp
 
 JOB_TRACKING_FINALIZER = "batch.kubernetes.io/job-tracking"
 _INDEX = "batch.kubernetes.io/job-completion-index"

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from labkit.base.kubeapi.conditions import condition
 from labkit.base.types import Json
 from labkit.cluster.kube.index_set import IndexSet
-from labkit.kubeapi.conditions import condition
 
 
 class FailureAction(NamedTuple):

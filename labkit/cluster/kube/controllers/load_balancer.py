@@ -9,16 +9,16 @@ import ipaddress
 from collections.abc import Iterable, Mapping
 from typing import ClassVar
 
-from labkit.base.address_ranges import LOAD_BALANCERS
+from labkit.base.kubeapi.conditions import is_condition_true
+from labkit.base.kubeapi.endpoint_slices import endpoints_in
+from labkit.base.kubeapi.metadata import labels_of
+from labkit.base.network.address_ranges import LOAD_BALANCERS
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.controller import Event
 from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.kubelet.hollow import HOLLOW_LABEL
 from labkit.cluster.kube.service_pods import slices_of
-from labkit.kubeapi.conditions import is_condition_true
-from labkit.kubeapi.endpoint_slices import endpoints_in
-from labkit.kubeapi.metadata import labels_of
 
 LOAD_BALANCER_POOL = LOAD_BALANCERS
 """The last part of the node network, which no node uses (see the underlay network)."""

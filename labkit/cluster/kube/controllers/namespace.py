@@ -9,12 +9,12 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import ClassVar
 
+from labkit.base.kubeapi.conditions import with_condition
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.controllers.owners import delete_gracefully, namespace_of, status_write
-from labkit.kubeapi.conditions import with_condition
 
 _REQUEUE_S = 0.2
 _ROOT_CA_CONFIGMAP = "kube-root-ca.crt"

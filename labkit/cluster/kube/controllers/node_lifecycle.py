@@ -8,6 +8,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import ClassVar
 
+from labkit.base.kubeapi.conditions import (
+    condition,
+    conditions_of,
+    is_condition_true,
+    with_condition,
+)
+from labkit.base.kubeapi.metadata import labels_of
+from labkit.base.kubeapi.pods import is_terminating
+from labkit.base.kubeapi.timestamps import seconds_of, stamp
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import Event
@@ -15,10 +24,6 @@ from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.controllers.owners import delete_gracefully, disrupted
 from labkit.cluster.kube.kubelet.hollow import HOLLOW_LABEL, on_node
 from labkit.cluster.kube.taints import tolerates
-from labkit.kubeapi.conditions import condition, conditions_of, is_condition_true, with_condition
-from labkit.kubeapi.metadata import labels_of
-from labkit.kubeapi.pods import is_terminating
-from labkit.kubeapi.timestamps import seconds_of, stamp
 
 GRACE_S = 40.0
 """The time without a heartbeat after which a node is unreachable (node-monitor-grace-period)."""

@@ -6,14 +6,14 @@ import hashlib
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
+from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.metadata import OwnerReference, controller_of
+from labkit.base.kubeapi.pods import grace_s, has_ended, node_of, with_disruption
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Update, View, Write, merged
 from labkit.cluster.kube.apiserver.crd import with_cleanup_finalizer
 from labkit.cluster.kube.selectors import selector_of
-from labkit.kubeapi.label_selector import matches
-from labkit.kubeapi.metadata import OwnerReference, controller_of
-from labkit.kubeapi.pods import grace_s, has_ended, node_of, with_disruption
-from labkit.kubeapi.timestamps import stamp
 
 _LETTERS = "bcdfghjklmnpqrstvwxz2456789"
 

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, ClassVar
 
+from labkit.base.kubeapi.pods import node_of
+from labkit.base.kubeapi.quantity import amount
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import NEW, Event
@@ -34,8 +36,6 @@ from labkit.cluster.kube.volumes import (
     storage_class,
     waits_for_first_consumer,
 )
-from labkit.kubeapi.pods import node_of
-from labkit.kubeapi.quantity import amount
 
 _PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 _STORAGE_PROVISIONER = "volume.kubernetes.io/storage-provisioner"

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import ClassVar
 
+from labkit.base.kubeapi.pods import has_ended, is_terminating, node_of
+from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.cluster.control import Outcome, Update, View, Write
 from labkit.cluster.control.view import IndexOf
-from labkit.kubeapi.pods import has_ended, is_terminating, node_of
-from labkit.kubeapi.timestamps import seconds_of
 
 _SYNC_PERIOD_S = 60.0
 _TERMINATED_POD_THRESHOLD = 12_500

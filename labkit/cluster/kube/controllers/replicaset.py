@@ -6,6 +6,22 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
+from labkit.base.kubeapi.conditions import (
+    condition,
+    conditions_of,
+    with_condition,
+    without_condition,
+)
+from labkit.base.kubeapi.metadata import annotations_of, labels_of
+from labkit.base.kubeapi.pods import (
+    available_at,
+    is_active,
+    is_available,
+    is_ready,
+    node_of,
+    phase,
+    restarts,
+)
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.controller import NEW, Event
@@ -20,17 +36,6 @@ from labkit.cluster.kube.controllers.owners import (
     orphan_in,
     owned_by,
     status_write,
-)
-from labkit.kubeapi.conditions import condition, conditions_of, with_condition, without_condition
-from labkit.kubeapi.metadata import annotations_of, labels_of
-from labkit.kubeapi.pods import (
-    available_at,
-    is_active,
-    is_available,
-    is_ready,
-    node_of,
-    phase,
-    restarts,
 )
 
 BURST = 500

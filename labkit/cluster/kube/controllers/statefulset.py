@@ -10,6 +10,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
+from labkit.base.kubeapi.metadata import labels_of
+from labkit.base.kubeapi.pods import (
+    has_ended,
+    is_active,
+    is_available,
+    is_ready,
+    is_ready_for_traffic,
+)
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.controller import NEW, Event
@@ -28,8 +36,6 @@ from labkit.cluster.kube.controllers.owners import (
     status_write,
 )
 from labkit.cluster.kube.controllers.replicaset import next_available, pod_from
-from labkit.kubeapi.metadata import labels_of
-from labkit.kubeapi.pods import has_ended, is_active, is_available, is_ready, is_ready_for_traffic
 
 
 def claim_key(owner: Object, template: Json, number: int) -> str:

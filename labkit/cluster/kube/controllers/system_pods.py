@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import ClassVar
 
+from labkit.base.kubeapi.conditions import condition
+from labkit.base.kubeapi.pods import is_built_in, is_terminating, node_of
 from labkit.cluster.control import Update, View, Write, merged
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.system_pods import COMPONENTS, system_pod
-from labkit.kubeapi.conditions import condition
-from labkit.kubeapi.pods import is_built_in, is_terminating, node_of
 
 _LEASES = "leases.coordination.k8s.io/kube-node-lease/"
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from labkit.base.kubeapi.gateway_api import GATEWAY_GROUP, GATEWAYS, HTTP_ROUTES
 from labkit.base.types import Json
 from labkit.cluster.control import Object, View
 from labkit.cluster.kube.gateway.listeners import (
@@ -17,7 +18,6 @@ from labkit.cluster.kube.gateway.listeners import (
 )
 from labkit.cluster.kube.gateway.references import Problem, by_age, is_hostname, unsupported_fields
 from labkit.cluster.kube.gateway.rules import Rule, rules_of
-from labkit.kubeapi.gateway_api import GATEWAY_GROUP, GATEWAYS, HTTP_ROUTES
 
 _CONFIG_BYTES_MAX = 400_000
 """The Gateways' share of the Secret that holds nginx's files, which is limited to 1 MiB."""

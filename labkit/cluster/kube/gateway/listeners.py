@@ -7,6 +7,13 @@ import zlib
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from labkit.base.kubeapi.gateway_api import (
+    CONTROLLER_NAME,
+    GATEWAY_CLASSES,
+    GATEWAY_GROUP,
+    GATEWAYS,
+)
+from labkit.base.kubeapi.label_selector import matches
 from labkit.base.types import Json
 from labkit.cluster.control import Object, View
 from labkit.cluster.kube.gateway.references import (
@@ -17,8 +24,6 @@ from labkit.cluster.kube.gateway.references import (
     unsupported_fields,
 )
 from labkit.cluster.kube.ingress.certificates import key_pair
-from labkit.kubeapi.gateway_api import CONTROLLER_NAME, GATEWAY_CLASSES, GATEWAY_GROUP, GATEWAYS
-from labkit.kubeapi.label_selector import matches
 
 _NGINX_PORTS = range(20000, 30000)
 _LISTENERS_MAX = 256

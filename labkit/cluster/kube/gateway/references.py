@@ -6,9 +6,9 @@ import re
 from collections.abc import Collection
 from typing import NamedTuple
 
+from labkit.base.kubeapi.gateway_api import GATEWAY_GROUP, REFERENCE_GRANTS
 from labkit.base.types import Json
 from labkit.cluster.control import Object, View
-from labkit.kubeapi.gateway_api import GATEWAY_GROUP, REFERENCE_GRANTS
 
 _LABEL = r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
 _HOSTNAME = re.compile(rf"(?:\*\.)?{_LABEL}(?:\.{_LABEL})*")

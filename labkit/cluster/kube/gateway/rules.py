@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from types import MappingProxyType
 from typing import NamedTuple
 
+from labkit.base.kubeapi.gateway_api import DURATION_PATTERN
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import View
 from labkit.cluster.kube.gateway.references import (
@@ -17,7 +18,6 @@ from labkit.cluster.kube.gateway.references import (
 )
 from labkit.cluster.kube.ingress.routes import ready_addresses
 from labkit.cluster.kube.service_pods import slices_of
-from labkit.kubeapi.gateway_api import DURATION_PATTERN
 
 _PATH = re.compile(r"/(?:[-\w/.~!$&'()*+,;=:@]|%[0-9a-fA-F]{2})*", re.ASCII)
 _NAME = re.compile(r"[A-Za-z0-9-]{1,256}")

@@ -9,8 +9,8 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
+from labkit.base.kubeapi.metadata import annotations_of
 from labkit.base.types import Json
-from labkit.kubeapi.metadata import annotations_of
 
 ANNOTATION_PREFIX = "nginx.ingress.kubernetes.io/"
 _URL = r"https?://(?:[\w.:/~%?&=#+-]|\$request_uri$)+"

@@ -7,8 +7,8 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
+from labkit.base.kubeapi.metadata import annotations_of
 from labkit.cluster.kube.ingress.nginx import CONFIG_DIR, STATUS_PORT
-from labkit.kubeapi.metadata import annotations_of
 
 IMAGE = "nginx"
 """The kubelet provides it at the version of the image lock."""

@@ -7,6 +7,8 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple, TypeAlias
 
+from labkit.base.kubeapi.endpoint_slices import endpoints_at_port
+from labkit.base.kubeapi.metadata import annotations_of
 from labkit.base.types import Json
 from labkit.cluster.kube.ingress.annotations import (
     ANNOTATION_PREFIX,
@@ -16,8 +18,6 @@ from labkit.cluster.kube.ingress.annotations import (
     canary_rule_of,
     location_options_of,
 )
-from labkit.kubeapi.endpoint_slices import endpoints_at_port
-from labkit.kubeapi.metadata import annotations_of
 
 Lookup: TypeAlias = Callable[[str], Any]
 SlicesOf: TypeAlias = Callable[[str], Iterable[Json]]

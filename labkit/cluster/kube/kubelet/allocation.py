@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import TypeAlias
 
+from labkit.base.kubeapi.pod_resources import pod_totals
+from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.kube.kubelet.actions import ActionFailure
-from labkit.kubeapi.pod_resources import pod_totals
-from labkit.kubeapi.quantity import exact
 
 Allocation: TypeAlias = Mapping[str, Json]
 """The `resources` of each container by its name, and those of the pod under POD_LEVEL."""

@@ -6,8 +6,9 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import InvalidParameter
-from labkit.base.image_reference import parse
+from labkit.base.kubeapi.pods import grace_s
 from labkit.cluster.kube.kubelet.actions import (
     INSUFFICIENT_MEMORY,
     ActionFailure,
@@ -34,7 +35,6 @@ from labkit.cluster.kube.kubelet.container_state import (
     started,
 )
 from labkit.cluster.kube.kubelet.pod_state import PodSync
-from labkit.kubeapi.pods import grace_s
 
 _PULL_ERROR_SHOWN_S = 2.0
 """How long the status shows ErrImagePull after a failed pull, before ImagePullBackOff."""

@@ -6,9 +6,9 @@ import enum
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.actions import ActionFailure, ContainerExit
-from labkit.kubeapi.timestamps import stamp
 
 BACKOFF_S = 10.0
 BACKOFF_MAX_S = 300.0

@@ -9,8 +9,8 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, TypeAlias
 
 from labkit.base.errors import InvalidParameter, NotFound
+from labkit.base.kubeapi.quantity import millis
 from labkit.base.types import Json
-from labkit.kubeapi.quantity import millis
 
 Lookup: TypeAlias = Callable[[str, str], Json | None]
 """A function that returns an object of the pod's namespace: `("configmaps", "conf")`."""

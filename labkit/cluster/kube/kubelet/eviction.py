@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from labkit.base.kubeapi.pods import is_active
+from labkit.base.kubeapi.quantity import InvalidQuantity, amount, exact
 from labkit.base.types import Json
-from labkit.kubeapi.pods import is_active
-from labkit.kubeapi.quantity import InvalidQuantity, amount, exact
 
 ANNOTATION = "labkit.io/eviction-hard"
 """The node annotation with its thresholds, in the format of the kubelet's `--eviction-hard`."""

@@ -11,7 +11,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, ClassVar
 
-from labkit.base.address_ranges import HOLLOW_PODS
+from labkit.base.kubeapi.conditions import condition, conditions_of
+from labkit.base.kubeapi.metadata import labels_of
+from labkit.base.kubeapi.pods import has_ended, is_built_in, is_terminating, node_of, phase
+from labkit.base.kubeapi.timestamps import seconds_of
+from labkit.base.network.address_ranges import HOLLOW_PODS
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.view import IndexOf
@@ -25,10 +29,6 @@ from labkit.cluster.kube.kubelet.container_state import (
 )
 from labkit.cluster.kube.kubelet.pod_state import PodState
 from labkit.cluster.kube.kubelet.status import status_of, with_times
-from labkit.kubeapi.conditions import condition, conditions_of
-from labkit.kubeapi.metadata import labels_of
-from labkit.kubeapi.pods import has_ended, is_built_in, is_terminating, node_of, phase
-from labkit.kubeapi.timestamps import seconds_of
 
 HOLLOW_LABEL = "labkit.io/hollow"
 _UNCACHEABLE_FIELDS = ("initContainers", "ephemeralContainers", "readinessGates", "resources")

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from labkit.base.kubeapi.pods import is_terminating
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.actions import ActionFailure, RecordEvent, SandboxStatus
 from labkit.cluster.kube.kubelet.allocation import Allocation
@@ -14,7 +15,6 @@ from labkit.cluster.kube.kubelet.container_state import (
     ContainerStage,
     ContainerState,
 )
-from labkit.kubeapi.pods import is_terminating
 
 REJECTED = "Pod was rejected: "
 """The start of a rejected pod's status message."""

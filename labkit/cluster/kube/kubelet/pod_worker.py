@@ -11,6 +11,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from labkit.base.kubeapi.pods import grace_s, has_ended, is_terminating
+from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json
 from labkit.cluster.control.executor import (
     Assigned,
@@ -60,8 +62,6 @@ from labkit.cluster.kube.kubelet.container_state import (
 from labkit.cluster.kube.kubelet.pod_state import REJECTED, PodState, PodSync
 from labkit.cluster.kube.kubelet.resize import handle_resize_result, start_resize
 from labkit.cluster.kube.kubelet.status import status_of
-from labkit.kubeapi.pods import grace_s, has_ended, is_terminating
-from labkit.kubeapi.timestamps import seconds_of
 
 _RETRY_DELAY_S = 2.0
 _REJECTION_DELAY_S = 2.0

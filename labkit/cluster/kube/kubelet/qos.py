@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from labkit.base.kubeapi.quantity import millis
 from labkit.base.types import Json
-from labkit.kubeapi.quantity import millis
 
 _COUNTED = ("cpu", "memory")
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from labkit.base.kubeapi.conditions import condition, conditions_of
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.allocation import POD_LEVEL, desired_allocation
 from labkit.cluster.kube.kubelet.container_state import (
@@ -13,8 +15,6 @@ from labkit.cluster.kube.kubelet.container_state import (
 )
 from labkit.cluster.kube.kubelet.pod_state import PodState
 from labkit.cluster.kube.kubelet.qos import qos_class
-from labkit.kubeapi.conditions import condition, conditions_of
-from labkit.kubeapi.timestamps import stamp
 
 _KUBELET_CONDITIONS = (
     "PodReadyToStartContainers",

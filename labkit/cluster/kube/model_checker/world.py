@@ -9,6 +9,9 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple, TypeAlias
 
+from labkit.base.kubeapi.metadata import owners_of
+from labkit.base.kubeapi.pods import has_ended, is_active, is_terminating, node_of
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.base.types import JsonDict
 from labkit.cluster.control import Object, Update, Write, merged
 from labkit.cluster.control.controller import NEW
@@ -17,9 +20,6 @@ from labkit.cluster.kube.apiserver.schema.decoder import DecodeError
 from labkit.cluster.kube.apiserver.schema.objects import read
 from labkit.cluster.kube.apiserver.validation import validate
 from labkit.cluster.kube.simulation import admitted
-from labkit.kubeapi.metadata import owners_of
-from labkit.kubeapi.pods import has_ended, is_active, is_terminating, node_of
-from labkit.kubeapi.timestamps import stamp
 
 Objects: TypeAlias = Mapping[str, Object]
 

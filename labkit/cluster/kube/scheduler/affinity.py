@@ -10,12 +10,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple
 
+from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.pods import is_active
 from labkit.base.types import Json
 from labkit.cluster.kube.scheduler.node_info import NodeInfo
 from labkit.cluster.kube.selectors import matches_node_terms
 from labkit.cluster.kube.taints import tolerates
-from labkit.kubeapi.label_selector import matches
-from labkit.kubeapi.pods import is_active
 
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"

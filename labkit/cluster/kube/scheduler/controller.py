@@ -6,6 +6,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import groupby, islice
 from typing import Any, ClassVar
 
+from labkit.base.kubeapi.conditions import conditions_of, with_condition
+from labkit.base.kubeapi.metadata import controller_uid_of, labels_of
+from labkit.base.kubeapi.pods import has_ended, is_terminating, node_of
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import Event
@@ -28,9 +31,6 @@ from labkit.cluster.kube.scheduler.scores import POLICY, SCORES
 from labkit.cluster.kube.scheduler.volumes import claims_pending_reason, volume_constraints_of
 from labkit.cluster.kube.volumes import CLAIMS, CLASSES, VOLUMES, claim_names_of
 from labkit.cluster.scheduler import FitError, evaluate_nodes, place
-from labkit.kubeapi.conditions import conditions_of, with_condition
-from labkit.kubeapi.metadata import controller_uid_of, labels_of
-from labkit.kubeapi.pods import has_ended, is_terminating, node_of
 
 SCHEDULER_NAME = "default-scheduler"
 _BATCH_MAX = 500

@@ -8,13 +8,13 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
+from labkit.base.kubeapi.metadata import labels_of
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.actions import ActionFailure
 from labkit.cluster.kube.scheduler.filters import FILTERS
 from labkit.cluster.kube.scheduler.node_info import NodeInfo, node_info_of, with_bound_pod
 from labkit.cluster.kube.scheduler.requirements import requirements_of
 from labkit.cluster.kube.taints import tolerates
-from labkit.kubeapi.metadata import labels_of
 
 _CRITICAL_PRIORITY = 2_000_000_000
 _STANDARD_RESOURCES = ("pods", "cpu", "memory", "ephemeral-storage")

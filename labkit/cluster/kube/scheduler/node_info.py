@@ -6,10 +6,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
+from labkit.base.kubeapi.metadata import controller_uid_of
+from labkit.base.kubeapi.pods import has_ended
+from labkit.base.kubeapi.quantity import millis
 from labkit.base.types import Json
-from labkit.kubeapi.metadata import controller_uid_of
-from labkit.kubeapi.pods import has_ended
-from labkit.kubeapi.quantity import millis
 
 Amounts: TypeAlias = Mapping[str, int]
 Port: TypeAlias = tuple[str, str, int]

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+from labkit.base.kubeapi.pods import is_active, is_terminating
 from labkit.base.types import Json
 from labkit.cluster.control import Object
 from labkit.cluster.kube.scheduler.filters import FILTERS, RESOLVABLE
 from labkit.cluster.kube.scheduler.node_info import NodeInfo, node_info_of
 from labkit.cluster.kube.scheduler.requirements import PodRequirements
-from labkit.kubeapi.pods import is_active, is_terminating
 
 
 class PreemptionCandidate(NamedTuple):

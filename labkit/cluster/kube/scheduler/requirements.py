@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from labkit.base.kubeapi.metadata import controller_uid_of
 from labkit.base.types import Json
 from labkit.cluster.kube.scheduler.affinity import AffinityState
 from labkit.cluster.kube.scheduler.node_info import (
@@ -13,7 +14,6 @@ from labkit.cluster.kube.scheduler.node_info import (
     pod_requests,
 )
 from labkit.cluster.kube.scheduler.volumes import VolumeConstraint
-from labkit.kubeapi.metadata import controller_uid_of
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from labkit.base.kubeapi.pods import has_ended, node_of
 from labkit.base.types import Json
 from labkit.cluster.control import View
 from labkit.cluster.kube.volumes import (
@@ -19,7 +20,6 @@ from labkit.cluster.kube.volumes import (
     storage_class,
     waits_for_first_consumer,
 )
-from labkit.kubeapi.pods import has_ended, node_of
 
 
 class VolumeConstraint(NamedTuple):

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import re
 
+from labkit.base.dockerapi.image_reference import parse as parse_reference
 from labkit.base.errors import InvalidParameter
-from labkit.base.image_reference import parse as parse_reference
 from labkit.base.types import Json
 from labkit.cluster.control import View
 from labkit.cluster.swarm.constraints import parse

@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from labkit.base.environment.sim.rng import seeded
 from labkit.cluster.control import Controller, View, Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.control.simulation import Faults, Simulation
@@ -22,7 +23,6 @@ from labkit.cluster.swarm.simulation.nodes import Agent, Fleet
 from labkit.cluster.swarm.simulation.users import NETWORK, SECRETS, SimulatedUsers
 from labkit.cluster.swarm.specs import mode_of, specs_equal
 from labkit.cluster.swarm.states import TaskState
-from labkit.world.sim.rng import seeded
 
 _HISTORY_SHOWN = 12
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
+from labkit.base.environment.interfaces import Rng
 from labkit.base.errors import LabkitError
 from labkit.base.types import Json
 from labkit.cluster.control import Object, View, Write
@@ -12,7 +13,6 @@ from labkit.cluster.control.simulation import Simulation
 from labkit.cluster.swarm.api.nodes import update_node
 from labkit.cluster.swarm.api.services import create_service, remove_service, update_service
 from labkit.cluster.swarm.simulation.nodes import Fleet
-from labkit.world.interfaces import Rng
 
 NETWORK = "net-shop"
 SECRETS = ("key", "password", "token")

@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from labkit.base.dockerapi.quantities import parse_duration_ns
 from labkit.base.errors import CommandError
-from labkit.base.quantities import parse_duration_ns
 from labkit.base.types import JsonDict
 from labkit.commands.compose import labels
 from labkit.commands.compose.convert.host_config import host_config

@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import CommandError
-from labkit.base.quantities import parse_bytes
-from labkit.base.text_files import read_text
+from labkit.base.files.text_files import read_text
 from labkit.base.types import JsonDict
 
 _RESTART = {"none": "no", "any": "always"}

@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import CommandError
-from labkit.base.quantities import parse_bytes
 from labkit.base.types import JsonDict
 from labkit.commands.compose_file.model import Project
 

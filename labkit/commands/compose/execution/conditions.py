@@ -91,7 +91,7 @@ def _check_condition(wait: Wait, name: str, details: Any) -> str:
 
 def last_probe(found: Any) -> str | None:
     """Describe a container's last health check, unless it has none or finding that is the task."""
-    from labkit.diagnosis.practice import is_diagnosis_withheld
+    from labkit.client.diagnosis.practice import is_diagnosis_withheld
 
     test = ((found.get("Config") or {}).get("Healthcheck") or {}).get("Test") or []
     command = " ".join(map(str, test[1:] if test[:1] in (["CMD"], ["CMD-SHELL"]) else test))

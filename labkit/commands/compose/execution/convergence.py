@@ -13,7 +13,7 @@ from shlex import quote
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, Conflict
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.commands.compose.convert import desired_state
 from labkit.commands.compose.convert.resources import resources

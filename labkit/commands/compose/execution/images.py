@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from labkit.base.errors import CommandError, LabkitError, NotFound
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.base.types import JsonDict
 from labkit.commands.compose.convert.host_config import ulimits
 from labkit.commands.compose.execution.task_runner import ParallelTask, ReportProgress, run_parallel

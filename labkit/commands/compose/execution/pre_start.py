@@ -7,7 +7,7 @@ import threading
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.base.types import JsonDict
 from labkit.commands.compose import labels
 from labkit.commands.compose.execution.images import find_image, pull_task

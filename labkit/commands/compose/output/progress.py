@@ -12,7 +12,7 @@ import time
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 
 if TYPE_CHECKING:
     from labkit.commands.surface import Surface

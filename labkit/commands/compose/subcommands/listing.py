@@ -7,9 +7,9 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.ids import short_id
+from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import CommandError
-from labkit.base.ids import short_id
-from labkit.base.quantities import format_size
 from labkit.commands.compose import labels
 from labkit.commands.compose.invocation import check_services
 from labkit.commands.docker.formatter.rows import (

@@ -17,8 +17,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from labkit.base.dockerapi.dockerignore import IgnoreRules
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.text_files import decode
+from labkit.base.files.text_files import decode
 from labkit.base.types import JsonDict
 from labkit.commands.compose.execution.convergence import UpOptions, converge
 from labkit.commands.compose.execution.hooks import run_hooks
@@ -26,7 +27,6 @@ from labkit.commands.compose.execution.images import build_service, find_image
 from labkit.commands.compose.planning.observe import containers_of
 from labkit.commands.compose_file import select
 from labkit.commands.compose_file.model import Project
-from labkit.dockerapi.dockerignore import IgnoreRules
 
 if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall

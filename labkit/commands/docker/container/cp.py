@@ -13,8 +13,8 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import CommandError
-from labkit.base.quantities import format_size
 from labkit.client.errors import ApiError
 from labkit.commands.docker.image.archive import CHUNK_BYTES, chunks_of, stdin_of
 from labkit.commands.docker.image.extraction import ONLY_CONTENT, extract_archive

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import TYPE_CHECKING
 
+from labkit.base.dockerapi.quantities import parse_duration_ns
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.quantities import parse_duration_ns
 
 if TYPE_CHECKING:
     from labkit.client import StreamResponse

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.commands.docker.formatter.rows import natural_sort_key
 from labkit.commands.docker.options.container import parse_restart
 from labkit.commands.grammar.formatting import tabulate

@@ -6,7 +6,7 @@ import contextlib
 from typing import TYPE_CHECKING, Any, BinaryIO
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.client.errors import ApiError, ConnectFailed
 from labkit.commands.browser_links import link_containers
 from labkit.commands.docker.container.session import (

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, BinaryIO
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.exam_journal import note_input
+from labkit.records.exam_journal import note_input
 
 if TYPE_CHECKING:
     from labkit.client import Client, HijackedStream

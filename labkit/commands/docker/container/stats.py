@@ -6,9 +6,9 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.ids import short_id
+from labkit.base.dockerapi.quantities import format_binary_size, format_size
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.ids import short_id
-from labkit.base.quantities import format_binary_size, format_size
 from labkit.commands.grammar.formatting import ListingFormat, listing, show
 
 if TYPE_CHECKING:

@@ -13,8 +13,8 @@ import shutil
 from pathlib import Path
 
 from labkit.base.errors import CommandError
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import locked, replace_file
+from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.lab.paths import LabPaths
 from labkit.client.endpoint import docker_config_dir, load_config
 from labkit.client.node_contexts import NODE_MARK, node_contexts
 

@@ -20,7 +20,7 @@ from shlex import quote
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError
-from labkit.base.stored_file import locked, replace_file
+from labkit.base.files.stored_file import locked, replace_file
 from labkit.client.endpoint import (
     current_context,
     defaults_to_lab,

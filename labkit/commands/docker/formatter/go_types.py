@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from labkit.base.gotemplate import GO_NIL, GoMap, GoNil, GoNilMap, GoStruct
+from labkit.base.go.template import GO_NIL, GoMap, GoNil, GoNilMap, GoStruct
 from labkit.commands.docker.formatter.swarm_types import as_swarm_type, swarm_type_of
 
 # Fields that are maps, not structs: a key that is missing there is no error.

@@ -8,9 +8,9 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
-from labkit.base.go_strconv import go_quote
-from labkit.base.ids import short_id
-from labkit.base.quantities import format_age, format_size
+from labkit.base.dockerapi.ids import short_id
+from labkit.base.dockerapi.quantities import format_age, format_size
+from labkit.base.go.strconv import go_quote
 from labkit.client.endpoint import load_config
 from labkit.commands.grammar.formatting import ListingFormat, ellipsis
 from labkit.commands.grammar.tree import Call

@@ -8,9 +8,9 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from labkit.base.gotemplate import GO_NIL, GoMap, GoNil, GoNilMap, GoStruct
-from labkit.base.gotemplate.values import GoBytes
-from labkit.base.quantities import format_duration
+from labkit.base.dockerapi.quantities import format_duration
+from labkit.base.go.template import GO_NIL, GoMap, GoNil, GoNilMap, GoStruct
+from labkit.base.go.template.values import GoBytes
 
 _META = "ID Version:Version CreatedAt:time UpdatedAt:time"
 _NAMED = "Name Labels:map"

@@ -17,15 +17,15 @@ from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.cell_phase import phase
+from labkit.base.dockerapi.git_context import checkout, is_git_url
+from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
-from labkit.base.quantities import format_size
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.cell_phase import phase
+from labkit.base.output.sanitize import for_terminal
 from labkit.commands.docker.image import build_context
 from labkit.commands.docker.image.build_secrets import secret_header
 from labkit.commands.docker.registry import credentials
 from labkit.commands.progress import plain_line, show_progress
-from labkit.dockerapi.git_context import checkout, is_git_url
 
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
@@ -284,8 +284,8 @@ def _download(call: Call, url: str, stack: ExitStack) -> Iterator[bytes]:
     """Yield the body of `url` and report the download's progress."""
     import urllib.error
 
-    from labkit.base.http_body import iter_body
-    from labkit.base.trust import open_url
+    from labkit.base.network.http_body import iter_body
+    from labkit.base.network.trust import open_url
 
     failure = f"unable to prepare context: unable to download remote context {url}: "
     try:

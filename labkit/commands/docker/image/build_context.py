@@ -17,9 +17,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from labkit.base.dockerapi.dockerignore import IgnoreRules
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.text_files import decode
-from labkit.dockerapi.dockerignore import IgnoreRules
+from labkit.base.files.text_files import decode
 
 _CHUNK = 1 << 18
 _BLOCK = 512

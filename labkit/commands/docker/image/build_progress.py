@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 
 _ERROR_LOG_LINES = 10
 _LIVE_LOG_LINES = 6

@@ -13,9 +13,9 @@ from contextlib import ExitStack
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.cell_phase import phase
+from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.quantities import format_size
+from labkit.base.output.cell_phase import phase
 from labkit.commands.docker.image import build as classic
 from labkit.commands.docker.image.build_outputs import BuildOutputs
 from labkit.commands.docker.image.build_progress import BuildProgress, LiveProgress, PlainProgress

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError
-from labkit.base.extraction import extracting_to
+from labkit.base.files.extraction import extracting_to
 
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call

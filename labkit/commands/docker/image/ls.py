@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from labkit.base.dockerapi.ids import short_id
+from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import CommandError
-from labkit.base.ids import short_id
-from labkit.base.quantities import format_size
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.base.types import JsonDict
 from labkit.commands.docker.formatter.rows import (
     IMAGES,

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.ids import short_id
+from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.ids import short_id
-from labkit.base.quantities import format_size
 from labkit.commands.docker.formatter.rows import ago
 from labkit.commands.docker.options.reference import parse_image_name, platform_query
 from labkit.commands.docker.registry.credentials import registry_login
@@ -15,7 +15,7 @@ from labkit.commands.grammar.formatting import ListingFormat, ellipsis, filters_
 from labkit.commands.progress import show_progress
 
 if TYPE_CHECKING:
-    from labkit.base.image_reference import Reference
+    from labkit.base.dockerapi.image_reference import Reference
     from labkit.client import Client
     from labkit.commands.grammar.tree import Call
     from labkit.commands.surface import Surface

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.text_files import decode, read_text
+from labkit.base.files.text_files import decode, read_text
 from labkit.commands.docker.options.networks import endpoints
 from labkit.commands.docker.options.ports import exposed, published
 from labkit.commands.grammar.flags import Flags

@@ -5,9 +5,9 @@ from __future__ import annotations
 import csv
 from typing import Any
 
+from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import InvalidParameter
-from labkit.base.go_strconv import parse_bool
-from labkit.base.quantities import parse_bytes
+from labkit.base.go.strconv import parse_bool
 
 _SOURCE_KEYS = frozenset({"source", "src"})
 _TARGET_KEYS = frozenset({"target", "dst", "destination"})

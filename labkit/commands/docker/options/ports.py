@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from labkit.base.errors import CommandError
-from labkit.base.go_strconv import go_quote, parse_uint
+from labkit.base.go.strconv import go_quote, parse_uint
 
 _PROTOCOLS = frozenset({"tcp", "udp", "sctp"})
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 import re
 
+from labkit.base.dockerapi.image_reference import Reference, parse
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.go_strconv import go_quote
-from labkit.base.image_reference import Reference, parse
+from labkit.base.go.strconv import go_quote
 
 
 def parse_image_name(text: str) -> Reference:

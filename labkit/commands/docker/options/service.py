@@ -6,7 +6,7 @@ import csv
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from labkit.base.go_strconv import parse_uint
+from labkit.base.go.strconv import parse_uint
 from labkit.base.types import JsonDict
 from labkit.commands.docker.options.mounts import parse_mount, parse_network
 from labkit.commands.docker.options.validators import VALIDATORS as RUN_VALIDATORS

@@ -10,9 +10,9 @@ import os
 import re
 from typing import Any
 
+from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import InvalidParameter
-from labkit.base.go_strconv import go_quote, parse_uint
-from labkit.base.quantities import parse_bytes
+from labkit.base.go.strconv import go_quote, parse_uint
 from labkit.commands.docker.options.mounts import parse_mount, parse_network
 from labkit.commands.grammar.flags import Validators
 

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.stored_file import locked, replace_file
+from labkit.base.files.stored_file import locked, replace_file
 from labkit.client.endpoint import defaults_to_lab, docker_config_dir, load_config, read_config
 
 INDEX_SERVER = "https://index.docker.io/v1/"

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import CommandError, LabkitError
 from labkit.commands.docker.registry import credentials
 from labkit.commands.docker.registry.credentials import INDEX_SERVER, Credentials, registry_key
-from labkit.exam_journal import note
+from labkit.records.exam_journal import note
 
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call

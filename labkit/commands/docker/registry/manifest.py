@@ -12,7 +12,7 @@ from labkit.commands.docker.options.reference import parse_image_name
 from labkit.commands.docker.registry.credentials import auth_header
 
 if TYPE_CHECKING:
-    from labkit.base.image_reference import Reference
+    from labkit.base.dockerapi.image_reference import Reference
     from labkit.client import LabClient
     from labkit.commands.grammar.tree import Call
 

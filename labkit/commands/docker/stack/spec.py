@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from labkit.base.dockerapi.quantities import parse_duration_ns
 from labkit.base.errors import CommandError
-from labkit.base.quantities import parse_duration_ns
 from labkit.base.types import JsonDict
 from labkit.commands.compose_file.model import Project
 from labkit.commands.docker.stack.loader import LABEL, scoped_name

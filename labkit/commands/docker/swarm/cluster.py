@@ -7,7 +7,7 @@ import time
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError
-from labkit.base.text_files import read_text
+from labkit.base.files.text_files import read_text
 from labkit.base.types import JsonDict
 from labkit.client.errors import ApiError
 from labkit.commands.docker.swarm.lookup import get_object, self_id

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.quantities import format_binary_size, format_duration
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.quantities import format_binary_size, format_duration
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.base.types import Json
 from labkit.commands.docker.swarm.lookup import get_object, self_id
 from labkit.commands.docker.swarm.timestamps import pretty_time

@@ -9,7 +9,7 @@ from contextlib import closing
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.listing import abbreviate
+from labkit.base.output.listing import abbreviate
 
 if TYPE_CHECKING:
     from labkit.base.types import JsonDict

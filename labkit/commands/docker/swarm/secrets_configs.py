@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError
-from labkit.base.text_files import describe_bom
+from labkit.base.files.text_files import describe_bom
 from labkit.commands.docker.formatter.rows import ago, join_labels, natural_sort_key
 from labkit.commands.docker.options.container import parse_key_values
 from labkit.commands.docker.swarm.lookup import for_each_operand

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.go_strconv import parse_uint
+from labkit.base.go.strconv import parse_uint
 from labkit.base.types import JsonDict
 from labkit.commands.docker.formatter.rows import natural_sort_key
 from labkit.commands.docker.swarm.converge import converge

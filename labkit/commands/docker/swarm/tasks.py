@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.quantities import format_age
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.quantities import format_age
 from labkit.base.types import JsonDict
 from labkit.client.endpoint import load_config
 from labkit.commands.docker.formatter.rows import natural_sort_key

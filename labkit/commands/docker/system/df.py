@@ -6,10 +6,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.ids import short_id
+from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import CommandError
-from labkit.base.gotemplate import TemplateError, go_json, render
-from labkit.base.ids import short_id
-from labkit.base.quantities import format_size
+from labkit.base.go.template import TemplateError, go_json, render
 from labkit.commands.docker.formatter.rows import (
     CONTAINERS,
     IMAGES,

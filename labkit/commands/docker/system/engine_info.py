@@ -7,10 +7,10 @@ import platform
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.quantities import format_age, format_binary_size
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.gotemplate import TemplateError, TemplateSyntaxError, go_json, render
-from labkit.base.quantities import format_age, format_binary_size
-from labkit.base.sanitize import for_terminal
+from labkit.base.go.template import TemplateError, TemplateSyntaxError, go_json, render
+from labkit.base.output.sanitize import for_terminal
 
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError
-from labkit.base.gotemplate import (
+from labkit.base.go.template import (
     GoMap,
     Template,
     TemplateError,
@@ -16,7 +16,7 @@ from labkit.base.gotemplate import (
     parse,
     render,
 )
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.commands.docker.container.logs import timestamp
 from labkit.commands.grammar.formatting import filters_of
 

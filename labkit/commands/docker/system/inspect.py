@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.gotemplate import (
+from labkit.base.go.template import (
     Template,
     TemplateError,
     TemplateSyntaxError,

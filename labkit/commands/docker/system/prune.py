@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import CommandError
-from labkit.base.quantities import format_size
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.commands.grammar.formatting import filters_of
 
 if TYPE_CHECKING:

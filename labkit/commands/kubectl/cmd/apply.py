@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.errors import StatusError
+from labkit.base.kubeapi.label_selector import matches_expressions, parse_label_selector
 from labkit.base.types import JsonDict
 from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
@@ -24,8 +26,6 @@ from labkit.commands.kubectl.updates import (
     print_write_result,
     send_patch,
 )
-from labkit.kubeapi.errors import StatusError
-from labkit.kubeapi.label_selector import matches_expressions, parse_label_selector
 
 COMMANDS = (
     Command(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from labkit.base.errors import CommandError
-from labkit.base.shapes import shape_error
+from labkit.base.files.shapes import shape_error
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call

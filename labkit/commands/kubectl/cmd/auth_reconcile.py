@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from itertools import product
 
 from labkit.base.errors import CommandError
-from labkit.base.shapes import shape_error
+from labkit.base.files.shapes import shape_error
 from labkit.base.types import JsonDict
 from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command

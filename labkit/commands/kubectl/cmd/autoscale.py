@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.quantity import InvalidQuantity, canonical
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.generators import create_object, new_object
 from labkit.commands.kubectl.manifests import target_objects
 from labkit.commands.kubectl.options import CREATE_FLAGS, FILES
-from labkit.kubeapi.quantity import InvalidQuantity, canonical
 
 COMMANDS = (
     Command(

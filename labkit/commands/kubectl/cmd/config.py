@@ -11,9 +11,9 @@ from copy import deepcopy
 from pathlib import Path
 
 from labkit.base.errors import CommandError
-from labkit.base.go_strconv import parse_bool
-from labkit.base.stored_file import locked, replace_file
-from labkit.base.text_files import read_text
+from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.files.text_files import read_text
+from labkit.base.go.strconv import parse_bool
 from labkit.base.types import JsonDict
 from labkit.client.kubeconfig import (
     SECTIONS,

@@ -10,7 +10,7 @@ import tarfile
 from pathlib import Path
 
 from labkit.base.errors import CommandError
-from labkit.base.extraction import extracting_to
+from labkit.base.files.extraction import extracting_to
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from labkit.base.errors import CommandError
-from labkit.base.text_files import describe_unusual_whitespace, read_text
+from labkit.base.files.text_files import describe_unusual_whitespace, read_text
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call

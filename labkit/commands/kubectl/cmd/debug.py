@@ -6,7 +6,7 @@ import secrets
 import time
 
 from labkit.base.errors import CommandError
-from labkit.base.text_files import describe_yaml_error, read_text
+from labkit.base.files.text_files import describe_yaml_error, read_text
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
@@ -222,7 +222,7 @@ def _custom_profile(call: Call) -> JsonDict:
     """Read the partial container spec of `--custom`. Raises CommandError."""
     import yaml
 
-    from labkit.base.yaml_loader import load_only_document
+    from labkit.base.files.yaml_loader import load_only_document
 
     name = call.flags["custom"]
     invalid = f"error: {name} does not contain a valid container spec"

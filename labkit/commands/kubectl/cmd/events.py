@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Any
 
+from labkit.base.kubeapi.duration import human_duration
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.options import OUTPUT
@@ -14,7 +15,6 @@ from labkit.commands.kubectl.printers.formats import (
     is_object_format,
     without_managed_fields,
 )
-from labkit.kubeapi.duration import human_duration
 
 COMMANDS = (
     Command(

@@ -158,7 +158,7 @@ def _sort_key(values: list[Any]) -> tuple[int, Any]:
     if isinstance(values[0], int | float):
         return 1, values[0]
     if re.fullmatch(r"\d{1,18}(\.\d{1,9})?([mkMGTPE]|[KMGTPE]i)?", str(values[0])):
-        from labkit.kubeapi.quantity import exact
+        from labkit.base.kubeapi.quantity import exact
 
         return 1, exact(values[0])
     parts = re.split(r"(\d+)", str(values[0]))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from labkit.base.errors import CommandError
-from labkit.base.text_files import describe_yaml_error, read_text
+from labkit.base.files.text_files import describe_yaml_error, read_text
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.manifests import target_objects
@@ -50,7 +50,7 @@ def patch(call: Call) -> int:
         )
     import yaml
 
-    from labkit.base.yaml_loader import load_only_document
+    from labkit.base.files.yaml_loader import load_only_document
 
     try:
         body = load_only_document(text)

@@ -7,6 +7,7 @@ import re
 import time
 
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.merge_patch import merge_patched
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
@@ -20,7 +21,6 @@ from labkit.commands.kubectl.generators import (
 )
 from labkit.commands.kubectl.options import AT_LEAST_ONE, CREATE_FLAGS
 from labkit.commands.kubectl.streams import attach_or_print_log, show_log
-from labkit.kubeapi.merge_patch import merge_patched
 
 COMMANDS = (
     Command(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import JsonDict
 from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
@@ -12,7 +13,6 @@ from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.options import SELECTOR
 from labkit.commands.kubectl.printers.formats import columns
 from labkit.commands.surface import Table
-from labkit.kubeapi.quantity import exact
 
 _TOP = (
     SELECTOR

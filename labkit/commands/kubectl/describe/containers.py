@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, TypeAlias
 
+from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import Json
 from labkit.commands.kubectl.describe.writer import PrefixWriter, format_bool, format_timestamp
-from labkit.kubeapi.quantity import exact
 
 FieldOf: TypeAlias = Callable[[str], str]
 _FIELD_LEVEL = 2

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from fractions import Fraction
 
+from labkit.base.kubeapi.pod_resources import pod_totals
+from labkit.base.kubeapi.quantity import exact, format_quantity
 from labkit.base.types import Json
 from labkit.commands.kubectl.describe.events import ApiGetter, show_events
 from labkit.commands.kubectl.describe.writer import (
@@ -13,8 +15,6 @@ from labkit.commands.kubectl.describe.writer import (
     format_bool,
     format_timestamp,
 )
-from labkit.kubeapi.pod_resources import pod_totals
-from labkit.kubeapi.quantity import exact, format_quantity
 
 _ROLE = "node-role.kubernetes.io/"
 _INFO = (

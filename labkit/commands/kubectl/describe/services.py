@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.endpoint_slices import SERVICE_NAME_LABEL, endpoints_at_port
 from labkit.base.types import Json
 from labkit.commands.kubectl.describe.events import ApiGetter, show_events
 from labkit.commands.kubectl.describe.writer import describe_metadata
-from labkit.kubeapi.endpoint_slices import SERVICE_NAME_LABEL, endpoints_at_port
 
 
 def describe_service(ask: ApiGetter, value: Json) -> str:

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 from datetime import datetime
 
+from labkit.base.kubeapi.duration import human_duration
 from labkit.base.types import Json
 from labkit.commands.kubectl.describe.events import ApiGetter, show_events
 from labkit.commands.kubectl.describe.pods import controller_name, show_template
@@ -14,7 +15,6 @@ from labkit.commands.kubectl.describe.writer import (
     format_bool,
     format_timestamp,
 )
-from labkit.kubeapi.duration import human_duration
 
 _HASH = "pod-template-hash"
 _REPLICA_SETS_PATH = "/apis/apps/v1/namespaces/{}/replicasets"

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Any
 
+from labkit.base.kubeapi.duration import human_duration
 from labkit.base.types import Json
 from labkit.commands.grammar.formatting import tabulate
-from labkit.kubeapi.duration import human_duration
 
 _WIDE = 140
 _APPLIED = "kubectl.kubernetes.io/last-applied-configuration"

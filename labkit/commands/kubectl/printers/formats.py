@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import CommandError
-from labkit.base.sanitize import for_terminal
-from labkit.base.text_files import read_text
+from labkit.base.files.text_files import read_text
+from labkit.base.output.sanitize import for_terminal
 from labkit.base.types import Json, JsonDict
 from labkit.commands.kubectl.discovery import Kind
 from labkit.commands.kubectl.printers.jsonpath import evaluate, relaxed, select
@@ -138,7 +138,7 @@ def format_object(output: str, value: Json, names: Sequence[str]) -> str:
             return _custom_columns(_columns_of_template(read_text(Path(argument))), value)
     if not argument:
         raise CommandError("error: template format specified but no template given")
-    from labkit.base.gotemplate import TemplateError, TemplateSyntaxError, render
+    from labkit.base.go.template import TemplateError, TemplateSyntaxError, render
 
     try:
         return render(argument, _with_go_maps(value), functions={"base64decode": _base64decode})
@@ -150,7 +150,7 @@ def format_object(output: str, value: Json, names: Sequence[str]) -> str:
 
 def _with_go_maps(value: Any) -> Any:
     """Return a value whose missing keys print as `<no value>` in a template, as in kubectl."""
-    from labkit.base.gotemplate import GoMap
+    from labkit.base.go.template import GoMap
 
     if isinstance(value, dict):
         return GoMap({key: _with_go_maps(item) for key, item in value.items()})
@@ -158,7 +158,7 @@ def _with_go_maps(value: Any) -> Any:
 
 
 def _base64decode(text: str) -> str:
-    from labkit.base.gotemplate import CallError
+    from labkit.base.go.template import CallError
 
     try:
         return base64.b64decode(text, validate=True).decode(errors="replace")

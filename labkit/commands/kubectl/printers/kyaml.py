@@ -6,7 +6,7 @@ import json
 import re
 from typing import Any
 
-from labkit.base.yaml_loader import is_number
+from labkit.base.files.yaml_loader import is_number
 
 _INDENT = "  "
 _PLAIN_KEY = re.compile(r"\w([\w./-]*\w)?")

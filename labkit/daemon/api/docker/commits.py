@@ -100,8 +100,8 @@ def _fetch(url: str) -> IO[bytes]:
     """Download `url` into an anonymous temporary file."""
     import tempfile
 
-    from labkit.base.http_body import iter_body
-    from labkit.base.trust import open_url
+    from labkit.base.network.http_body import iter_body
+    from labkit.base.network.trust import open_url
 
     file = tempfile.TemporaryFile()  # noqa: SIM115 - the import reads it to its end
     try:

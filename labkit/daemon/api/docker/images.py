@@ -7,8 +7,8 @@ from typing import Any, Protocol
 
 from aiohttp import web
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import InvalidParameter
-from labkit.base.image_reference import parse
 from labkit.base.types import JsonDict
 from labkit.daemon.api.docker.commits import Host as CommitHost
 from labkit.daemon.api.docker.commits import import_tar

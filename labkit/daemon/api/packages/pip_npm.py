@@ -22,7 +22,7 @@ from urllib.parse import quote
 
 from aiohttp import web
 
-from labkit.base.package_index import NPM_SERVERS
+from labkit.base.lab.package_index import NPM_SERVERS
 from labkit.daemon.api.packages.files import lookup, send_file
 from labkit.daemon.api.packages.thread_pool import in_thread
 from labkit.daemon.http.call import Call

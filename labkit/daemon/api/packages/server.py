@@ -24,7 +24,7 @@ from aiohttp import web
 from aiohttp.typedefs import Handler
 
 from labkit.base.errors import Forbidden, LabkitError, NotFound
-from labkit.base.package_index import (
+from labkit.base.lab.package_index import (
     DISTRIBUTION_SERVERS,
     NPM_SERVERS,
     PUBLIC_SERVERS,

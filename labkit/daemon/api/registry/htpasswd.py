@@ -13,7 +13,7 @@ from pathlib import Path
 import bcrypt
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import decode
+from labkit.base.files.text_files import decode
 
 _BCRYPT_PREFIXES = ("$2a$", "$2b$", "$2y$")
 _PASSWORD_BYTES_MAX = 72

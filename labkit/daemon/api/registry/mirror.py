@@ -17,10 +17,9 @@ from pathlib import Path
 
 import aiohttp
 
+from labkit.base.dockerapi.image_reference import DEFAULT_DOMAIN, parse
 from labkit.base.errors import LabkitError, NotFound, SystemFailure, Unavailable
-from labkit.base.image_reference import DEFAULT_DOMAIN, parse
-from labkit.base.stored_file import locked
-from labkit.coursefiles.image_lock import LockedImage, read_lock
+from labkit.base.files.stored_file import locked
 from labkit.daemon.api.registry.layout import read_link, write_link
 from labkit.daemon.api.registry.manifests import read_document
 from labkit.daemon.api.registry.storage import Storage
@@ -29,6 +28,7 @@ from labkit.host.image.registry.client import Manifest, RegistryClient
 from labkit.host.image.registry.credentials import options_from_auth
 from labkit.host.image.registry.manifests import choose_platform
 from labkit.host.image.registry.options import RegistryOptions
+from labkit.records.course.image_lock import LockedImage, read_lock
 
 _PLATFORMS = ("linux/amd64", "linux/arm64")
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 
-from labkit.base.image_reference import PATH, TAG
+from labkit.base.dockerapi.image_reference import PATH, TAG
 from labkit.daemon.api.registry.errors import RegistryError
 
 _NAME = re.compile(rf"{PATH}\Z")

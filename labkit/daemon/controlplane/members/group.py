@@ -20,6 +20,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Self
 
+from labkit.base.environment.interfaces import Cipher
+from labkit.base.environment.real.addresses import UnixAddress
+from labkit.base.environment.real.cipher import AesGcm
+from labkit.base.environment.real.transport import PeerAddress
 from labkit.base.errors import (
     Conflict,
     InvalidParameter,
@@ -44,10 +48,6 @@ from labkit.daemon.controlplane.members.storage import seed_storage
 from labkit.daemon.controlplane.members.store import MemberStore
 from labkit.daemon.controlplane.members.trace import Recorder
 from labkit.daemon.controlplane.members.voters import Voters
-from labkit.world.interfaces import Cipher
-from labkit.world.real.addresses import UnixAddress
-from labkit.world.real.cipher import AesGcm
-from labkit.world.real.transport import PeerAddress
 
 _LOG = logging.getLogger("labkit.store")
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from labkit.base.environment.interfaces import Cipher
+from labkit.base.environment.real.cipher import KEY_BYTES, AesGcm
 from labkit.base.errors import SystemFailure, Unavailable
-from labkit.world.interfaces import Cipher
-from labkit.world.real.cipher import KEY_BYTES, AesGcm
 
 
 class Locked(Unavailable):

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from labkit.world.interfaces import Rng
+from labkit.base.environment.interfaces import Rng
 
 
 @dataclass(slots=True)

@@ -15,6 +15,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from labkit.base.environment.interfaces import Cipher
+from labkit.base.environment.real.transport import PeerAddress, Transport
 from labkit.base.errors import LabkitError, SystemFailure, Unavailable
 from labkit.base.types import JsonDict
 from labkit.cluster.raft.effects import Effects
@@ -39,8 +41,6 @@ from labkit.daemon.controlplane.members.storage import Storage, force_single_vot
 from labkit.daemon.controlplane.members.ticker import Ticker
 from labkit.daemon.controlplane.members.trace import Recording
 from labkit.daemon.controlplane.watchers import Watchers
-from labkit.world.interfaces import Cipher
-from labkit.world.real.transport import PeerAddress, Transport
 
 _LOG = logging.getLogger("labkit.store")
 _SHOWN_ENTRIES = 64

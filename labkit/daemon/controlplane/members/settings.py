@@ -5,12 +5,12 @@ from __future__ import annotations
 from concurrent.futures import Executor
 from dataclasses import dataclass, field
 
+from labkit.base.environment.real.transport import PeerAddress
 from labkit.base.errors import InvalidParameter
-from labkit.base.running_kernel import is_user_mode_linux
+from labkit.base.linux.running_kernel import is_user_mode_linux
 from labkit.cluster.raft.state import Options
 from labkit.daemon.controlplane.members.link_faults import LinkFaults
 from labkit.daemon.controlplane.members.trace import Recorder
-from labkit.world.real.transport import PeerAddress
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,8 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from labkit.base.environment.interfaces import Cipher
+from labkit.base.environment.real.disk import SqliteDisk
 from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.cluster.raft import journal
 from labkit.cluster.raft.effects import Effects
@@ -22,8 +24,6 @@ from labkit.cluster.raft.types import Config, Entry, EntryKind, HardState, Snaps
 from labkit.cluster.store.replica import PendingSnapshot
 from labkit.cluster.store.state_machine import Capture
 from labkit.daemon.controlplane.members.disk_identity import DiskIdentity, record_disk_start
-from labkit.world.interfaces import Cipher
-from labkit.world.real.disk import SqliteDisk
 
 # Each piece starts with its stored (possibly encrypted) length and its plain length.
 _HEAD = struct.Struct("!II")

@@ -10,8 +10,8 @@ import asyncio
 import contextlib
 from collections.abc import AsyncGenerator, AsyncIterator
 
+from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import Conflict, LabkitError, Unavailable
-from labkit.base.ids import new_id
 from labkit.cluster.store.codec import Group
 from labkit.cluster.store.errors import is_definite
 from labkit.cluster.store.interface import Batch, Changes, Page, Written

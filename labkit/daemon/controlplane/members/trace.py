@@ -6,13 +6,13 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
-from labkit.base.changes import CHANGES
+from labkit.base.environment.real.clock import MonotonicClock
+from labkit.base.environment.trace_pages import RollingTrace
+from labkit.base.lab.changes import CHANGES
 from labkit.base.types import JsonDict
 from labkit.cluster.raft.encoding import summarize_message
 from labkit.cluster.store.codec import Group
 from labkit.daemon.controlplane.members.entry_summaries import EntrySummaries
-from labkit.world.real.clock import MonotonicClock
-from labkit.world.trace_pages import RollingTrace
 
 _BUSY_EVENTS = 400
 _BUSY_WINDOW_NS = 100_000_000

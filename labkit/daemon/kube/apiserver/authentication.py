@@ -9,13 +9,13 @@ from urllib.parse import unquote
 
 from aiohttp import web
 
+from labkit.base.kubeapi.errors import StatusError
 from labkit.cluster.control import View
 from labkit.cluster.kube.apiserver.list_selectors import selected_name
 from labkit.cluster.kube.apiserver.rbac.authorizer import AccessAttributes, check
 from labkit.cluster.kube.apiserver.rbac.users import ADMINISTRATOR, ANONYMOUS, User
 from labkit.daemon.kube.apiserver.request_info import RequestInfo, is_set
 from labkit.daemon.kube.apiserver.tokens import Tokens
-from labkit.kubeapi.errors import StatusError
 
 STREAMS = ("attach", "exec", "portforward")
 """The subresources of a pod that upgrade the connection."""

@@ -19,6 +19,9 @@ import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
+from labkit.base.environment.interfaces import Rng
+from labkit.base.kubeapi import errors
+from labkit.base.kubeapi.metadata import owners_of
 from labkit.cluster.control import Update, View, Write
 from labkit.cluster.control.controller import Event
 from labkit.cluster.kube.apiserver.bootstrap import bootstrap_objects
@@ -34,9 +37,6 @@ from labkit.cluster.store.interface import Store
 from labkit.daemon.kube.apiserver.history_loader import load_history
 from labkit.daemon.kube.apiserver.store_sync import StoreSync
 from labkit.daemon.kube.apiserver.upgrade import upgrade_store
-from labkit.kubeapi import errors
-from labkit.kubeapi.metadata import owners_of
-from labkit.world.interfaces import Rng
 
 _LOG = logging.getLogger("labkit.kube")
 

@@ -8,11 +8,11 @@ import hashlib
 import orjson
 from aiohttp import web
 
+from labkit.base.kubeapi.schema_types import definitions
 from labkit.cluster.kube.apiserver import discovery, openapi_v2, openapi_v3
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.daemon.kube.apiserver.get import api_response
 from labkit.daemon.kube.apiserver.request_info import unknown_path
-from labkit.kubeapi.schema_types import definitions
 
 _V2_TYPE = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
 

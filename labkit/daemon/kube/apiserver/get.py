@@ -12,6 +12,14 @@ import orjson
 from aiohttp import web
 
 from labkit.base.errors import LabkitError
+from labkit.base.kubeapi.errors import (
+    StatusError,
+    bad_request,
+    expired,
+    not_found,
+    resource_version_too_large,
+    status_of,
+)
 from labkit.cluster.control import Object
 from labkit.cluster.kube.apiserver import metrics
 from labkit.cluster.kube.apiserver.list_selectors import ObjectFilter, selector_filter
@@ -22,14 +30,6 @@ from labkit.cluster.kube.apiserver.schema.events import EVENTS_API, core_field_s
 from labkit.daemon.http.routing import ErrorFormat
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.request_info import RequestInfo, ResponseFormat, seconds_of
-from labkit.kubeapi.errors import (
-    StatusError,
-    bad_request,
-    expired,
-    not_found,
-    resource_version_too_large,
-    status_of,
-)
 
 _CONTINUE_EXPIRED = (
     "The provided continue parameter is too old to display a consistent list result. You can start "

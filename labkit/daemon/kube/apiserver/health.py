@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from aiohttp import web
 
+from labkit.base.kubeapi.errors import StoreTimeoutError
 from labkit.base.tasks import failing_tasks
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.request_info import unknown_path
-from labkit.kubeapi.errors import StoreTimeoutError
 
 
 def is_health_path(path: str) -> bool:

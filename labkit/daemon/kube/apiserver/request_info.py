@@ -12,15 +12,15 @@ from typing import Any, NamedTuple
 import orjson
 from aiohttp import web
 
-from labkit.base.text_files import describe_yaml_error
+from labkit.base.files.text_files import describe_yaml_error
+from labkit.base.kubeapi.errors import StatusError, bad_request, invalid
+from labkit.base.kubeapi.schema_types import type_of
 from labkit.cluster.kube.apiserver.discovery import routes_of
 from labkit.cluster.kube.apiserver.registry.verbs import RequestOptions
 from labkit.cluster.kube.apiserver.resources import Catalog, Resource
 from labkit.cluster.kube.apiserver.schema import protobuf
 from labkit.cluster.kube.apiserver.schema.decoder import DecodeError, ObjectDecoder
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
-from labkit.kubeapi.errors import StatusError, bad_request, invalid
-from labkit.kubeapi.schema_types import type_of
 
 # kube-apiserver's MaxRequestBodyBytes.
 _BODY_MAX = 3 * 1024 * 1024
@@ -135,7 +135,7 @@ async def body_of(request: web.Request, catalog: Catalog | None = None) -> Any:
 def _from_yaml(text: bytes) -> Any:
     import yaml
 
-    from labkit.base.yaml_loader import Loader
+    from labkit.base.files.yaml_loader import Loader
 
     try:
         return yaml.load(text, Loader)  # noqa: S506  a safe loader, see there
@@ -157,7 +157,7 @@ async def duplicate_keys(request: web.Request) -> tuple[str, ...]:
         return ()
     import yaml
 
-    from labkit.base.yaml_loader import Loader
+    from labkit.base.files.yaml_loader import Loader
 
     return tuple(dict.fromkeys(_duplicates_in_yaml(yaml.compose(text, Loader))))
 

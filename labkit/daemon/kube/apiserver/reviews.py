@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from labkit.base.kubeapi import errors
 from labkit.base.types import JsonDict
 from labkit.cluster.control import View
 from labkit.cluster.kube.apiserver.rbac.authorizer import AccessAttributes, allows, rules_for
@@ -12,7 +13,6 @@ from labkit.cluster.kube.apiserver.rbac.users import User
 from labkit.cluster.kube.apiserver.registry.metadata import timestamp
 from labkit.daemon.kube.apiserver.request_info import RequestInfo
 from labkit.daemon.kube.apiserver.tokens import AUDIENCE, Tokens
-from labkit.kubeapi import errors
 
 
 def evaluate_review(

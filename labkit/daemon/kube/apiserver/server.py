@@ -11,6 +11,7 @@ from typing import Any
 
 from aiohttp import web
 
+from labkit.base.kubeapi.errors import ConcurrentUpdateError, StatusError
 from labkit.cluster.kube.apiserver.discovery import routes_of
 from labkit.cluster.kube.apiserver.rbac.authorizer import AccessAttributes, check
 from labkit.cluster.kube.apiserver.rbac.users import User
@@ -44,7 +45,6 @@ from labkit.daemon.kube.apiserver.subresources import SubresourceHandler
 from labkit.daemon.kube.apiserver.tokens import Tokens
 from labkit.daemon.kube.apiserver.user_admission import admit_for_user
 from labkit.daemon.kube.apiserver.watch import WatchHandler
-from labkit.kubeapi.errors import ConcurrentUpdateError, StatusError
 
 _BODY_BYTES_MAX = 4 << 20
 _WHOLE_OBJECT = ("", "approval", "ephemeralcontainers", "finalize", "resize", "status")

@@ -15,11 +15,11 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from labkit.base.errors import LabkitError, Unavailable
+from labkit.base.kubeapi import errors
 from labkit.cluster.control import Update
 from labkit.cluster.kube.apiserver.registry import STORE_PREFIX, PendingWrite, Registry
 from labkit.cluster.store.interface import Change, Store, Written
 from labkit.daemon.controlplane.watch_cache import WatchCache
-from labkit.kubeapi import errors
 
 _LOG = logging.getLogger("labkit.kube")
 _READ_BARRIER_TIMEOUT_S = 5.0

@@ -10,6 +10,10 @@ from typing import Any, TypeAlias
 
 from aiohttp import web
 
+from labkit.base.kubeapi import errors, json_patch
+from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.pods import is_active, is_built_in, phase, with_disruption
+from labkit.base.kubeapi.schema_types import type_of
 from labkit.base.types import JsonDict
 from labkit.cluster.control import merged
 from labkit.cluster.control.executor import Request, Stream
@@ -38,10 +42,6 @@ from labkit.daemon.kube.apiserver.streams.port_forward import forward
 from labkit.daemon.kube.apiserver.streams.proxy import proxy_request
 from labkit.daemon.kube.apiserver.streams.remote_command import serve_remote_command
 from labkit.daemon.kube.apiserver.tokens import Tokens
-from labkit.kubeapi import errors, json_patch
-from labkit.kubeapi.label_selector import matches
-from labkit.kubeapi.pods import is_active, is_built_in, phase, with_disruption
-from labkit.kubeapi.schema_types import type_of
 
 _SCALE_PATHS = {
     "labelSelectorPath": ".status.selector",

@@ -9,6 +9,7 @@ from __future__ import annotations
 import base64
 
 from labkit.base.errors import LabkitError
+from labkit.base.kubeapi import errors
 from labkit.base.types import JsonDict
 from labkit.cluster.control import View
 from labkit.cluster.kube.apiserver.rbac.authorizer import AccessAttributes, allows, check
@@ -17,7 +18,6 @@ from labkit.cluster.kube.apiserver.rbac.users import MASTERS, User
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.daemon.http.certificates import read_request
 from labkit.daemon.kube.apiserver.request_info import RequestInfo
-from labkit.kubeapi import errors
 
 _CSR = "certificatesigningrequests.certificates.k8s.io"
 _CLIENT_SIGNER = "kubernetes.io/kube-apiserver-client"

@@ -15,6 +15,7 @@ from typing import Any
 import orjson
 from aiohttp import web
 
+from labkit.base.kubeapi.errors import expired, status_of
 from labkit.cluster.control import Object, Update
 from labkit.cluster.control.view import kind_of
 from labkit.cluster.kube.apiserver.list_selectors import ObjectFilter
@@ -29,7 +30,6 @@ from labkit.daemon.kube.apiserver.request_info import (
     is_set,
     seconds_of,
 )
-from labkit.kubeapi.errors import expired, status_of
 
 # Both are kube-apiserver's: defaultBookmarkFrequency and --min-request-timeout.
 _BOOKMARK_S = 60.0

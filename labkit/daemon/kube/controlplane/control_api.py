@@ -17,6 +17,12 @@ from typing import TypeAlias
 import orjson
 from aiohttp import web
 
+from labkit.base.kubeapi.conditions import is_condition_true
+from labkit.base.kubeapi.errors import StoreTimeoutError
+from labkit.base.kubeapi.metadata import labels_of
+from labkit.base.kubeapi.pods import is_built_in
+from labkit.base.kubeapi.timestamps import stamp
+from labkit.base.kubeapi.version import VERSION
 from labkit.base.types import Json
 from labkit.cluster.control import Object, View, Write
 from labkit.cluster.kube.apiserver.registry.timeline import newest_workload, past_of
@@ -30,12 +36,6 @@ from labkit.daemon.http.routing import build_app, get, post
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.controlplane.kubelet_endpoints import json_handler
 from labkit.daemon.kube.controlplane.node_updates import address_of
-from labkit.kubeapi.conditions import is_condition_true
-from labkit.kubeapi.errors import StoreTimeoutError
-from labkit.kubeapi.metadata import labels_of
-from labkit.kubeapi.pods import is_built_in
-from labkit.kubeapi.timestamps import stamp
-from labkit.kubeapi.version import VERSION
 
 Certify: TypeAlias = Callable[[str, Json], Awaitable[Json]]
 

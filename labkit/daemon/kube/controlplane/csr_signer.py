@@ -10,12 +10,12 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.kubeapi.conditions import conditions_of, is_condition_true, with_condition
 from labkit.cluster.control import Update, Write
 from labkit.cluster.kube.apiserver.rbac.users import MASTERS
 from labkit.daemon.http.certificates import Authority, read_request
 from labkit.daemon.http.tls import Subject
 from labkit.daemon.kube.apiserver.cluster import Cluster
-from labkit.kubeapi.conditions import conditions_of, is_condition_true, with_condition
 
 _LOG = logging.getLogger("labkit.kube")
 _KIND = "certificatesigningrequests.certificates.k8s.io/"

@@ -25,8 +25,14 @@ from typing import Any
 import orjson
 from aiohttp import web
 
-from labkit.base.address_ranges import PODS
 from labkit.base.errors import Forbidden, NotFound
+from labkit.base.kubeapi.conditions import condition, conditions_of, is_condition_true
+from labkit.base.kubeapi.errors import StatusError, StoreTimeoutError
+from labkit.base.kubeapi.metadata import annotations_of
+from labkit.base.kubeapi.pods import is_terminating
+from labkit.base.kubeapi.temporary_node import initial_node_spec
+from labkit.base.kubeapi.timestamps import micro_stamp
+from labkit.base.network.address_ranges import PODS
 from labkit.base.types import Json
 from labkit.cluster.control import Update, Write
 from labkit.cluster.control.controller import Event
@@ -48,12 +54,6 @@ from labkit.daemon.kube.kubelet.static_pods import (
     mirrored_uid,
     pod_key,
 )
-from labkit.kubeapi.conditions import condition, conditions_of, is_condition_true
-from labkit.kubeapi.errors import StatusError, StoreTimeoutError
-from labkit.kubeapi.metadata import annotations_of
-from labkit.kubeapi.pods import is_terminating
-from labkit.kubeapi.temporary_node import initial_node_spec
-from labkit.kubeapi.timestamps import micro_stamp
 
 CLUSTER_CIDR = PODS
 _LEASES = "leases.coordination.k8s.io/kube-node-lease"

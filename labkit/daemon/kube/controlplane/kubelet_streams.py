@@ -25,6 +25,7 @@ import aiohttp
 from aiohttp import web
 
 from labkit.base.errors import Forbidden, LabkitError, NotFound, Unavailable
+from labkit.base.kubeapi.metadata import labels_of
 from labkit.base.types import Json
 from labkit.cluster.control import View
 from labkit.cluster.control.executor import Logs, Request
@@ -36,7 +37,6 @@ from labkit.daemon.http.tls import Subject, tls_context
 from labkit.daemon.kube.apiserver.credentials import Credentials
 from labkit.daemon.kube.apiserver.streams.connector import PodConnector, PodStream
 from labkit.daemon.kube.kubelet.api_client import with_keepalive
-from labkit.kubeapi.metadata import labels_of
 
 _PORT = 10250
 _CLIENT = "kube-apiserver-kubelet-client"

@@ -18,7 +18,7 @@ from typing import Any
 from aiohttp import web
 
 from labkit.base.errors import SystemFailure, Unavailable
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.daemon.controlplane.node_host import NodeHost
 from labkit.daemon.http.routing import make_runner
 

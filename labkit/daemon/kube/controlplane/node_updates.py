@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from labkit.base.kubeapi.endpoint_slices import SLICES
+from labkit.base.kubeapi.metadata import labels_of
 from labkit.base.types import Json
 from labkit.cluster.control import Update, View
 from labkit.cluster.control.controller import Event
@@ -19,8 +21,6 @@ from labkit.cluster.kube.network_policy import (
     to_json,
 )
 from labkit.cluster.kube.system_pods import COREFILE_KEY
-from labkit.kubeapi.endpoint_slices import SLICES
-from labkit.kubeapi.metadata import labels_of
 
 _BROADCAST_RESOURCES = ("services", SLICES, "persistentvolumes")
 """Resources sent to every node: each one proxies every Service and may mount any volume."""

@@ -17,18 +17,18 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
 from labkit.base.errors import LabkitError, NotFound, SystemFailure, Unavailable
-from labkit.base.paths import LabPaths
-from labkit.base.stdio_connection import open_stdio_connection
+from labkit.base.kubeapi.pods import is_built_in
+from labkit.base.lab.paths import LabPaths
+from labkit.base.network.stdio_connection import open_stdio_connection
 from labkit.base.types import Json
 from labkit.cluster.control.executor import Logs, Request
 from labkit.daemon.kube.apiserver.streams.connector import PodStream
 from labkit.daemon.kube.kubelet.static_pods import kubelet_uid
 from labkit.daemon.kube.proxy.component_log import ComponentLog, ComponentLogStream
 from labkit.host.network.namespaces import NamespaceWorker, open_namespace
-from labkit.kubeapi.pods import is_built_in
 
 if TYPE_CHECKING:
-    from labkit.base.http_exchange import HttpExchange
+    from labkit.base.network.http_exchange import HttpExchange
 
 _API = "/v1.50"
 _CHUNK_BYTES = 1 << 16
@@ -97,7 +97,7 @@ class _EngineClient:
         self, method: str, path: str, body: Any = None, *, close: bool = False
     ) -> tuple[HttpExchange, asyncio.StreamWriter]:
         """Send a request and read the response headers; the caller reads the body."""
-        from labkit.base.http_exchange import HttpExchange
+        from labkit.base.network.http_exchange import HttpExchange
 
         try:
             reader, writer = await open_stdio_connection(self._path)

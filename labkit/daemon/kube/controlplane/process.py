@@ -19,7 +19,8 @@ from typing import Any
 
 from aiohttp import web
 
-from labkit.base.host_socket import MachineSocket
+from labkit.base.environment.real.cipher import AesGcm
+from labkit.base.network.host_socket import MachineSocket
 from labkit.base.tasks import supervise
 from labkit.daemon.common.request_usage import count_usage, report_usage
 from labkit.daemon.controlplane.context import Context
@@ -35,7 +36,6 @@ from labkit.daemon.kube.controlplane.topology import (
     HaControlPlane,
     SingleControlPlane,
 )
-from labkit.world.real.cipher import AesGcm
 
 _LOG = logging.getLogger("labkit.kube")
 _SHUTDOWN_TIMEOUT_S = 0.5

@@ -11,13 +11,13 @@ from collections.abc import Callable, Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
+from labkit.base.environment.real.addresses import TcpAddress
+from labkit.base.environment.real.transport import PeerAddress
 from labkit.base.errors import Unavailable
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.daemon.controlplane.node_host import NodeHost
 from labkit.daemon.http.certificates import Authority
 from labkit.daemon.http.tls import Subject, tls_context
-from labkit.world.real.addresses import TcpAddress
-from labkit.world.real.transport import PeerAddress
 
 PORT = 2380
 _NAME = "etcd-peer"

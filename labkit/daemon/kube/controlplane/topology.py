@@ -22,6 +22,7 @@ from typing import Any, Protocol, Self
 from aiohttp import web
 
 from labkit.base.errors import LabkitError
+from labkit.base.kubeapi.errors import StatusError, StoreTimeoutError
 from labkit.base.tasks import run_supervised, supervise
 from labkit.cluster.kube.apiserver.bootstrap import maintained_objects
 from labkit.cluster.kube.apiserver.endpoint_reconciler import reconcile_api_endpoints
@@ -39,7 +40,6 @@ from labkit.daemon.kube.apiserver.server import kube_app
 from labkit.daemon.kube.controlplane.instance import SCHEDULER, ApiServer
 from labkit.daemon.kube.controlplane.leader_election import run_as_leader
 from labkit.daemon.kube.controlplane.store_peers import Peers
-from labkit.kubeapi.errors import StatusError, StoreTimeoutError
 
 _LOG = logging.getLogger("labkit.kube")
 _STORE_TIMEOUT_S = 5.0

@@ -6,12 +6,12 @@ import ipaddress
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
+from labkit.base.kubeapi.quantity import amount, millis
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.pod_names import dns_settings, kernel_hostname
 from labkit.cluster.kube.scheduler.node_admission import sysctl_name
 from labkit.host.isolation.cgroups.driver import PARENT_PREFIX
 from labkit.host.network.pod_network import POD_ADDRESS
-from labkit.kubeapi.quantity import amount, millis
 
 PAUSE = "registry.k8s.io/pause:3.10"
 CLUSTER_LABEL = "io.kubernetes.cluster"

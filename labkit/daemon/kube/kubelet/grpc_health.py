@@ -12,7 +12,7 @@ from h2 import events
 from h2.connection import H2Connection
 from h2.exceptions import ProtocolError
 
-from labkit.kubeapi.version import PROBE_USER_AGENT
+from labkit.base.kubeapi.version import PROBE_USER_AGENT
 
 _STREAM = 1
 _READ_BYTES = 1 << 14

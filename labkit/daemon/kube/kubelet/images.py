@@ -9,8 +9,8 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from labkit.base.dockerapi.image_reference import DEFAULT_DOMAIN, parse
 from labkit.base.errors import LabkitError, NotFound
-from labkit.base.image_reference import DEFAULT_DOMAIN, parse
 from labkit.base.types import Json
 from labkit.cluster.kube.ingress import manifests as ingress
 from labkit.cluster.kube.kubelet.actions import ActionFailure, PulledImage

@@ -17,6 +17,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from labkit.base.errors import LabkitError
+from labkit.base.kubeapi.endpoint_slices import SLICES
+from labkit.base.kubeapi.pods import has_ended, is_terminating
+from labkit.base.kubeapi.version import VERSION
 from labkit.base.tasks import describe_error, supervise
 from labkit.base.types import Json
 from labkit.base.wall_clock import sleep_until
@@ -48,9 +51,6 @@ from labkit.daemon.workloads.runtime import Workloads
 from labkit.host.image.confined_fs import ConfinedRoot
 from labkit.host.isolation.spec import HostNamespaces
 from labkit.host.network.dns.server import Forwarder
-from labkit.kubeapi.endpoint_slices import SLICES
-from labkit.kubeapi.pods import has_ended, is_terminating
-from labkit.kubeapi.version import VERSION
 
 if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine

@@ -13,8 +13,8 @@ from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Any
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import InvalidParameter, NotFound, Unavailable, Unsupported
-from labkit.base.image_reference import parse
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.environment import Lookup
 from labkit.cluster.kube.network_policy import PodPolicyGroup

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.base.types import Json
-from labkit.kubeapi.timestamps import stamp
 
 # The defaults of the kubelet's maxPods and nodeStatusMaxImages.
 _PODS_MAX = 110

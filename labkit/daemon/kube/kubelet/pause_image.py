@@ -16,7 +16,7 @@ _LOCK = threading.Lock()
 
 def provide_pause(store: ImageStore) -> None:
     """Ensure that the pause image is in the shared store. Blocks; raises Unsupported."""
-    from labkit.base.image_reference import parse
+    from labkit.base.dockerapi.image_reference import parse
     from labkit.host.offline import catalog
 
     with _LOCK:

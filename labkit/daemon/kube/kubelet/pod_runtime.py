@@ -14,7 +14,9 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.mount_rows import POD_MOUNT_LABEL
 from labkit.base.errors import LabkitError, NotFound
+from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json
 from labkit.cluster.control.executor import ObservedContainer
 from labkit.cluster.kube.apiserver.unimplemented import unimplemented_on_node
@@ -43,9 +45,7 @@ from labkit.daemon.kube.kubelet.volumes import Volumes
 from labkit.daemon.workloads.containers import Containers
 from labkit.daemon.workloads.images import Images
 from labkit.daemon.workloads.memory_reserve import InsufficientMemory
-from labkit.dockerapi.mount_rows import POD_MOUNT_LABEL
 from labkit.host.network.pod_network import POD_ADDRESS
-from labkit.kubeapi.timestamps import seconds_of
 
 if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine

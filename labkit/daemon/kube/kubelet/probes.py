@@ -15,10 +15,10 @@ from typing import Any, NamedTuple, Protocol, TypeAlias
 from urllib.parse import quote, urljoin, urlsplit
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.kubeapi.version import PROBE_USER_AGENT
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.environment import expand
 from labkit.daemon.kube.kubelet.node_context import NodeContext
-from labkit.kubeapi.version import PROBE_USER_AGENT
 
 Connect: TypeAlias = Callable[[], Awaitable[socket.socket]]
 """A function that creates a TCP socket in the node's network namespace."""
@@ -135,7 +135,7 @@ async def get_http(
 async def _exchange(
     make: Connect, scheme: str, address: str, port: int, path: str, headers: list[tuple[str, str]]
 ) -> ProbeResponse:
-    from labkit.base.http_exchange import HttpExchange
+    from labkit.base.network.http_exchange import HttpExchange
 
     sock = await _dial(make, address, port)
     reader, writer = await asyncio.open_connection(sock=sock, **_tls(scheme, address))

@@ -9,15 +9,15 @@ from pathlib import Path
 import yaml
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import decode, describe_yaml_error
+from labkit.base.files.text_files import decode, describe_yaml_error
+from labkit.base.files.yaml_loader import load_document
+from labkit.base.kubeapi.metadata import annotations_of
 from labkit.base.types import Json, JsonDict
-from labkit.base.yaml_loader import load_document
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.apiserver.schema.decoder import DecodeError
 from labkit.cluster.kube.apiserver.schema.objects import with_defaults
 from labkit.cluster.kube.apiserver.validation import validate
 from labkit.cluster.kube.kubelet.volume_files import referenced_objects
-from labkit.kubeapi.metadata import annotations_of
 
 _LOG = logging.getLogger("labkit.kubelet")
 _MIRROR = "kubernetes.io/config.mirror"

@@ -22,9 +22,10 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, Unsupported
-from labkit.base.extraction import Extractor
-from labkit.base.hostfs import ensure_host_path_writable
-from labkit.base.paths import LabPaths
+from labkit.base.files.extraction import Extractor
+from labkit.base.kubeapi.quantity import amount
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.hostfs import ensure_host_path_writable
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.volume_files import File, nested_mount_points
 from labkit.cluster.kube.volumes import UNSUPPORTED_SOURCES, VOLUME_ROOT
@@ -45,7 +46,6 @@ from labkit.host.image.layers.walk import walk
 from labkit.host.isolation.node_root import unshared_note
 from labkit.host.isolation.single_id import set_owner, shares_single_id
 from labkit.host.isolation.spec import HostNamespaces
-from labkit.kubeapi.quantity import amount
 
 _KUBELET_DIR = "/var/lib/docker/kubelet"
 _MEMORY = f"{_KUBELET_DIR}/memory"

@@ -13,12 +13,12 @@ import ipaddress
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from labkit.base.kubeapi.endpoint_slices import SliceEndpoint, endpoints_in
 from labkit.base.types import Json
 from labkit.daemon.kube.proxy.services import slices_by_service
 from labkit.host.network.dns import wire
 from labkit.host.network.dns.server import DnsServer, Forwarder
 from labkit.host.network.netlink.sockets import Address
-from labkit.kubeapi.endpoint_slices import SliceEndpoint, endpoints_in
 
 _DOMAIN = "cluster.local"
 _TTL_S = 30

@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from labkit.base.errors import SystemFailure
-from labkit.base.machine_ports import MACHINE_PORTS
-from labkit.base.publish_on import publish_addresses
+from labkit.base.lab.machine_ports import MACHINE_PORTS
+from labkit.base.lab.publish_on import publish_addresses
 from labkit.daemon.controlplane.json_file import write_json
 from labkit.daemon.kube.proxy.services import PublishedPort
 from labkit.host.network.proxy import Proxy, publish_port

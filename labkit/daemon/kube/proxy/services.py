@@ -6,19 +6,19 @@ import ipaddress
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from labkit.base.types import Json
-from labkit.cluster.kube.controllers.load_balancer import nodes_of
-from labkit.cluster.kube.ingress.manifests import UNUSED
-from labkit.daemon.kube.proxy.sanitize import is_valid_port
-from labkit.host.network.firewall.services import Backend, Frontend, Service
-from labkit.kubeapi.endpoint_slices import (
+from labkit.base.kubeapi.endpoint_slices import (
     SLICES,
     SliceEndpoint,
     endpoints_at_port,
     endpoints_in,
     group_by_service,
 )
-from labkit.kubeapi.metadata import labels_of
+from labkit.base.kubeapi.metadata import labels_of
+from labkit.base.types import Json
+from labkit.cluster.kube.controllers.load_balancer import nodes_of
+from labkit.cluster.kube.ingress.manifests import UNUSED
+from labkit.daemon.kube.proxy.sanitize import is_valid_port
+from labkit.host.network.firewall.services import Backend, Frontend, Service
 
 _KUBE_DNS = "services/kube-system/kube-dns"
 """The kube-dns Service, which is not proxied: every node runs its own DNS server."""

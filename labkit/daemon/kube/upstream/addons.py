@@ -7,6 +7,7 @@ import base64
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from labkit.base.kubeapi.errors import StatusError
 from labkit.base.types import JsonDict
 from labkit.cluster.control import Controller, Update, WorkQueue, Write
 from labkit.cluster.control.controller import NEW
@@ -23,7 +24,6 @@ from labkit.daemon.kube.upstream.events import EventSink
 from labkit.daemon.kube.upstream.informers import Informers, sync_when_set
 from labkit.daemon.kube.upstream.kubelet_client import NODE_RESOURCES
 from labkit.daemon.kube.upstream.rest import CATALOG, RestClient, path_of
-from labkit.kubeapi.errors import StatusError
 
 METRICS_NAME = "metrics-server.kube-system.svc"
 METRICS_PORT = 4443

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from labkit.base.kubeapi.pods import is_terminating, node_of
 from labkit.base.types import Json
 from labkit.cluster.control import Update
 from labkit.cluster.kube.apiserver.registry.watch_history import ChangeOrigin
-from labkit.kubeapi.pods import is_terminating, node_of
 
 _CONTROLLER_MANAGER = "kube-controller-manager"
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from labkit.base.errors import Conflict, NotFound, Unsupported
-from labkit.kubeapi.programs import PROGRAMS, locate_programs
+from labkit.base.kubeapi.programs import PROGRAMS, locate_programs
 
 _OLDEST = (1, 31)
 _VERSION = re.compile(r"v(\d+)\.(\d+)\.\d+")

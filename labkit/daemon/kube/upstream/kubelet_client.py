@@ -21,7 +21,9 @@ from typing import Any
 
 from aiohttp import web
 
-from labkit.base.paths import LabPaths
+from labkit.base.kubeapi.errors import StatusError, not_found
+from labkit.base.kubeapi.metadata import annotations_of
+from labkit.base.lab.paths import LabPaths
 from labkit.base.tasks import supervise
 from labkit.base.types import Json
 from labkit.cluster.control import Update
@@ -43,8 +45,6 @@ from labkit.daemon.kube.upstream.kubelet_server import KUBELET_PORT, KubeletServ
 from labkit.daemon.kube.upstream.node_registration import NodeRegistration
 from labkit.daemon.kube.upstream.pod_status import StatusManager
 from labkit.daemon.kube.upstream.rest import RestClient, path_of
-from labkit.kubeapi.errors import StatusError, not_found
-from labkit.kubeapi.metadata import annotations_of
 
 NODE_RESOURCES = (
     "endpointslices.discovery.k8s.io",

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from labkit.base.address_ranges import SERVICES
+from labkit.base.network.address_ranges import SERVICES
 from labkit.base.types import JsonDict
 from labkit.cluster.kube.controllers.node_lifecycle import GRACE_S
 from labkit.daemon.kube.kubelet.container_config import PAUSE

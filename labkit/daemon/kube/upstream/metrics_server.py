@@ -13,6 +13,8 @@ from collections.abc import Iterable
 from aiohttp import web
 
 from labkit.base.errors import LabkitError
+from labkit.base.kubeapi.errors import not_found
+from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json
 from labkit.cluster.control import View
 from labkit.cluster.kube.apiserver.list_selectors import selector_filter
@@ -21,8 +23,6 @@ from labkit.daemon.http.call import Call
 from labkit.daemon.http.routing import build_app, get
 from labkit.daemon.kube.apiserver.get import StatusFormat, api_response
 from labkit.daemon.kube.upstream.rest import CATALOG, RestClient, path_of
-from labkit.kubeapi.errors import not_found
-from labkit.kubeapi.timestamps import seconds_of
 
 API_VERSION = f"{GROUP}/v1beta1"
 _RESOURCES = {plural: CATALOG.of_key(f"{plural}.{GROUP}") for plural in ("nodes", "pods")}

@@ -6,15 +6,15 @@ import asyncio
 import time
 from collections.abc import Callable, Sequence
 
+from labkit.base.kubeapi.conditions import conditions_of, is_condition_true
+from labkit.base.kubeapi.errors import StatusError
+from labkit.base.kubeapi.temporary_node import initial_node_spec
+from labkit.base.kubeapi.timestamps import micro_stamp
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Update
 from labkit.cluster.control.controller import Event
 from labkit.daemon.kube.kubelet.node_status import conditions, pressures
 from labkit.daemon.kube.upstream.rest import RestClient, path_of
-from labkit.kubeapi.conditions import conditions_of, is_condition_true
-from labkit.kubeapi.errors import StatusError
-from labkit.kubeapi.temporary_node import initial_node_spec
-from labkit.kubeapi.timestamps import micro_stamp
 
 # The kubelet's default nodeLeaseDurationSeconds.
 _LEASE_S = 40

@@ -6,6 +6,9 @@ import asyncio
 import logging
 import time
 
+from labkit.base.kubeapi.conditions import is_condition_true
+from labkit.base.kubeapi.errors import StatusError
+from labkit.base.kubeapi.pods import is_terminating, node_of
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Update, View
 from labkit.cluster.kube.kubelet.status import with_times
@@ -18,9 +21,6 @@ from labkit.daemon.kube.kubelet.static_pods import (
     pod_key,
 )
 from labkit.daemon.kube.upstream.rest import RestClient, path_of
-from labkit.kubeapi.conditions import is_condition_true
-from labkit.kubeapi.errors import StatusError
-from labkit.kubeapi.pods import is_terminating, node_of
 
 _LOG = logging.getLogger("labkit.kubelet")
 # `kubectl delete` gets the pod and then lists it by name. If the pod is replaced between these

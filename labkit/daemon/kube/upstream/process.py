@@ -18,9 +18,13 @@ from functools import partial
 from aiohttp import web
 
 from labkit.base.errors import LabkitError
+from labkit.base.kubeapi.conditions import is_condition_true
+from labkit.base.kubeapi.errors import StatusError
+from labkit.base.kubeapi.gateway_api import GATEWAY_RESOURCES
+from labkit.base.kubeapi.workloads import WORKLOADS
+from labkit.base.lab.usage import USAGE
 from labkit.base.tasks import run_supervised
 from labkit.base.types import Json
-from labkit.base.usage import USAGE
 from labkit.cluster.control import Update
 from labkit.cluster.kube.apiserver.registry.related import KINDS
 from labkit.cluster.kube.apiserver.registry.watch_history import WatchHistory
@@ -49,10 +53,6 @@ from labkit.daemon.kube.upstream.manifests import API_PORT
 from labkit.daemon.kube.upstream.metrics_server import metrics_app, scrape_forever
 from labkit.daemon.kube.upstream.rest import CATALOG, RestClient, path_of
 from labkit.host.network.proxy import relay
-from labkit.kubeapi.conditions import is_condition_true
-from labkit.kubeapi.errors import StatusError
-from labkit.kubeapi.gateway_api import GATEWAY_RESOURCES
-from labkit.kubeapi.workloads import WORKLOADS
 
 _GATEWAY_CRDS = {
     f"customresourcedefinitions.apiextensions.k8s.io/{name}": name for name in GATEWAY_RESOURCES

@@ -11,14 +11,14 @@ import aiohttp
 import orjson
 
 from labkit.base.errors import Unavailable
+from labkit.base.kubeapi.errors import StatusError
+from labkit.base.kubeapi.gateway_api import GATEWAY_CLASSES, GATEWAY_GROUP, GATEWAY_RESOURCES
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import View, Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.kube.apiserver.resources import Catalog, Resource
 from labkit.daemon.kube.kubelet.api_client import with_keepalive
 from labkit.daemon.kube.upstream.manifests import API_PORT
-from labkit.kubeapi.errors import StatusError
-from labkit.kubeapi.gateway_api import GATEWAY_CLASSES, GATEWAY_GROUP, GATEWAY_RESOURCES
 
 
 def _catalog() -> Catalog:

@@ -7,8 +7,8 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from labkit.base.disk_space import require_free_space
 from labkit.base.errors import SystemFailure, Unavailable
+from labkit.base.files.disk_space import require_free_space
 from labkit.daemon.controlplane.supervisor import ControlProcess
 from labkit.daemon.kube.apiserver.credentials import Credentials
 from labkit.daemon.kube.upstream.binaries import Binaries

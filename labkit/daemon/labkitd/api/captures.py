@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 from aiohttp import web
 
 from labkit.base.errors import NotFound
-from labkit.base.listing import abbreviate
-from labkit.base.port_argument import port_in
+from labkit.base.network.port_argument import port_in
+from labkit.base.output.listing import abbreviate
 from labkit.base.types import JsonDict
 from labkit.daemon.http.call import Call, json_response, run_shielded
 from labkit.daemon.http.routing import Route, delete, get, post

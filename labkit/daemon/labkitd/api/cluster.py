@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from aiohttp import web
 
 from labkit.base.errors import InvalidParameter, Unavailable
-from labkit.base.node_platform import DEFAULT_PLATFORM
+from labkit.base.lab.node_platform import DEFAULT_PLATFORM
 from labkit.base.types import JsonDict
 from labkit.daemon.http.call import Call, json_response, run_shielded
 from labkit.daemon.http.routing import Route, delete, get, post

@@ -1,4 +1,4 @@
-"""The endpoints that give `labkit.diagnosis` the facts that no public API has."""
+"""The endpoints that give `labkit.client.diagnosis` the facts that no public API has."""
 
 from __future__ import annotations
 

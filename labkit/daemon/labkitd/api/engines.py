@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from aiohttp import web
 
 from labkit.base.errors import Conflict
-from labkit.base.stdio_connection import open_stdio_connection
+from labkit.base.network.stdio_connection import open_stdio_connection
 from labkit.daemon.http.call import Call
 from labkit.daemon.http.hijack import hijack, relay
 from labkit.daemon.http.routing import Route, post

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 from aiohttp import web
 
+from labkit.base.dockerapi.image_reference import DEFAULT_DOMAIN, parse
 from labkit.base.errors import InvalidParameter, Unavailable
-from labkit.base.image_reference import DEFAULT_DOMAIN, parse
 from labkit.daemon.api.docker.pipes import RequestBody, prefetch_first_chunk, stream_from_thread
 from labkit.daemon.api.docker.streams import send_bytes, send_json_lines
 from labkit.daemon.docker_host.image_cache import open_cache
@@ -132,10 +132,10 @@ async def load_bundle(call: Call[Lab]) -> web.StreamResponse:
 
 async def pull_mirrored(call: Call[Lab]) -> web.StreamResponse:
     """POST /v1/images/pull-mirrored?name=X@DIGEST&mirror=URL: pull from there, without a login."""
-    from labkit.coursefiles.image_sources import url_problem
     from labkit.host.engine.images.images import disk_errors
     from labkit.host.image.registry.options import RegistryOptions
     from labkit.host.image.registry.pull import download
+    from labkit.records.course.image_sources import url_problem
 
     name, mirror = parse(call.text("name") or ""), call.text("mirror") or ""
     if not name.digest or name.domain != DEFAULT_DOMAIN:

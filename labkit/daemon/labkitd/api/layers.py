@@ -9,11 +9,11 @@ from weakref import WeakKeyDictionary
 
 from aiohttp import web
 
+from labkit.base.dockerapi.mount_rows import container_title, mount_facts
 from labkit.base.errors import InvalidParameter, NotFound
 from labkit.daemon.http.call import Call, json_response
 from labkit.daemon.http.routing import Route, get
 from labkit.daemon.labkitd.api.views import engine_with
-from labkit.dockerapi.mount_rows import container_title, mount_facts
 
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 from aiohttp import web
 
 from labkit.base.errors import Conflict, InvalidParameter
-from labkit.base.machine_ports import MACHINE_PORTS
-from labkit.base.usage import USAGE
+from labkit.base.lab.machine_ports import MACHINE_PORTS
+from labkit.base.lab.usage import USAGE
 from labkit.daemon.http.call import Call, json_response
 from labkit.daemon.http.routing import Route, get, post
-from labkit.lesson_labs.budget import Budget
+from labkit.records.labs.budget import Budget
 
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab

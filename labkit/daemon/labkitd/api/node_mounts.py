@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from aiohttp import web
 
 from labkit.base.errors import InvalidParameter, NotFound
+from labkit.base.lab.user_directories import USER_DIRECTORIES_HEADER, user_directories
 from labkit.base.types import JsonDict
-from labkit.base.user_directories import USER_DIRECTORIES_HEADER, user_directories
 from labkit.daemon.http.call import Call, json_response, run_shielded
 from labkit.daemon.http.routing import Route, delete, post
 

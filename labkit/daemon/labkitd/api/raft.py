@@ -60,8 +60,8 @@ async def scenarios(call: Call[Lab]) -> web.Response:  # noqa: ARG001 - handler 
 
 async def scenario(call: Call[Lab]) -> web.Response:
     """GET /v1/raft/scenarios/NAME?servers=&seed=: simulate a scenario and return its trace."""
+    from labkit.base.environment.trace_pages import recorded
     from labkit.cluster.raft_simulation.scenarios import play
-    from labkit.world.trace_pages import recorded
 
     servers = _number(call, "servers", 1, 99)
     # JavaScript's numbers are exact only up to 2^53.
@@ -72,8 +72,8 @@ async def scenario(call: Call[Lab]) -> web.Response:
 
 async def tour(call: Call[Lab]) -> web.Response:
     """GET /v1/raft/tour?seed=&interventions=A,B: simulate the guided tour and return its trace."""
+    from labkit.base.environment.trace_pages import recorded
     from labkit.cluster.raft_simulation.tour import play_tour
-    from labkit.world.trace_pages import recorded
 
     interventions = [each for each in (call.text("interventions") or "").split(",") if each]
     seed = _number(call, "seed", 0, 2**53)

@@ -15,7 +15,7 @@ from labkit.daemon.http.routing import Route, delete, get, post
 from labkit.daemon.labkitd.volume_trash import Source, VolumeTrash
 from labkit.daemon.nodes.cluster_identity import cluster_identity
 from labkit.host.engine.storage.volumes import check_volume_name
-from labkit.lesson_labs.trash import TrashItem
+from labkit.records.labs.trash import TrashItem
 
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab

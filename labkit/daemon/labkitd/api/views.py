@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 from aiohttp import web
 
-from labkit.base.changes import CHANGES
 from labkit.base.errors import NotFound
+from labkit.base.lab.changes import CHANGES
 from labkit.daemon.common.namespace_contents import namespace_contents
 from labkit.daemon.common.procfs import ProcessOwner, describe_all, namespaces_of
 from labkit.daemon.common.root_directory import describe_root

@@ -36,7 +36,7 @@ from labkit.host.engine.networks.presentation import matches
 if TYPE_CHECKING:
     from aiohttp import web
 
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
     from labkit.daemon.controlplane.supervisor import ControlProcess
     from labkit.daemon.docker_host.host import Host
     from labkit.daemon.http.call import Filters

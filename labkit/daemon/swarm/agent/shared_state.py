@@ -10,7 +10,7 @@ from labkit.daemon.swarm.network.mesh_ports import MeshPorts
 from labkit.daemon.workloads.images import SharedImageCache
 
 if TYPE_CHECKING:
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
     from labkit.daemon.controlplane.supervisor import ControlProcesses
     from labkit.daemon.docker_host.host import Host
     from labkit.daemon.swarm.network.overlays import Overlays

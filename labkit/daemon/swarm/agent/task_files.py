@@ -10,11 +10,11 @@ import os
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
+from labkit.base.dockerapi.mount_rows import TASK_FILES
 from labkit.base.errors import InvalidParameter, NotFound, Unsupported
-from labkit.base.extraction import Extractor
+from labkit.base.files.extraction import Extractor
 from labkit.cluster.swarm.objects import EMPTY, Assignment
 from labkit.daemon.workloads.node_mounts import ensure_tmpfs, path_on_node
-from labkit.dockerapi.mount_rows import TASK_FILES
 from labkit.host.image.confined_fs import ConfinedRoot
 from labkit.host.isolation.single_id import set_owner
 from labkit.host.isolation.spec import HostNamespaces
@@ -107,7 +107,7 @@ def render_template(
 
     `env NAME`, `secret TARGET` and `config TARGET` refer to the task's own values.
     """
-    from labkit.base.gotemplate import CallError, TemplateError, TemplateSyntaxError, render
+    from labkit.base.go.template import CallError, TemplateError, TemplateSyntaxError, render
 
     container = task.spec.get("ContainerSpec") or EMPTY
     variables = dict(entry.partition("=")[::2] for entry in container.get("Env") or ())

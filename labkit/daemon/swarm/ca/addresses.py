@@ -8,8 +8,8 @@ import socket
 import struct
 from collections.abc import Callable
 
-from labkit.base.address_ranges import FIRST_NODES, NODES
 from labkit.base.errors import InvalidParameter
+from labkit.base.network.address_ranges import FIRST_NODES, NODES
 from labkit.daemon.swarm.ca.connection import address_of
 
 _SIOCGIFADDR = 0x8915

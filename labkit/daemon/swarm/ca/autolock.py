@@ -17,13 +17,13 @@ from pathlib import Path
 from aiohttp import web
 from aiohttp.typedefs import Handler
 
+from labkit.base.environment.real.cipher import AesGcm
 from labkit.base.errors import InvalidParameter
 from labkit.daemon.controlplane.context import Context
 from labkit.daemon.controlplane.members.group import Members
 from labkit.daemon.controlplane.members.keys import Locked, read_key
 from labkit.daemon.http.call import json_response, parse_json
 from labkit.daemon.http.routing import ErrorFormat, build_app
-from labkit.world.real.cipher import AesGcm
 
 _PREFIX = "SWMKEY-1-"
 _INVALID_KEY = "swarm could not be unlocked: invalid key provided"

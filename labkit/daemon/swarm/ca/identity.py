@@ -22,7 +22,7 @@ from labkit.daemon.http.tls import Certificate, KeyPair
 from labkit.daemon.swarm.ca.certificates import NodeIdentity, member_of
 
 if TYPE_CHECKING:
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
 
 
 class Credentials(NamedTuple):

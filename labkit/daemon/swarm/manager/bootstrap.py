@@ -5,8 +5,8 @@ from __future__ import annotations
 import ipaddress
 from typing import Any
 
-from labkit.base.address_ranges import OVERLAY_POOL
 from labkit.base.errors import InvalidParameter
+from labkit.base.network.address_ranges import OVERLAY_POOL
 from labkit.base.types import Json
 from labkit.cluster.control import View, Write
 from labkit.cluster.control.controller import NEW

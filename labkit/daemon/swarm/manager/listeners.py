@@ -10,14 +10,14 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from labkit.base.environment.real.addresses import UnixAddress
+from labkit.base.environment.real.transport import PeerAddress
 from labkit.base.errors import Unavailable
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.daemon.controlplane.node_host import NodeHost
 from labkit.daemon.swarm.ca.connection import address_of
 from labkit.daemon.swarm.ca.identity import Credentials, NodeDisk
 from labkit.daemon.swarm.ca.listener import ManagerAddress, ManagerPort
-from labkit.world.real.addresses import UnixAddress
-from labkit.world.real.transport import PeerAddress
 
 Factory = Callable[[], asyncio.Protocol]
 

@@ -17,7 +17,7 @@ from ipaddress import IPv4Address
 from typing import IO, TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from labkit.base.errors import LabkitError, Unsupported
-from labkit.base.syscalls import pidfd_open
+from labkit.base.linux.syscalls import pidfd_open
 from labkit.host.network.namespaces import NamespaceWorker
 from labkit.host.network.overlay import ipsec
 from labkit.host.network.overlay.esp import drop_unencrypted, remove

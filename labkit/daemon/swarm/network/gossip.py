@@ -19,6 +19,7 @@ from collections.abc import Callable, Mapping
 from ipaddress import IPv4Address
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.environment.real.cipher import AesGcm
 from labkit.base.errors import LabkitError
 from labkit.base.tasks import supervise
 from labkit.base.types import Json
@@ -26,7 +27,6 @@ from labkit.cluster.gossip import Gossip, GossipOptions, Status
 from labkit.cluster.gossip.datagrams import pack, unpack
 from labkit.cluster.swarm.endpoints import local_endpoint_records, merge_gossip
 from labkit.host.network.namespaces import NamespaceWorker
-from labkit.world.real.cipher import AesGcm
 
 if TYPE_CHECKING:
     from labkit.host.isolation.spec import HostNamespaces

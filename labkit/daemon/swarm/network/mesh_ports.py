@@ -8,7 +8,7 @@ import logging
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from labkit.base.machine_ports import MACHINE_PORTS
+from labkit.base.lab.machine_ports import MACHINE_PORTS
 from labkit.host.network.proxy import check_port, publish_port
 
 if TYPE_CHECKING:

@@ -11,10 +11,10 @@ from dataclasses import fields
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.container_states import Change
+from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import InvalidParameter, NotFound
-from labkit.base.ids import new_id
 from labkit.base.types import JsonDict
-from labkit.dockerapi.container_states import Change
 from labkit.host.engine.containers import validation as validate
 from labkit.host.engine.containers.names import check_name, random_name
 from labkit.host.engine.containers.unsupported import unsupported

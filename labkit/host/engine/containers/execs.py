@@ -16,8 +16,8 @@ from collections.abc import Mapping
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, SystemFailure
-from labkit.base.ids import new_id
 from labkit.base.types import JsonDict
 from labkit.host.engine.core.container_table import network_owner_of
 from labkit.host.engine.core.rootfs import exit_code_of_failure, root_of

@@ -14,9 +14,9 @@ import time
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.ids import new_id
+from labkit.base.dockerapi.quantities import format_duration
 from labkit.base.errors import LabkitError, SystemFailure
-from labkit.base.ids import new_id
-from labkit.base.quantities import format_duration
 from labkit.host.engine.containers.execs import require_running
 from labkit.host.engine.model.config import Healthcheck
 from labkit.host.engine.model.container import Container, Exec

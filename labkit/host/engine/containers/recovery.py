@@ -17,8 +17,8 @@ import shutil
 import time
 from typing import TYPE_CHECKING
 
+from labkit.base.dockerapi.container_states import Change
 from labkit.base.errors import LabkitError
-from labkit.dockerapi.container_states import Change
 from labkit.host.engine.containers import restart_policy
 from labkit.host.engine.containers.health import initial_health
 from labkit.host.engine.core.records import StoredContainer

@@ -7,8 +7,8 @@ import contextlib
 import signal as signals
 from typing import TYPE_CHECKING
 
+from labkit.base.dockerapi.signals import parse_signal
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotModified, SystemFailure
-from labkit.base.signals import parse_signal
 from labkit.host.engine.model.container import Container
 
 if TYPE_CHECKING:

@@ -7,8 +7,8 @@ import os
 import unicodedata
 from collections.abc import Iterable
 
+from labkit.base.dockerapi.signals import parse_signal
 from labkit.base.errors import InvalidParameter
-from labkit.base.signals import parse_signal
 from labkit.host.engine.core.log_drivers import log_limits
 from labkit.host.engine.model.config import ContainerConfig, Healthcheck
 from labkit.host.engine.model.go_json import changed

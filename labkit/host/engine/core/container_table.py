@@ -7,10 +7,10 @@ import contextlib
 import json
 import time
 
+from labkit.base.dockerapi.container_states import Action, Change, successor
+from labkit.base.dockerapi.ids import is_id_prefix
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, SystemFailure
-from labkit.base.ids import is_id_prefix
 from labkit.base.types import JsonDict
-from labkit.dockerapi.container_states import Action, Change, successor
 from labkit.host.engine.core.events import EventLog
 from labkit.host.engine.core.records import Records, Write
 from labkit.host.engine.core.tasks import Tasks

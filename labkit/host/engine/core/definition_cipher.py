@@ -18,7 +18,7 @@ from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.base.types import JsonDict
 
 if TYPE_CHECKING:
-    from labkit.world.interfaces import Cipher
+    from labkit.base.environment.interfaces import Cipher
 
 
 _CONFIG = ("Cmd", "Entrypoint", "Env")
@@ -66,7 +66,7 @@ class DefinitionCipher:
 
     def _get_cipher(self) -> Cipher:
         if self._cipher is None:
-            from labkit.world.real.cipher import AesGcm, stored_key
+            from labkit.base.environment.real.cipher import AesGcm, stored_key
 
             try:
                 self._cipher = AesGcm(stored_key(self._file))

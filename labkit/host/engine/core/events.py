@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Self
 
-from labkit.base.changes import CHANGES
+from labkit.base.lab.changes import CHANGES
 from labkit.base.types import JsonDict
 from labkit.base.wall_clock import WallTimer
 from labkit.host.engine.core.records import EVENTS_KEPT, Records, Write

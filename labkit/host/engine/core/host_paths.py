@@ -6,12 +6,12 @@ import functools
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.hostfs import ensure_host_path_writable
+from labkit.base.linux.hostfs import ensure_host_path_writable
 from labkit.host.image.confined_fs import ConfinedRoot, path_in_process_root
 from labkit.host.isolation.node_root import unshared_note
 
 if TYPE_CHECKING:
-    from labkit.base.paths import LabPaths
+    from labkit.base.lab.paths import LabPaths
     from labkit.host.isolation.spec import HostNamespaces
 
 

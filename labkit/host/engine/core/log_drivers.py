@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import InvalidParameter
-from labkit.base.quantities import parse_bytes
 from labkit.host.engine.model.host_config import LogConfig
 
 DEFAULT_LOG_LIMITS = (200 << 20, 2)

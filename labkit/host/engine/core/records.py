@@ -33,8 +33,8 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import SystemFailure
-from labkit.base.host_socket import HOST_SOCKET_ENV
-from labkit.base.hostfs import sync_to_host
+from labkit.base.linux.hostfs import sync_to_host
+from labkit.base.network.host_socket import HOST_SOCKET_ENV
 from labkit.host.engine.core.definition_cipher import DefinitionCipher
 from labkit.host.engine.model.container import HISTORY_KEPT
 

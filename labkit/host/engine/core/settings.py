@@ -1,4 +1,4 @@
-"""The container, log and network settings of daemon.json (read by base/daemon_config.py).
+"""The container, log and network settings of daemon.json (read by base/lab/daemon_config.py).
 
 An unknown key stops the daemon with dockerd's message, because a silently ignored setting is worse
 than an error.
@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from difflib import get_close_matches
 from pathlib import Path
 
-from labkit.base.daemon_config import KEYS, DaemonFile
 from labkit.base.errors import InvalidParameter
+from labkit.base.lab.daemon_config import KEYS, DaemonFile
 from labkit.host.engine.core.log_drivers import DRIVERS, log_limits
 from labkit.host.engine.model.host_config import LogConfig
 from labkit.host.offline.package_index import eviction

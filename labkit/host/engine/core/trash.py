@@ -12,7 +12,7 @@ import queue
 import threading
 from pathlib import Path
 
-from labkit.base.ids import new_id
+from labkit.base.dockerapi.ids import new_id
 from labkit.host.image.confined_fs import discard_tree
 
 _DELETE_DELAY_S = 0.05

@@ -18,8 +18,8 @@ from dataclasses import dataclass, replace
 from shlex import quote
 from typing import TYPE_CHECKING
 
-from labkit.base.directories import open_directory
 from labkit.base.errors import Forbidden, InvalidParameter, NotFound, SystemFailure
+from labkit.base.files.directories import open_directory
 from labkit.host.engine.core.rootfs import root_of
 from labkit.host.engine.files.extract import ExtractOptions, unpack
 from labkit.host.engine.model.container import Container

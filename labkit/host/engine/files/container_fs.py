@@ -21,8 +21,8 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import Conflict, LabkitError
-from labkit.base.ids import new_id
 from labkit.host.engine.core.container_table import network_owner_of
 from labkit.host.engine.core.rootfs import root_of, root_of_process
 from labkit.host.engine.model.container import Container

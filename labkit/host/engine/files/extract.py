@@ -15,8 +15,8 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
 
-from labkit.base.directories import open_directory
 from labkit.base.errors import InvalidParameter, SystemFailure
+from labkit.base.files.directories import open_directory
 from labkit.host.image.confined_fs import open_in_root, proc_path, remove_tree
 from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.reader import ByteSource, TarReader

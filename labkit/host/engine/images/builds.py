@@ -17,10 +17,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.container_states import Change
+from labkit.base.dockerapi.ids import short_id
+from labkit.base.dockerapi.image_reference import parse as parse_reference
 from labkit.base.errors import NotFound
-from labkit.base.ids import short_id
-from labkit.base.image_reference import parse as parse_reference
-from labkit.dockerapi.container_states import Change
 from labkit.host.engine.containers import validation as validate
 from labkit.host.engine.containers.names import random_name
 from labkit.host.engine.containers.unsupported import unsupported

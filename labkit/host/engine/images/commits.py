@@ -9,9 +9,9 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.image_reference import Reference
+from labkit.base.dockerapi.image_reference import parse as parse_reference
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, Unsupported
-from labkit.base.image_reference import Reference
-from labkit.base.image_reference import parse as parse_reference
 from labkit.base.types import JsonDict
 from labkit.host.engine.model.config import ContainerConfig, merge_with_image
 from labkit.host.engine.model.container import Container

@@ -9,8 +9,8 @@ from collections.abc import AsyncIterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.image_reference import DEFAULT_DOMAIN, Reference, parse
 from labkit.base.errors import InvalidParameter, NotFound, Unauthorized, Unavailable
-from labkit.base.image_reference import DEFAULT_DOMAIN, Reference, parse
 from labkit.base.types import JsonDict
 from labkit.host.engine.images.images import disk_errors
 from labkit.host.engine.model.filters import Filters

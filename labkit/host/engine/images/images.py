@@ -9,8 +9,8 @@ import sqlite3
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import SystemFailure, Unauthorized
-from labkit.base.image_reference import parse
 from labkit.base.types import JsonDict
 from labkit.host.engine.model.filters import Filters
 from labkit.host.image.registry.credentials import options_from_auth

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Literal
 
-from labkit.dockerapi.container_states import Change, Status
+from labkit.base.dockerapi.container_states import Change, Status
 from labkit.host.engine.model.config import ContainerConfig
 from labkit.host.engine.model.execs import ExecConfig
 from labkit.host.engine.model.go_json import read, write

@@ -12,9 +12,9 @@ from collections.abc import Collection, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import lru_cache
 
+from labkit.base.dockerapi.quantities import time_before_ns
 from labkit.base.errors import InvalidParameter
-from labkit.base.go_regexp import PatternSet
-from labkit.base.quantities import time_before_ns
+from labkit.base.go.regexp import PatternSet
 
 Filters = Mapping[str, Sequence[str]]
 

@@ -18,9 +18,9 @@ from collections.abc import Callable
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
-from labkit.base.address_ranges import BRIDGE_POOLS, OVERLAY_POOL, RESERVED
 from labkit.base.errors import LabkitError
-from labkit.base.package_index import ADDRESS, PUBLIC_SERVERS, PYPI_SERVERS
+from labkit.base.lab.package_index import ADDRESS, PUBLIC_SERVERS, PYPI_SERVERS
+from labkit.base.network.address_ranges import BRIDGE_POOLS, OVERLAY_POOL, RESERVED
 from labkit.base.tasks import supervise
 from labkit.host.engine.networks.dns import (
     machine_resolvers,

@@ -8,7 +8,7 @@ import socket
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Protocol
 
-from labkit.base.ids import short_id
+from labkit.base.dockerapi.ids import short_id
 from labkit.host.engine.networks.model import Endpoint, Network
 from labkit.host.network.namespaces import open_namespace
 

@@ -9,8 +9,8 @@ from dataclasses import replace
 from shlex import quote
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import Forbidden, InvalidParameter, NotFound
-from labkit.base.ids import new_id
 from labkit.host.engine.model.host_config import EndpointConfig
 from labkit.host.engine.networks.dns import dns_names, unregister_dns_names
 from labkit.host.engine.networks.interface_options import (

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from labkit.base.package_index import CACHE_PACKAGES_LABEL, PUBLIC_SERVERS
+from labkit.base.lab.package_index import CACHE_PACKAGES_LABEL, PUBLIC_SERVERS
 from labkit.host.engine.model.config import ContainerConfig
 from labkit.host.engine.model.host_config import HostConfig
 from labkit.host.isolation.spec import Mount

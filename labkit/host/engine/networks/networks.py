@@ -15,9 +15,9 @@ from collections.abc import Iterable, Mapping
 from shlex import quote
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.address_ranges import NODES, RESERVED
+from labkit.base.dockerapi.ids import new_id, short_id
 from labkit.base.errors import Conflict, Forbidden, InvalidParameter, SystemFailure
-from labkit.base.ids import new_id, short_id
+from labkit.base.network.address_ranges import NODES, RESERVED
 from labkit.base.types import JsonDict
 from labkit.host.engine.core.events import EventLog
 from labkit.host.engine.model.filters import (

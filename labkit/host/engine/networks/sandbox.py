@@ -40,7 +40,7 @@ from labkit.host.engine.networks.links import linked
 from labkit.host.network.namespaces import open_namespace
 from labkit.host.network.outbound import OutboundLog, filtered_socket, has_capacity
 from labkit.host.network.pod_network import POD_ADDRESS
-from labkit.lesson_labs.labs import CHAPTER_LABEL
+from labkit.records.labs.labs import CHAPTER_LABEL
 
 if TYPE_CHECKING:
     from labkit.host.engine.core.container_table import ContainerTable

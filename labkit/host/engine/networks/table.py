@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from labkit.base.dockerapi.ids import is_id_prefix
 from labkit.base.errors import InvalidParameter, NotFound
-from labkit.base.ids import is_id_prefix
 from labkit.host.engine.networks.model import Endpoint, Network
 from labkit.host.network.ipam import Subnet
 

@@ -7,8 +7,8 @@ import time
 from collections.abc import Mapping
 from typing import Any
 
+from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import Conflict, Forbidden, InvalidParameter, NotFound, Unsupported
-from labkit.base.ids import new_id
 from labkit.host.engine.networks.model import BUILT_IN, Network
 from labkit.host.network.ipam import Pool, parse_pools
 

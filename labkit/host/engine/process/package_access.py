@@ -16,9 +16,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.package_index import ADDRESS, CACHE_PACKAGES_LABEL, PUBLIC_SERVERS
-from labkit.base.stored_file import replace_file
-from labkit.base.trust import machine_ca_files
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.package_index import ADDRESS, CACHE_PACKAGES_LABEL, PUBLIC_SERVERS
+from labkit.base.network.trust import machine_ca_files
 from labkit.host.isolation.single_id import lacks_user_ids
 from labkit.host.isolation.spec import ContainerSpec, Mount, ProcessSpec
 from labkit.host.offline.package_index import INDEX, pypi_redirect

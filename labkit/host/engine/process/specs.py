@@ -17,8 +17,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from labkit.base.dockerapi.ids import short_id
 from labkit.base.errors import LabkitError
-from labkit.base.ids import short_id
 from labkit.host.engine.core.container_table import network_owner_of
 from labkit.host.engine.core.log_drivers import log_file, log_limits
 from labkit.host.engine.model.container import Container, Definition

@@ -13,8 +13,8 @@ import time
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.compose_labels import parse_dependencies
 from labkit.base.types import JsonDict
-from labkit.dockerapi.compose_labels import parse_dependencies
 from labkit.host.engine.reports.connections import MACHINE_KEY, Connections
 from labkit.host.engine.reports.inspection import published_ports
 from labkit.host.engine.reports.processes import interface_counters

@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from labkit.base.socket_probe import parse_proc_address
+from labkit.base.network.socket_probe import parse_proc_address
 from labkit.base.types import JsonDict
 
 MACHINE_KEY = ("", 0)

@@ -7,10 +7,10 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from labkit.base.dockerapi.container_states import STATES
+from labkit.base.dockerapi.quantities import format_age
 from labkit.base.errors import InvalidParameter, NotFound
-from labkit.base.quantities import format_age
 from labkit.base.types import JsonDict
-from labkit.dockerapi.container_states import STATES
 from labkit.host.engine.model.container import Container
 from labkit.host.engine.model.filters import (
     Filters,

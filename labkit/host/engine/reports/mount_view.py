@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
+from labkit.base.dockerapi.mount_rows import container_title, managed_source
 from labkit.base.types import JsonDict
-from labkit.dockerapi.mount_rows import container_title, managed_source
 
 if TYPE_CHECKING:
     from labkit.host.engine.core.container_table import ContainerTable

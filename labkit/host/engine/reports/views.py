@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from labkit.base.dockerapi.container_states import STATES, TRANSITIONS
 from labkit.base.errors import NotFound
 from labkit.base.types import JsonDict
-from labkit.dockerapi.container_states import STATES, TRANSITIONS
 from labkit.host.engine.model.container import Container
 from labkit.host.engine.reports.listing import status_text
 

@@ -15,9 +15,9 @@ import stat
 from collections.abc import Iterator
 from pathlib import Path
 
-from labkit.base.directories import open_directory
 from labkit.base.errors import InvalidParameter, SystemFailure
-from labkit.base.syscalls import copy_file_range
+from labkit.base.files.directories import open_directory
+from labkit.base.linux.syscalls import copy_file_range
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.isolation.spec import RootSpec
 

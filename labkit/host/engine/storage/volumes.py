@@ -19,7 +19,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.directories import open_directory
+from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import (
     Conflict,
     InvalidParameter,
@@ -28,7 +28,7 @@ from labkit.base.errors import (
     SystemFailure,
     Unsupported,
 )
-from labkit.base.ids import new_id
+from labkit.base.files.directories import open_directory
 from labkit.host.engine.storage.root_files import RootFiles
 from labkit.host.engine.storage.volume_options import check_options, mount_plan
 from labkit.host.image.confined_fs import ConfinedRoot, proc_path

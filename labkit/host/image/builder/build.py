@@ -14,13 +14,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from labkit.base.dockerapi.dockerignore import IgnoreRules
+from labkit.base.dockerapi.ids import short_id
+from labkit.base.dockerapi.image_reference import Reference
+from labkit.base.dockerapi.image_reference import parse as parse_reference
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
-from labkit.base.ids import short_id
-from labkit.base.image_reference import Reference
-from labkit.base.image_reference import parse as parse_reference
-from labkit.base.text_files import decode
+from labkit.base.files.text_files import decode
 from labkit.base.types import JsonDict
-from labkit.dockerapi.dockerignore import IgnoreRules
 from labkit.host.image.builder.build_state import (
     BuildPorts,
     BuildState,

@@ -9,7 +9,7 @@ import hashlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from labkit.dockerapi.build_sources import FILES_MAX, list_changes
+from labkit.base.dockerapi.build_sources import FILES_MAX, list_changes
 
 
 def hash_of(value: object) -> str:

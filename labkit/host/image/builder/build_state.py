@@ -12,8 +12,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from labkit.base.dockerapi.image_reference import DEFAULT_DOMAIN, Reference, parse
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
-from labkit.base.image_reference import DEFAULT_DOMAIN, Reference, parse
 from labkit.host.image.builder.build_record import StepRecord, cache_misses
 from labkit.host.image.builder.cache import BuildCache
 from labkit.host.image.builder.cache_mounts import CacheMounts
@@ -283,8 +283,8 @@ def download(url: str, folder: Path) -> Any:
     import urllib.error
     import urllib.request
 
-    from labkit.base.http_body import iter_body
-    from labkit.base.trust import open_url
+    from labkit.base.network.http_body import iter_body
+    from labkit.base.network.trust import open_url
     from labkit.host.image.builder.ports import Fetched
 
     target = folder / "download"

@@ -17,8 +17,8 @@ import asyncio
 from collections.abc import AsyncGenerator, Iterator, Mapping
 from dataclasses import asdict, replace
 
+from labkit.base.dockerapi.image_reference import Reference
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.base.image_reference import Reference
 from labkit.base.types import JsonDict
 from labkit.host.image.builder import image_config
 from labkit.host.image.builder.build_state import BuildState, Emit, in_thread

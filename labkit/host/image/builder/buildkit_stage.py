@@ -15,9 +15,9 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from typing import Any
 
+from labkit.base.dockerapi.digests import canonical_json
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.types import JsonDict
-from labkit.dockerapi.digests import canonical_json
 from labkit.host.image.builder import image_config
 from labkit.host.image.builder.build_state import Emit, in_thread
 from labkit.host.image.builder.dockerfile import instructions as ins

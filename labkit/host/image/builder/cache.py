@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from labkit.base.dockerapi.digests import canonical_json
 from labkit.base.errors import LabkitError, NotFound
-from labkit.dockerapi.digests import canonical_json
 from labkit.host.image.model import Image, parse_time
 from labkit.host.image.platforms import architecture
 from labkit.host.image.store.commit import add_layer

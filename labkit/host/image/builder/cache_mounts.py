@@ -13,7 +13,7 @@ from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.directories import open_directory
+from labkit.base.files.directories import open_directory
 from labkit.host.image.builder.cache_prune import PruneLimits, prune_records
 from labkit.host.image.builder.ports import BuildMount
 from labkit.host.image.confined_fs import remove_tree

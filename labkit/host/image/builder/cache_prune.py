@@ -6,9 +6,9 @@ import shutil
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from labkit.base.dockerapi.quantities import parse_duration_ns
 from labkit.base.errors import InvalidParameter
-from labkit.base.go_regexp import PatternSet
-from labkit.base.quantities import parse_duration_ns
+from labkit.base.go.regexp import PatternSet
 from labkit.host.image.model import parse_time
 from labkit.host.image.store.image_store import ImageStore
 

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from itertools import takewhile
 
+from labkit.base.dockerapi.dockerignore import IgnoreRules, pattern_to_regex
 from labkit.base.errors import NotFound
-from labkit.dockerapi.dockerignore import IgnoreRules, pattern_to_regex
 from labkit.host.image.builder.source_trees import FilteredTree, SourceTree, TreeNode
 
 _WILDCARD = re.compile(r"[*?\[\\]")

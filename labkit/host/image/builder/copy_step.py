@@ -12,10 +12,10 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
 
+from labkit.base.dockerapi.dockerignore import IgnoreRules
+from labkit.base.dockerapi.git_context import checkout, is_git_url
+from labkit.base.dockerapi.ids import new_id, short_id
 from labkit.base.errors import InvalidParameter
-from labkit.base.ids import new_id, short_id
-from labkit.dockerapi.dockerignore import IgnoreRules
-from labkit.dockerapi.git_context import checkout, is_git_url
 from labkit.host.image.builder import image_config
 from labkit.host.image.builder.build_state import in_thread, in_thread_if_large, owner_ids
 from labkit.host.image.builder.copy_layer import CopyOptions, LayerPlan, fingerprint

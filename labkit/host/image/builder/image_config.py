@@ -12,8 +12,8 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from labkit.base.dockerapi.quantities import format_duration
 from labkit.base.errors import InvalidParameter
-from labkit.base.quantities import format_duration
 from labkit.host.image.builder.dockerfile.instructions import CommandLine, Healthcheck
 
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from labkit.base.directories import open_directory
 from labkit.base.errors import NotFound
+from labkit.base.files.directories import open_directory
 from labkit.host.image.builder.dockerfile.instructions import RunMount
 from labkit.host.image.builder.ports import BuildMount
 from labkit.host.image.builder.source_trees import SourceTree, TreeNode, UnionTree, resolve

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from labkit.base.dockerapi.git_context import checkout, is_git_url
 from labkit.base.errors import InvalidParameter
-from labkit.dockerapi.git_context import checkout, is_git_url
 from labkit.host.image.builder.ports import Fetcher
 from labkit.host.image.builder.source_trees import SpooledTree, tree_from_directory
 from labkit.host.image.confined_fs import discard_tree

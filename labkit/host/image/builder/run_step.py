@@ -11,10 +11,10 @@ from pathlib import Path
 from shlex import quote
 from typing import TYPE_CHECKING
 
-from labkit.base.directories import open_directory
+from labkit.base.dockerapi.ids import new_id, short_id
 from labkit.base.errors import InvalidParameter, NotFound
-from labkit.base.go_strconv import go_quote
-from labkit.base.ids import new_id, short_id
+from labkit.base.files.directories import open_directory
+from labkit.base.go.strconv import go_quote
 from labkit.host.image.builder import image_config
 from labkit.host.image.builder.build_state import StepFailed, in_thread
 from labkit.host.image.builder.copy_layer import fingerprint

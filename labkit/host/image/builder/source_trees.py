@@ -15,9 +15,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
-from labkit.base.directories import open_directory
+from labkit.base.dockerapi.dockerignore import IgnoreRules
 from labkit.base.errors import InvalidParameter
-from labkit.dockerapi.dockerignore import IgnoreRules
+from labkit.base.files.directories import open_directory
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.image.layers.walk import entry_of, read_file, walk
 from labkit.host.image.tar.decompress import open_decompressed

@@ -8,9 +8,9 @@ import re
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
+from labkit.base.dockerapi.ids import new_id, short_id
+from labkit.base.dockerapi.signals import parse_signal
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.base.ids import new_id, short_id
-from labkit.base.signals import parse_signal
 from labkit.host.image.builder import image_config
 from labkit.host.image.builder.build_record import StepRecord, hash_of
 from labkit.host.image.builder.copy_step import copy_step, workdir_step

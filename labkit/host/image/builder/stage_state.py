@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from labkit.base.dockerapi.ids import short_id
 from labkit.base.errors import Conflict
-from labkit.base.ids import short_id
 from labkit.host.image.builder import image_config
 from labkit.host.image.builder.build_record import StepRecord
 from labkit.host.image.builder.build_state import BuildState, Emit, in_thread

@@ -19,8 +19,8 @@ import stat
 from collections.abc import Iterable, Iterator
 from typing import Literal, Self
 
-from labkit.base.directories import open_directory
 from labkit.base.errors import InvalidParameter, SystemFailure
+from labkit.base.files.directories import open_directory
 from labkit.host.image.confined_fs import open_in_root, remove_tree
 from labkit.host.image.layers.metadata import ApplyResult, MetadataWriter, clear_xattrs
 from labkit.host.image.layers.whiteouts import is_whiteout, make_whiteout, set_opaque

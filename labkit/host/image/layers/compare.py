@@ -7,9 +7,9 @@ import stat
 from collections.abc import Sequence
 from contextlib import ExitStack
 
-from labkit.base.directories import open_directory
+from labkit.base.dockerapi.layer_rows import kind_of
+from labkit.base.files.directories import open_directory
 from labkit.base.types import JsonDict
-from labkit.dockerapi.layer_rows import kind_of
 from labkit.host.image.layers.listing import NumberedLayer
 from labkit.host.image.layers.stats import UnionCursor, files_below
 from labkit.host.image.layers.union import UnionEntry, UnionView

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from labkit.base.directories import open_directory
+from labkit.base.files.directories import open_directory
 from labkit.host.image.layers.apply import LayerApplier
 from labkit.host.image.layers.diff import write_upper
 from labkit.host.image.tar.reader import TarReader

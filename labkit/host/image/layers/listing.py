@@ -14,10 +14,10 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from labkit.base.directories import open_directory
+from labkit.base.dockerapi.layer_rows import kind_of
 from labkit.base.errors import NotFound
+from labkit.base.files.directories import open_directory
 from labkit.base.types import JsonDict
-from labkit.dockerapi.layer_rows import kind_of
 from labkit.host.image.layers.changes import is_same_stat
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout

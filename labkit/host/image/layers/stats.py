@@ -13,9 +13,9 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, suppress
 from itertools import islice
 
-from labkit.base.directories import open_directory
+from labkit.base.dockerapi.layer_rows import change_weight, kind_of, path_matches
+from labkit.base.files.directories import open_directory
 from labkit.base.types import JsonDict
-from labkit.dockerapi.layer_rows import change_weight, kind_of, path_matches
 from labkit.host.image.layers.listing import NumberedLayer
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.image.layers.walk import walk

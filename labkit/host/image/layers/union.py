@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Self
 
-from labkit.base.directories import open_directory
+from labkit.base.files.directories import open_directory
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout
 
 # The kernel's limit for one path (path_resolution(7)).

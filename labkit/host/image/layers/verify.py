@@ -7,8 +7,8 @@ import stat
 from collections.abc import Iterable
 from pathlib import Path
 
-from labkit.base.directories import open_directory
-from labkit.base.file_owners import can_set_owners
+from labkit.base.files.directories import open_directory
+from labkit.base.files.file_owners import can_set_owners
 from labkit.host.image.confined_fs import open_in_root
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout
 from labkit.host.image.tar.decompress import decompressor

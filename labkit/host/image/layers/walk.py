@@ -8,7 +8,7 @@ import os
 import stat
 from collections.abc import Callable, Collection, Iterator
 
-from labkit.base.directories import open_directory
+from labkit.base.files.directories import open_directory
 from labkit.host.image.confined_fs import proc_path
 from labkit.host.image.tar.entry import Kind, TarEntry
 

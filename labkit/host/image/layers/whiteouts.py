@@ -13,7 +13,7 @@ import stat
 from functools import cache
 
 from labkit.base.errors import SystemFailure
-from labkit.base.privileges import effective_capabilities
+from labkit.base.linux.privileges import effective_capabilities
 from labkit.host.image.confined_fs import proc_path
 from labkit.host.isolation.probe import in_initial_userns
 

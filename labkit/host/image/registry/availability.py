@@ -110,7 +110,7 @@ async def probe_registry() -> SourceState:
     current = state()
     if current.source != "unknown":
         return current
-    from labkit.base.image_reference import parse
+    from labkit.base.dockerapi.image_reference import parse
     from labkit.host.image.registry.client import RegistryClient
     from labkit.host.image.registry.options import RegistryOptions
 

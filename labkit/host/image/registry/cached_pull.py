@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from labkit.base.ids import short_id
-from labkit.base.image_reference import Reference
+from labkit.base.dockerapi.ids import short_id
+from labkit.base.dockerapi.image_reference import Reference
 from labkit.host.image.store.cache import ImageCache
 from labkit.host.image.store.core import ImageStoreCore
 

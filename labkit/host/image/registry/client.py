@@ -17,6 +17,8 @@ from urllib.request import getproxies, proxy_bypass
 import aiohttp
 from yarl import URL
 
+from labkit.base.dockerapi.digests import digest_of
+from labkit.base.dockerapi.image_reference import Reference, validate_digest
 from labkit.base.errors import (
     Forbidden,
     LabkitError,
@@ -25,9 +27,7 @@ from labkit.base.errors import (
     Unauthorized,
     Unavailable,
 )
-from labkit.base.image_reference import Reference, validate_digest
-from labkit.base.machine_ports import MACHINE_PORTS
-from labkit.dockerapi.digests import digest_of
+from labkit.base.lab.machine_ports import MACHINE_PORTS
 from labkit.host.image.registry.auth import Authorizer, parse_challenges
 from labkit.host.image.registry.endpoints import Endpoint, endpoints, is_loopback
 from labkit.host.image.registry.options import RegistryOptions

@@ -6,7 +6,7 @@ import ipaddress
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from labkit.base.image_reference import DEFAULT_DOMAIN
+from labkit.base.dockerapi.image_reference import DEFAULT_DOMAIN
 from labkit.host.image.registry.options import RegistryOptions
 
 _HUB = "https://registry-1.docker.io"

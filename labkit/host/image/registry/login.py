@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from labkit.base.dockerapi.image_reference import DEFAULT_DOMAIN, Reference, split_domain
 from labkit.base.errors import InvalidParameter, SystemFailure, Unauthorized, Unavailable
-from labkit.base.image_reference import DEFAULT_DOMAIN, Reference, split_domain
 from labkit.host.image.registry.client import NO_CREDENTIALS, RegistryClient
 from labkit.host.image.registry.credentials import options_from_auth
 from labkit.host.image.registry.responses import read_error

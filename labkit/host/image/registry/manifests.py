@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from labkit.base.dockerapi.ids import short_id
 from labkit.base.errors import NotFound, SystemFailure, Unsupported
-from labkit.base.ids import short_id
 from labkit.host.image.model import check_config
 from labkit.host.image.platforms import architecture
 from labkit.host.image.registry.client import INDEX_TYPES, MANIFEST_TYPES, Manifest, RegistryClient

@@ -15,8 +15,8 @@ from weakref import WeakValueDictionary
 
 import aiohttp
 
+from labkit.base.dockerapi.image_reference import Reference
 from labkit.base.errors import LabkitError, NotFound, SystemFailure, Unavailable
-from labkit.base.image_reference import Reference
 from labkit.host.image.registry.cached_pull import restore_cached
 from labkit.host.image.registry.client import Manifest, RegistryClient
 from labkit.host.image.registry.endpoints import is_loopback

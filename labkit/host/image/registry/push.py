@@ -10,10 +10,10 @@ import time
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 
+from labkit.base.dockerapi.digests import canonical_json
+from labkit.base.dockerapi.ids import short_id
+from labkit.base.dockerapi.image_reference import Reference, parse
 from labkit.base.errors import InvalidParameter, NotFound, SystemFailure, Unavailable
-from labkit.base.ids import short_id
-from labkit.base.image_reference import Reference, parse
-from labkit.dockerapi.digests import canonical_json
 from labkit.host.image.model import Image
 from labkit.host.image.registry.client import RegistryClient
 from labkit.host.image.registry.options import RegistryOptions
@@ -162,7 +162,7 @@ async def _push_one(
 async def _put_manifest(
     client: RegistryClient, reference: Reference, media_type: str, manifest: bytes
 ) -> str:
-    from labkit.dockerapi.digests import digest_of
+    from labkit.base.dockerapi.digests import digest_of
 
     async with client.request(
         "PUT",

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
-from labkit.base.image_reference import DEFAULT_TAG, Reference
+from labkit.base.dockerapi.image_reference import DEFAULT_TAG, Reference
 from labkit.host.image.registry.client import RegistryClient
 from labkit.host.image.registry.manifests import fetch_config_and_layers, platform_manifest
 from labkit.host.image.registry.options import RegistryOptions

@@ -18,8 +18,8 @@ import aiohttp
 from yarl import URL
 
 from labkit.base.errors import LabkitError, SystemFailure, Unavailable
-from labkit.base.host_socket import HOST_SOCKET_ENV
-from labkit.base.sanitize import for_terminal
+from labkit.base.network.host_socket import HOST_SOCKET_ENV
+from labkit.base.output.sanitize import for_terminal
 from labkit.host.image.registry.errors import (
     Blocked,
     RateLimited,

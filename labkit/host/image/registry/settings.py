@@ -13,8 +13,8 @@ import os
 from dataclasses import dataclass
 from pathlib import Path
 
-from labkit.base.daemon_config import DaemonFile
-from labkit.base.paths import LabPaths
+from labkit.base.lab.daemon_config import DaemonFile
+from labkit.base.lab.paths import LabPaths
 
 _SYSTEM_CERTS = Path("/etc/docker/certs.d")
 

@@ -14,7 +14,7 @@ from functools import cache
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.trust import client_context
+from labkit.base.network.trust import client_context
 
 
 def context_for(

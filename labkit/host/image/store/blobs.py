@@ -15,10 +15,10 @@ import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from labkit.base.directories import open_directory
+from labkit.base.dockerapi.digests import digest_of, hex_of
+from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import NotFound, SystemFailure
-from labkit.base.ids import new_id
-from labkit.dockerapi.digests import digest_of, hex_of
+from labkit.base.files.directories import open_directory
 from labkit.host.image.confined_fs import remove_tree
 
 _RESUMABLE_SECONDS = 24 * 3600

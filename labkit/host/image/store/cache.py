@@ -29,10 +29,10 @@ from contextlib import ExitStack, asynccontextmanager, closing, contextmanager, 
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
+from labkit.base.dockerapi.digests import hex_of
+from labkit.base.dockerapi.image_reference import Reference, parse
 from labkit.base.errors import LabkitError, SystemFailure
-from labkit.base.image_reference import Reference, parse
-from labkit.base.stored_file import locked, replace_file
-from labkit.dockerapi.digests import hex_of
+from labkit.base.files.stored_file import locked, replace_file
 from labkit.host.image.platforms import architecture
 from labkit.host.image.store.blobs import BlobStore
 from labkit.host.image.store.copies import is_in_place
@@ -40,7 +40,7 @@ from labkit.host.image.store.core import ImageStoreCore
 from labkit.host.image.store.index import ImageIndex, LayerBlob, LayerRow
 from labkit.host.image.store.layer_pool import LayerPool
 from labkit.host.image.tar.decompress import decompressor
-from labkit.lesson_labs.disk_usage import pulled_names
+from labkit.records.labs.disk_usage import pulled_names
 
 _LOG = logging.getLogger(__name__)
 _DOWNLOAD_WAIT_S = 600.0

@@ -6,9 +6,9 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
-from labkit.base.directories import open_directory
-from labkit.base.image_reference import Reference
-from labkit.dockerapi.digests import canonical_json
+from labkit.base.dockerapi.digests import canonical_json
+from labkit.base.dockerapi.image_reference import Reference
+from labkit.base.files.directories import open_directory
 from labkit.host.image.layers.diff import diff_trees, write_upper
 from labkit.host.image.layers.export import write_union
 from labkit.host.image.model import Image, format_time

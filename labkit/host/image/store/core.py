@@ -14,11 +14,11 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from labkit.base.dockerapi.digests import chain_ids
+from labkit.base.dockerapi.ids import is_id_prefix
+from labkit.base.dockerapi.image_reference import Reference, familiar_name, parse
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, SystemFailure
-from labkit.base.hostfs import is_on_hostfs
-from labkit.base.ids import is_id_prefix
-from labkit.base.image_reference import Reference, familiar_name, parse
-from labkit.dockerapi.digests import chain_ids
+from labkit.base.linux.hostfs import is_on_hostfs
 from labkit.host.image.model import Image, check_config, parse_time
 from labkit.host.image.store.blobs import BlobStore
 from labkit.host.image.store.index import CACHED_STEP, ImageIndex, ImageRow

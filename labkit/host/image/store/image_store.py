@@ -19,8 +19,8 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from labkit.base.dockerapi.digests import chain_ids
 from labkit.base.errors import LabkitError
-from labkit.dockerapi.digests import chain_ids
 from labkit.host.image.model import Image
 from labkit.host.image.store import cached_steps, lending, presentation, removal
 from labkit.host.image.store.cache import ImageCache

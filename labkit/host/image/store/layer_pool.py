@@ -16,10 +16,10 @@ from collections.abc import Container
 from contextlib import suppress
 from pathlib import Path
 
-from labkit.base.ids import new_id
-from labkit.base.stored_file import replace_file
-from labkit.base.syscalls import exchange_paths
-from labkit.dockerapi.digests import hex_of
+from labkit.base.dockerapi.digests import hex_of
+from labkit.base.dockerapi.ids import new_id
+from labkit.base.files.stored_file import replace_file
+from labkit.base.linux.syscalls import exchange_paths
 from labkit.host.image.confined_fs import discard_tree
 from labkit.host.image.store.copies import is_in_place, mark_in_place
 from labkit.host.image.store.core import ImageStoreCore

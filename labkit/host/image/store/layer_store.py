@@ -22,11 +22,11 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any
 
-from labkit.base.directories import open_directory
+from labkit.base.dockerapi.digests import hex_of
+from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import SystemFailure
-from labkit.base.ids import new_id
-from labkit.base.syscalls import exchange_paths, sync_file_system
-from labkit.dockerapi.digests import hex_of
+from labkit.base.files.directories import open_directory
+from labkit.base.linux.syscalls import exchange_paths, sync_file_system
 from labkit.host.image.confined_fs import remove_tree
 from labkit.host.image.store.index import ImageIndex, LayerRow
 from labkit.host.image.tar.decompress import decompressor

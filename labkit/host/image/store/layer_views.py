@@ -12,10 +12,10 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import TYPE_CHECKING, NamedTuple
 
+from labkit.base.dockerapi.digests import chain_ids
+from labkit.base.dockerapi.layer_rows import MATCHES_MAX, directory_totals, history_steps, layer_row
 from labkit.base.errors import NotFound
 from labkit.base.types import JsonDict
-from labkit.dockerapi.digests import chain_ids
-from labkit.dockerapi.layer_rows import MATCHES_MAX, directory_totals, history_steps, layer_row
 from labkit.host.image.layers.listing import NumberedLayer, list_directory
 from labkit.host.image.layers.stats import layer_changes, matching_files
 from labkit.host.image.model import Image

@@ -18,9 +18,9 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.directories import open_directory
+from labkit.base.dockerapi.image_reference import Reference
 from labkit.base.errors import NotFound, SystemFailure
-from labkit.base.image_reference import Reference
+from labkit.base.files.directories import open_directory
 from labkit.host.image.confined_fs import remove_tree
 from labkit.host.image.store.index import ImageIndex, ImageRow, LayerRow
 

@@ -9,8 +9,8 @@ import stat
 from pathlib import Path
 from typing import Any
 
-from labkit.base.directories import open_directory
-from labkit.base.stored_file import replace_file
+from labkit.base.files.directories import open_directory
+from labkit.base.files.stored_file import replace_file
 from labkit.host.image.confined_fs import open_in_root, proc_path
 
 

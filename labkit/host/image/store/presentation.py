@@ -12,10 +12,10 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.digests import chain_ids
+from labkit.base.dockerapi.quantities import time_before_ns
 from labkit.base.errors import InvalidParameter
-from labkit.base.go_regexp import PatternSet
-from labkit.base.quantities import time_before_ns
-from labkit.dockerapi.digests import chain_ids
+from labkit.base.go.regexp import PatternSet
 from labkit.host.image.model import Image, format_time, parse_time
 
 if TYPE_CHECKING:

@@ -9,8 +9,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from labkit.base.dockerapi.digests import hex_of
 from labkit.base.errors import LabkitError
-from labkit.dockerapi.digests import hex_of
 from labkit.host.image.model import check_config
 from labkit.host.image.store.blobs import BlobStore
 from labkit.host.image.store.core import register_image

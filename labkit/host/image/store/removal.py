@@ -11,10 +11,10 @@ from collections.abc import Callable, Mapping, Sequence
 from shlex import quote
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.digests import chain_ids
+from labkit.base.dockerapi.ids import is_id_prefix, short_id
+from labkit.base.dockerapi.image_reference import familiar_name, parse
 from labkit.base.errors import Conflict
-from labkit.base.ids import is_id_prefix, short_id
-from labkit.base.image_reference import familiar_name, parse
-from labkit.dockerapi.digests import chain_ids
 from labkit.host.image.store import presentation
 from labkit.host.image.store.index import CACHED_STEP
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 from pathlib import Path
 
-from labkit.dockerapi.digests import hex_of
+from labkit.base.dockerapi.digests import hex_of
 from labkit.host.image.store.index import ImageIndex, LayerRow
 from labkit.host.image.store.layer_store import LayerStore
 

@@ -20,9 +20,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
-from labkit.base.directories import open_directory
+from labkit.base.dockerapi.digests import chain_ids
 from labkit.base.errors import Conflict, NotFound, SystemFailure
-from labkit.dockerapi.digests import chain_ids
+from labkit.base.files.directories import open_directory
 from labkit.host.image.model import Image
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.store.upgrade import upgrade_snapshot_record

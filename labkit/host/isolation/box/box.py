@@ -20,7 +20,7 @@ from dataclasses import replace
 from typing import Any
 
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure, Unavailable
-from labkit.base.syscalls import pidfd_open
+from labkit.base.linux.syscalls import pidfd_open
 from labkit.host.isolation.anchor import host_namespace_flags
 from labkit.host.isolation.box import operations, view
 from labkit.host.isolation.box.protocol import MAX_FRAME, BoxReply, decode_reply, encode_request

@@ -8,8 +8,8 @@ import subprocess
 import time
 from collections.abc import Sequence
 
+from labkit.base.dockerapi.quantities import parse_bytes, parse_cpus
 from labkit.base.errors import InvalidParameter
-from labkit.base.quantities import parse_bytes, parse_cpus
 from labkit.host.isolation.cgroups import CgroupDriver
 from labkit.host.isolation.cgroups.limits import unenforceable
 from labkit.host.isolation.spec import ResourceLimits, Step

@@ -6,7 +6,7 @@ import contextlib
 import os
 from collections.abc import Callable, Iterable
 
-from labkit.base.syscalls import pidfd_open, pidfd_send_signal
+from labkit.base.linux.syscalls import pidfd_open, pidfd_send_signal
 
 
 def kill_all(pids: Iterable[int], members: Callable[[], Iterable[int]], number: int) -> None:

@@ -9,7 +9,7 @@ import sys
 from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter
-from labkit.base.syscalls import pidfd_open
+from labkit.base.linux.syscalls import pidfd_open
 from labkit.host.isolation.cgroups import Cgroup
 from labkit.host.isolation.oci.cgroups import group_of
 from labkit.host.isolation.oci.state import STOPPED, ContainerRecord

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter, StartFailure, SystemFailure
-from labkit.base.syscalls import pidfd_open, pidfd_send_signal
+from labkit.base.linux.syscalls import pidfd_open, pidfd_send_signal
 from labkit.host.isolation.oci.bundle import process_from
 from labkit.host.isolation.oci.cgroups import group_of
 from labkit.host.isolation.oci.launch import Launch, Launched

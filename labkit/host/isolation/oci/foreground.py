@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from labkit.host.isolation.oci.console import Terminal
 
-from labkit.base.syscalls import pidfd_open, pidfd_send_signal
+from labkit.base.linux.syscalls import pidfd_open, pidfd_send_signal
 
 _NOT_FORWARDED = {
     signal.SIGCHLD,

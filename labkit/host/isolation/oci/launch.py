@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import StartFailure, SystemFailure
-from labkit.base.syscalls import memfd_create, pidfd_open
+from labkit.base.linux.syscalls import memfd_create, pidfd_open
 from labkit.host.isolation.native import SealedExecutable, spawn
 from labkit.host.isolation.spec import ContainerSpec, IoSpec, ProcessSpec
 from labkit.host.isolation.spec_encoding import FdTable, LaunchContext, encode

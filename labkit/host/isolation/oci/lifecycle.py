@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, LabkitError, SystemFailure
+from labkit.base.linux.syscalls import pidfd_open, pidfd_send_signal
 from labkit.base.polling import wait_until
-from labkit.base.syscalls import pidfd_open, pidfd_send_signal
 from labkit.host.isolation.oci.hooks import check_hooks, hooks_of, run_hooks
 from labkit.host.isolation.oci.state import (
     CREATED,

@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Any
 
-from labkit.base.ids import new_id
+from labkit.base.dockerapi.ids import new_id
 from labkit.host.network.capture.decode import Packet, decode_packet
 from labkit.host.network.capture.nft_trace import Tracer
 from labkit.host.network.capture.packet_keys import ends, invariant_key

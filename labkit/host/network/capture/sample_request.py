@@ -10,7 +10,7 @@ import ssl
 import struct
 from ipaddress import ip_address
 
-from labkit.base.socket_probe import read_listeners
+from labkit.base.network.socket_probe import read_listeners
 
 _TIMEOUT_S = 2.0
 _REPLY_BYTES_MAX = 16_384

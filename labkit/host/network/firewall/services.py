@@ -23,7 +23,7 @@ import struct
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from labkit.base.package_index import ADDRESS
+from labkit.base.lab.package_index import ADDRESS
 from labkit.host.network.firewall.conntrack import delete_udp_flows
 from labkit.host.network.firewall.matches import LOCAL_DESTINATION, prepare_match
 from labkit.host.network.firewall.nft import (

@@ -26,7 +26,7 @@ from collections.abc import Iterable
 from ipaddress import IPv4Address
 from typing import Any, NamedTuple
 
-from labkit.base.address_ranges import TUNNELS
+from labkit.base.network.address_ranges import TUNNELS
 from labkit.host.network.firewall import nft
 from labkit.host.network.firewall.nft import expr
 from labkit.host.network.namespaces import enter

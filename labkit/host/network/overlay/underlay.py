@@ -23,8 +23,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
 
-from labkit.base.address_ranges import FIRST_NODES, LOAD_BALANCERS, NODES
 from labkit.base.errors import LabkitError, Unsupported
+from labkit.base.network.address_ranges import FIRST_NODES, LOAD_BALANCERS, NODES
 from labkit.host.network.firewall import nft
 from labkit.host.network.firewall.nft import expr
 from labkit.host.network.ipam import mac_for

@@ -23,10 +23,10 @@ from pathlib import Path
 from urllib.parse import unquote
 
 from labkit.base.errors import Unsupported
-from labkit.base.host_socket import HOST_SOCKET_ENV
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import locked, replace_file
-from labkit.base.syscalls import sync_file_system
+from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.syscalls import sync_file_system
+from labkit.base.network.host_socket import HOST_SOCKET_ENV
 from labkit.host.offline.host_files.programs import (
     PackageSource,
     diversions,

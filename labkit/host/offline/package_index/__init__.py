@@ -12,7 +12,7 @@ installed on the host. No package is invented: an unknown name is an error.
 
 from __future__ import annotations
 
-from labkit.base.package_index import ADDRESS
+from labkit.base.lab.package_index import ADDRESS
 
 INDEX = f"{ADDRESS}:3142"
 """The address of the index for containers on non-internal networks."""

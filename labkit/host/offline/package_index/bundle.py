@@ -12,10 +12,10 @@ import stat
 import tempfile
 from pathlib import Path
 
-from labkit.base.directories import open_directory
-from labkit.base.ids import new_id
-from labkit.base.image_reference import parse
-from labkit.base.package_index import KINDS
+from labkit.base.dockerapi.ids import new_id
+from labkit.base.dockerapi.image_reference import parse
+from labkit.base.files.directories import open_directory
+from labkit.base.lab.package_index import KINDS
 from labkit.host.image.layers.walk import read_file, walk
 from labkit.host.image.store.commit import import_image
 from labkit.host.image.store.image_store import ImageStore

@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import IO
 from urllib.parse import quote, unquote
 
+from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import InvalidParameter, SystemFailure
-from labkit.base.ids import new_id
 from labkit.host.offline.host_files.apt_packages import catalog_directory
 from labkit.host.offline.package_index.eviction import evict_packages, mark_used
 

@@ -25,7 +25,7 @@ from functools import lru_cache
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, NotFound, SystemFailure, Unavailable
-from labkit.base.stored_file import locked
+from labkit.base.files.stored_file import locked
 from labkit.host.image.registry.availability import has_route, is_fully_offline
 from labkit.host.offline.host_files.apt_packages import catalog_directory
 from labkit.host.offline.host_files.dpkg import (

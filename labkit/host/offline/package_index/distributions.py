@@ -10,7 +10,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from labkit.base.errors import NotFound, Unavailable
-from labkit.base.package_index import DISTRIBUTION_SERVERS
+from labkit.base.lab.package_index import DISTRIBUTION_SERVERS
 from labkit.host.offline.package_index.cache import Download, PackageCache
 from labkit.host.offline.package_index.fallbacks import record_source
 from labkit.host.offline.package_index.fetcher import Fetcher

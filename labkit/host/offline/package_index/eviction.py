@@ -13,10 +13,10 @@ import threading
 import time
 from pathlib import Path
 
-from labkit.base.daemon_config import DaemonFile
+from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import InvalidParameter
-from labkit.base.package_index import KINDS
-from labkit.base.quantities import parse_bytes
+from labkit.base.lab.daemon_config import DaemonFile
+from labkit.base.lab.package_index import KINDS
 
 KEY = "packages-keep-storage"
 """The setting in daemon.json."""

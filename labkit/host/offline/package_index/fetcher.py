@@ -14,7 +14,7 @@ from typing import IO, Any
 from urllib.parse import unquote, urlsplit, urlunsplit
 
 from labkit.base.errors import NotFound, Unavailable
-from labkit.base.trust import client_context
+from labkit.base.network.trust import client_context
 from labkit.host.image.registry.availability import is_fully_offline
 from labkit.host.offline.package_index.address_policy import (
     ForbiddenAddress,

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import IO
 
 from labkit.base.errors import NotFound, Unavailable
-from labkit.base.stored_file import locked
+from labkit.base.files.stored_file import locked
 from labkit.host.offline.host_files.dpkg import debian_architecture
 
 _LOG = logging.getLogger("labkit.packages")

@@ -11,7 +11,7 @@ from email.utils import formatdate
 from pathlib import Path
 from typing import IO
 
-from labkit.base.ids import new_id
+from labkit.base.dockerapi.ids import new_id
 
 _BLOCK = 1 << 20
 # Fields that apt does not need: hashes other than SHA-256, translation keys and tags.

@@ -13,8 +13,8 @@ import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from labkit.base.ids import new_id
-from labkit.base.package_index import ADDRESS, PYPI_SERVERS
+from labkit.base.dockerapi.ids import new_id
+from labkit.base.lab.package_index import ADDRESS, PYPI_SERVERS
 from labkit.host.offline.package_index import INDEX
 
 NAMES = PYPI_SERVERS

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from importlib.metadata import Distribution, distributions
 from pathlib import Path
 
-from labkit.base.ids import new_id
+from labkit.base.dockerapi.ids import new_id
 
 _DEBIAN = Path("/usr/lib/python3/dist-packages")
 _DPKG = Path("/var/lib/dpkg/info")

@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from urllib.parse import unquote
 
+from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import Unsupported
-from labkit.base.ids import new_id
 from labkit.host.image.tar.writer import TarWriter
 from labkit.host.offline.host_files.apt_packages import (
     DebianPackage,

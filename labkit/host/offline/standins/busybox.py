@@ -10,7 +10,7 @@ from pathlib import Path
 from types import MappingProxyType
 
 from labkit.base.errors import Unsupported
-from labkit.base.unpacked_packages import UNPACKED
+from labkit.base.packages.unpacked_packages import UNPACKED
 from labkit.host.offline.host_files.elf import library_closure, read_program
 from labkit.host.offline.host_files.programs import (
     PackageSource,

@@ -61,6 +61,7 @@ def registry_modules() -> list[str]:
     directories = (
         "",
         "base",
+        *(f"base/{group}" for group in ("dockerapi", "files", "lab", "linux", "network", "output")),
         "daemon",
         "daemon/common",
         "daemon/http",

@@ -12,29 +12,32 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from labkit.authoring.course.images import undeclared_images
-from labkit.authoring.course.publish import locked_images
-from labkit.authoring.course.released_ids import lost_ids
-from labkit.authoring.course.upgrade import added_prerequisites
-from labkit.authoring.exercise.incident_mistakes import incident_mistakes
-from labkit.authoring.exercise.release import release_exercise
-from labkit.authoring.exercise.solution_files import describe_unwatched, solution_leftovers
-from labkit.authoring.exercise.validation import structural_mistakes
 from labkit.base.errors import LabkitError
-from labkit.coursefiles.course_config import Course, available, load_course
-from labkit.coursefiles.course_directory import COURSE_FILE, builtin_course
-from labkit.coursefiles.image_lock import find_locked, lock_key
-from labkit.coursefiles.links import links_in, notebooks_of, replaced_notebooks, supporting_files
-from labkit.coursefiles.markup import source_of, without_marks
-from labkit.coursefiles.notebook_file import read_document, read_notebook
-from labkit.coursefiles.private_content import check_private_marks, public_document
-from labkit.coursefiles.upgrade_clone import replacement_notices
 from labkit.grading.submissions.written import written_questions, written_solutions
-from labkit.judging.exercise import Exercise
-from labkit.outline.lesson import Lesson, Step, part_places
-from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.needs import describe_need
-from labkit.tutor.questions import read_question
+from labkit.instructor.authoring.course.images import undeclared_images
+from labkit.instructor.authoring.course.publish import locked_images
+from labkit.instructor.authoring.course.released_ids import lost_ids
+from labkit.instructor.authoring.course.upgrade import added_prerequisites
+from labkit.instructor.authoring.exercise.incident_mistakes import incident_mistakes
+from labkit.instructor.authoring.exercise.release import release_exercise
+from labkit.instructor.authoring.exercise.solution_files import (
+    describe_unwatched,
+    solution_leftovers,
+)
+from labkit.instructor.authoring.exercise.validation import structural_mistakes
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.outline.lesson import Lesson, Step, part_places
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.lessons.tutor.needs import describe_need
+from labkit.lessons.tutor.questions import read_question
+from labkit.records.course.course_config import Course, available, load_course
+from labkit.records.course.course_directory import COURSE_FILE, builtin_course
+from labkit.records.course.image_lock import find_locked, lock_key
+from labkit.records.course.links import links_in, notebooks_of, replaced_notebooks, supporting_files
+from labkit.records.course.markup import source_of, without_marks
+from labkit.records.course.notebook_file import read_document, read_notebook
+from labkit.records.course.private_content import check_private_marks, public_document
+from labkit.records.course.upgrade_clone import replacement_notices
 
 _WARNING = "warning: "
 _TAGS = ("explanation", "keep", "parameters", "raises-exception", "resume", "try-in-lab")

@@ -10,36 +10,36 @@ from importlib.util import find_spec
 from pathlib import Path
 from shlex import quote
 
-from labkit.authoring.course import scaffold
-from labkit.authoring.course.check import CourseProblem, check_course
-from labkit.authoring.course.publish import (
+from labkit.base.errors import CommandError, InvalidParameter
+from labkit.base.output.sanitize import for_terminal
+from labkit.commands.grammar.tree import Call, Command, Tree
+from labkit.commands.subcommand_dispatch import run_subcommand
+from labkit.commands.surface import Surface
+from labkit.instructor.authoring.course import scaffold
+from labkit.instructor.authoring.course.check import CourseProblem, check_course
+from labkit.instructor.authoring.course.publish import (
     PublishedChange,
     publish_changes,
     release_times,
     released_until,
     write_preview,
 )
-from labkit.authoring.course.workshop import TIMETABLE, create_workshop
-from labkit.authoring.exercise.template import TEMPLATE_FLAGS
-from labkit.authoring.exercise.validation_record import validation_warning
-from labkit.authoring.lecture.edition import write_lecture
-from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.sanitize import for_terminal
-from labkit.commands.grammar.tree import Call, Command, Tree
-from labkit.commands.subcommand_dispatch import run_subcommand
-from labkit.commands.surface import Surface
-from labkit.coursecopy.git_commands import ignored_files
-from labkit.coursecopy.launcher import course_folder
-from labkit.coursecopy.learner_copy import CopyResult, choose_route
-from labkit.coursecopy.origin import take_course, update_copy
-from labkit.coursecopy.start_page import entries
-from labkit.coursefiles.course_config import BUILTIN, Course, load_course
-from labkit.coursefiles.course_directory import COURSE_FILE
-from labkit.coursefiles.links import notebooks_of, supporting_files
-from labkit.coursefiles.published_list import PUBLISHED_RECORD, written_hashes
-from labkit.coursefiles.schedule import course_time, week_dates
-from labkit.judging.exercise import Exercise
-from labkit.outline.index import exercise_title
+from labkit.instructor.authoring.course.workshop import TIMETABLE, create_workshop
+from labkit.instructor.authoring.exercise.template import TEMPLATE_FLAGS
+from labkit.instructor.authoring.exercise.validation_record import validation_warning
+from labkit.instructor.authoring.lecture.edition import write_lecture
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.copy.git_commands import ignored_files
+from labkit.lessons.copy.launcher import course_folder
+from labkit.lessons.copy.learner_copy import CopyResult, choose_route
+from labkit.lessons.copy.origin import take_course, update_copy
+from labkit.lessons.copy.start_page import entries
+from labkit.lessons.outline.index import exercise_title
+from labkit.records.course.course_config import BUILTIN, Course, load_course
+from labkit.records.course.course_directory import COURSE_FILE
+from labkit.records.course.links import notebooks_of, supporting_files
+from labkit.records.course.published_list import PUBLISHED_RECORD, written_hashes
+from labkit.records.course.schedule import course_time, week_dates
 
 TABLE = Tree(
     program="labkit course",
@@ -145,7 +145,7 @@ TABLE = Tree(
 
 def main(argv: Sequence[str], surface: Surface | None = None) -> int:
     """Run `labkit course`. Raises LabkitError."""
-    return run_subcommand(TABLE, argv or ["ls"], "labkit.authoring.course", surface)
+    return run_subcommand(TABLE, argv or ["ls"], "labkit.instructor.authoring.course", surface)
 
 
 def _say(call: Call, *lines: str) -> None:
@@ -333,7 +333,7 @@ def check(call: Call) -> int:
     course = _own_course()
     errors = _count_errors(call, check_course(course))
     if call.flags["run"] and not errors:
-        from labkit.authoring.course.trial_run import run_course
+        from labkit.instructor.authoring.course.trial_run import run_course
 
         for finding in run_course(course, call.args, lambda text: _say(call, text)):
             errors += not finding.is_ok
@@ -368,7 +368,7 @@ def site(call: Call) -> int:
     if not find_spec("zensical") or not find_spec("ipykernel"):
         hint = "install labkit with its extra [site]; in its clone, run `make .venv/.site`"
         raise CommandError("cannot build a site without Zensical and ipykernel", hint=hint)
-    from labkit.authoring.course.site.build import build_course_site
+    from labkit.instructor.authoring.course.site.build import build_course_site
 
     whole, out, names = _own_course(), Path(call.args[0]), call.args[1:]
     if names and call.flags["no-run"]:

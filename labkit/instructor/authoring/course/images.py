@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from labkit.base.errors import LabkitError
 from labkit.commands import docker
 from labkit.commands.grammar.flags import parse_flags
-from labkit.coursefiles.image_lock import lock_key
-from labkit.outline.lesson import Lesson, Step
+from labkit.lessons.outline.lesson import Lesson, Step
+from labkit.records.course.image_lock import lock_key
 
 _RUN = re.compile(r"[%!]docker (?:container )?(run|create|service create) (.+)")
 _USED = re.compile(r"""(?:^FROM +|\bimage: +|--image[= ])["']?([^\s"',}]+)""", re.MULTILINE)

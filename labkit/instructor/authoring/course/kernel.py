@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from labkit.base.cell_phase import DISPLAY_PREFIX
+from labkit.base.output.cell_phase import DISPLAY_PREFIX
 
 _CELL_TIMEOUT_S = 400
 _COLOUR = re.compile(r"\x1b\[[0-9;]*m")

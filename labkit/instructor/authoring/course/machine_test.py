@@ -15,36 +15,36 @@ from dataclasses import dataclass
 from importlib.util import find_spec
 from pathlib import Path
 
-from labkit.authoring.course.check import describe_step
-from labkit.authoring.course.kernel import Kernel, Shown
-from labkit.authoring.course.walkthrough import SKIPPED, Walkthrough
+from labkit.base.dockerapi.labels import STAND_IN_LABEL
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError, NotFound
-from labkit.base.paths import LabPaths
-from labkit.base.sanitize import for_terminal
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.sanitize import for_terminal
 from labkit.client import Client, LabClient, ensure_daemon
 from labkit.commands.grammar.tree import Call
 from labkit.commands.lab.anonymize import Anonymizer
 from labkit.commands.lab.doctor import diagnose, format_findings
 from labkit.commands.lab.report import all_log_tails, report_path, versions, write_report
 from labkit.commands.lab.reset import stop_labs
-from labkit.coursecopy.learner_copy import choose_route, copy_course
-from labkit.coursefiles.course_config import Course, load_course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.dockerapi.labels import STAND_IN_LABEL
 from labkit.grading.downloads import download_images
 from labkit.grading.runner import open_grader
-from labkit.grading.self_check import format_duration, run_self_check
-from labkit.judging.exercise import Exercise
-from labkit.lesson_labs.labs import lab_of
-from labkit.outline.lesson import Gap, Lesson, Part, Step, WrongAnswer
-from labkit.sandbox.factory import NoSandbox
-from labkit.sandbox.temporary_lab import (
+from labkit.grading.sandbox.factory import NoSandbox
+from labkit.grading.sandbox.temporary_lab import (
     TemporaryLab,
     lab_environment,
     remove_abandoned_labs,
     wait_for_abandoned_labs,
 )
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.grading.self_check import format_duration, run_self_check
+from labkit.instructor.authoring.course.check import describe_step
+from labkit.instructor.authoring.course.kernel import Kernel, Shown
+from labkit.instructor.authoring.course.walkthrough import SKIPPED, Walkthrough
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.copy.learner_copy import choose_route, copy_course
+from labkit.lessons.outline.lesson import Gap, Lesson, Part, Step, WrongAnswer
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.course.course_config import Course, load_course
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.labs.labs import lab_of
 
 PASSED, FAILED, IMPOSSIBLE = "passed", "FAILED", "not possible"
 _ROUTE = "workshop"

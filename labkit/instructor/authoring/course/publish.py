@@ -17,41 +17,50 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from tokenize import TokenError
 
-from labkit.authoring.course.released_ids import record_ids
-from labkit.authoring.exercise.editions import handed_out_editions, public_editions, record_edition
-from labkit.authoring.exercise.release import release_exercise
-from labkit.authoring.toml_text import toml_lines
 from labkit.base.errors import Conflict, InvalidParameter
-from labkit.base.stored_file import locked, replace_file
-from labkit.base.text_files import read_text
-from labkit.base.written_files import WrittenFiles
-from labkit.coursecopy.cell_merge import digest
-from labkit.coursecopy.learner_copy import CopyResult, copy_course
-from labkit.coursecopy.origin import files_in, install_source
-from labkit.coursefiles.course_config import Course, load_course
-from labkit.coursefiles.course_copy import MARK, STATE
-from labkit.coursefiles.course_directory import COURSE_FILE, SOURCE, builtin_course
-from labkit.coursefiles.editions import EDITIONS_DIRECTORY, EDITIONS_FILE, HANDOUT
-from labkit.coursefiles.image_lock import LOCK_NAME, LockedImage, format_lock, read_lock
-from labkit.coursefiles.incident_files import INCIDENTS_FILE
-from labkit.coursefiles.links import (
+from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.files.text_files import read_text
+from labkit.base.files.written_files import WrittenFiles
+from labkit.instructor.authoring.course.released_ids import record_ids
+from labkit.instructor.authoring.exercise.editions import (
+    handed_out_editions,
+    public_editions,
+    record_edition,
+)
+from labkit.instructor.authoring.exercise.release import release_exercise
+from labkit.instructor.authoring.toml_text import toml_lines
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.hidden_checks import without_checks
+from labkit.lessons.copy.cell_merge import digest
+from labkit.lessons.copy.learner_copy import CopyResult, copy_course
+from labkit.lessons.copy.origin import files_in, install_source
+from labkit.records.course.course_config import Course, load_course
+from labkit.records.course.course_copy import MARK, STATE
+from labkit.records.course.course_directory import COURSE_FILE, SOURCE, builtin_course
+from labkit.records.course.editions import EDITIONS_DIRECTORY, EDITIONS_FILE, HANDOUT
+from labkit.records.course.image_lock import LOCK_NAME, LockedImage, format_lock, read_lock
+from labkit.records.course.incident_files import INCIDENTS_FILE
+from labkit.records.course.links import (
     links_in,
     notebooks_of,
     supporting_files_with_reasons,
     without_links_outside,
 )
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import document_text, read_document
-from labkit.coursefiles.private_content import (
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import document_text, read_document
+from labkit.records.course.private_content import (
     check_private_marks,
     check_regions,
     public_document,
     public_markdown,
 )
-from labkit.coursefiles.published_list import LIST_FILE, PUBLISHED_RECORD, list_text, written_hashes
-from labkit.coursefiles.upgrade_course import UPGRADE_NOTICE
-from labkit.judging.exercise import Exercise
-from labkit.judging.hidden_checks import without_checks
+from labkit.records.course.published_list import (
+    LIST_FILE,
+    PUBLISHED_RECORD,
+    list_text,
+    written_hashes,
+)
+from labkit.records.course.upgrade_course import UPGRADE_NOTICE
 
 _PAGE = ".page.md"
 _ATTRIBUTES = ".gitattributes"

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 
-from labkit.base.stored_file import replace_file
-from labkit.coursefiles.course_config import NO_OWN_EXERCISE, RELEASED_IDS, Course, read_released
-from labkit.coursefiles.notebook_file import read_document
-from labkit.coursefiles.private_content import public_document
-from labkit.outline.lesson import Lesson, read_lesson
+from labkit.base.files.stored_file import replace_file
+from labkit.lessons.outline.lesson import Lesson, read_lesson
+from labkit.records.course.course_config import NO_OWN_EXERCISE, RELEASED_IDS, Course, read_released
+from labkit.records.course.notebook_file import read_document
+from labkit.records.course.private_content import public_document
 
 
 def _ids(lesson: Lesson) -> dict[str, set[str]]:

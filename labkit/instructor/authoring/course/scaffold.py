@@ -10,22 +10,22 @@ import tempfile
 from collections.abc import Iterable
 from pathlib import Path
 
-from labkit.authoring.course.released_ids import record_own_exercise
-from labkit.authoring.course.term_plan import TERM_PLAN, Week
-from labkit.authoring.exercise.editions import handed_out_editions
-from labkit.authoring.exercise.template import create_exercise
 from labkit.base.errors import Conflict, InvalidParameter
-from labkit.base.stored_file import replace_file
-from labkit.base.text_files import read_text
-from labkit.coursecopy.learner_copy import copy_file
-from labkit.coursefiles.course_config import BUILTIN, CHAPTER_NAME, Course, load_course
-from labkit.coursefiles.course_directory import COURSE_FILE, builtin_course
-from labkit.coursefiles.editions import EDITIONS_DIRECTORY, EDITIONS_FILE
-from labkit.coursefiles.image_lock import LOCK_NAME
-from labkit.coursefiles.links import links_in, supporting_files
-from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
-from labkit.coursefiles.upgrade_course import THIS_VERSION
-from labkit.judging.exercise import Exercise
+from labkit.base.files.stored_file import replace_file
+from labkit.base.files.text_files import read_text
+from labkit.instructor.authoring.course.released_ids import record_own_exercise
+from labkit.instructor.authoring.course.term_plan import TERM_PLAN, Week
+from labkit.instructor.authoring.exercise.editions import handed_out_editions
+from labkit.instructor.authoring.exercise.template import create_exercise
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.copy.learner_copy import copy_file
+from labkit.records.course.course_config import BUILTIN, CHAPTER_NAME, Course, load_course
+from labkit.records.course.course_directory import COURSE_FILE, builtin_course
+from labkit.records.course.editions import EDITIONS_DIRECTORY, EDITIONS_FILE
+from labkit.records.course.image_lock import LOCK_NAME
+from labkit.records.course.links import links_in, supporting_files
+from labkit.records.course.notebook_file import notebook_cell, notebook_text
+from labkit.records.course.upgrade_course import THIS_VERSION
 
 _AGENTS_FILE = "for-assistants.md"
 _DATE = re.compile(

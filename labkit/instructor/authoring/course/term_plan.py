@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from labkit.coursefiles.course_config import Course
-from labkit.outline.index import exercise_minutes, lesson_of
-from labkit.outline.navigation import Navigation
-from labkit.outline.project import MilestoneStep
+from labkit.lessons.outline.index import exercise_minutes, lesson_of
+from labkit.lessons.outline.navigation import Navigation
+from labkit.lessons.outline.project import MilestoneStep
+from labkit.records.course.course_config import Course
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,16 +9,16 @@ from dataclasses import replace
 from importlib.util import find_spec
 from pathlib import Path
 
-from labkit.authoring.course.kernel import Kernel
-from labkit.authoring.course.publish import write_preview
-from labkit.authoring.course.walkthrough import Walkthrough
-from labkit.authoring.exercise.validation import Finding, validate_exercise
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
-from labkit.coursefiles.course_config import BUILTIN, Course, number_of
 from labkit.grading.runner import open_grader
-from labkit.judging.exercise import Exercise
-from labkit.sandbox.temporary_lab import temporary_lab
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.grading.sandbox.temporary_lab import temporary_lab
+from labkit.instructor.authoring.course.kernel import Kernel
+from labkit.instructor.authoring.course.publish import write_preview
+from labkit.instructor.authoring.course.walkthrough import Walkthrough
+from labkit.instructor.authoring.exercise.validation import Finding, validate_exercise
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.course.course_config import BUILTIN, Course, number_of
 
 
 def run_course(

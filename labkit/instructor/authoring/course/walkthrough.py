@@ -6,12 +6,12 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-from labkit.authoring.course.check import describe_step
-from labkit.authoring.course.kernel import Kernel, Shown
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import read_document
-from labkit.judging.card import NOT_MET
-from labkit.outline.lesson import BLANK, Gap, Lesson, Part, Step, WrongAnswer
+from labkit.instructor.authoring.course.check import describe_step
+from labkit.instructor.authoring.course.kernel import Kernel, Shown
+from labkit.lessons.checks.card import NOT_MET
+from labkit.lessons.outline.lesson import BLANK, Gap, Lesson, Part, Step, WrongAnswer
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import read_document
 
 _BROKEN = ("did not go as planned", "was not checked", "was not run", "differs from the chapter's")
 SKIPPED = "→ Skipped:"

@@ -6,12 +6,12 @@ import datetime
 import math
 from pathlib import Path
 
-from labkit.authoring.course.scaffold import write_course
-from labkit.authoring.toml_text import toml_lines
-from labkit.coursefiles.course_config import BUILTIN, load_course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.outline.index import lesson_of
-from labkit.outline.navigation import Navigation
+from labkit.instructor.authoring.course.scaffold import write_course
+from labkit.instructor.authoring.toml_text import toml_lines
+from labkit.lessons.outline.index import lesson_of
+from labkit.lessons.outline.navigation import Navigation
+from labkit.records.course.course_config import BUILTIN, load_course
+from labkit.records.course.course_directory import builtin_course
 
 TIMETABLE = "timetable.md"
 _ROUTE = "workshop"

@@ -6,25 +6,25 @@ from collections.abc import Sequence
 from pathlib import Path
 from shlex import quote
 
-from labkit.authoring.exercise.editions import record_edition
-from labkit.authoring.exercise.exam_release import release_exam
-from labkit.authoring.exercise.new_edition import begin_edition
-from labkit.authoring.exercise.release import release_exercise
-from labkit.authoring.exercise.solution_files import describe_unwatched
-from labkit.authoring.exercise.template import TEMPLATE_FLAGS, create_exercise
-from labkit.authoring.exercise.validation import validate_exercise
-from labkit.authoring.exercise.validation_record import validation_warning
 from labkit.base.errors import InvalidParameter
-from labkit.base.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.subcommand_dispatch import run_subcommand
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.incident_files import read_variant_lists
-from labkit.coursefiles.schedule import course_of
-from labkit.exam.definition import Exam, is_exam
-from labkit.gradebook.lms.roster import read_roster
 from labkit.grading.runner import open_grader
-from labkit.judging.exercise import Exercise
+from labkit.instructor.authoring.exercise.editions import record_edition
+from labkit.instructor.authoring.exercise.exam_release import release_exam
+from labkit.instructor.authoring.exercise.new_edition import begin_edition
+from labkit.instructor.authoring.exercise.release import release_exercise
+from labkit.instructor.authoring.exercise.solution_files import describe_unwatched
+from labkit.instructor.authoring.exercise.template import TEMPLATE_FLAGS, create_exercise
+from labkit.instructor.authoring.exercise.validation import validate_exercise
+from labkit.instructor.authoring.exercise.validation_record import validation_warning
+from labkit.instructor.gradebook.lms.roster import read_roster
+from labkit.lessons.checks.exercise import Exercise
+from labkit.practice.exam.definition import Exam, is_exam
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.incident_files import read_variant_lists
+from labkit.records.course.schedule import course_of
 
 TABLE = Tree(
     program="labkit exercise",
@@ -90,7 +90,7 @@ _DELIVERIES = {
 
 def main(argv: Sequence[str]) -> int:
     """Run `labkit exercise`. Raises LabkitError."""
-    return run_subcommand(TABLE, argv, "labkit.authoring.exercise")
+    return run_subcommand(TABLE, argv, "labkit.instructor.authoring.exercise")
 
 
 def new(call: Call) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterator
 
-from labkit.judging.exercise import Exercise
+from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.variants import Offer
 

@@ -7,16 +7,16 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from labkit.authoring.exercise.drawn_values import drawn_values
-from labkit.authoring.exercise.incident_mistakes import offers_of
-from labkit.base.stored_file import locked, replace_file
-from labkit.base.text_files import read_settings
-from labkit.coursefiles.editions import EDITIONS_FILE, Editions, read_handouts
-from labkit.coursefiles.incident_files import read_variant_lists
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import parse_notebook, read_document
-from labkit.coursefiles.private_content import is_for_instructors, public_document
-from labkit.judging.exercise import Exercise, lines_digest
+from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.files.text_files import read_settings
+from labkit.instructor.authoring.exercise.drawn_values import drawn_values
+from labkit.instructor.authoring.exercise.incident_mistakes import offers_of
+from labkit.lessons.checks.exercise import Exercise, lines_digest
+from labkit.records.course.editions import EDITIONS_FILE, Editions, read_handouts
+from labkit.records.course.incident_files import read_variant_lists
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import parse_notebook, read_document
+from labkit.records.course.private_content import is_for_instructors, public_document
 
 
 def record_edition(exercise: Exercise, directory: Path) -> None:

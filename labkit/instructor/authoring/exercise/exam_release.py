@@ -6,11 +6,11 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from labkit.authoring.exercise.release import release_exercise
 from labkit.base.errors import Conflict, InvalidParameter
-from labkit.coursefiles.editions import HANDOUT
-from labkit.coursefiles.incident_files import CARRIED, INCIDENTS_FILE, carried_files
-from labkit.exam.definition import EXAM_FILE, UNOPENED, Exam
+from labkit.instructor.authoring.exercise.release import release_exercise
+from labkit.practice.exam.definition import EXAM_FILE, UNOPENED, Exam
+from labkit.records.course.editions import HANDOUT
+from labkit.records.course.incident_files import CARRIED, INCIDENTS_FILE, carried_files
 
 
 def release_exam(exam: Exam, out: Path) -> Path:

@@ -8,12 +8,10 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import get_args
 
-from labkit.authoring.exercise.drawn_values import moved_values
-from labkit.authoring.exercise.undefined_names import undefined_names
 from labkit.base.errors import LabkitError, NotFound
-from labkit.coursefiles.incident_files import INCIDENTS_FILE, read_variant_lists, read_withdrawn
-from labkit.coursefiles.incident_question import incident_names
-from labkit.judging.exercise import Exercise
+from labkit.instructor.authoring.exercise.drawn_values import moved_values
+from labkit.instructor.authoring.exercise.undefined_names import undefined_names
+from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.incident_file import describe_error, load_incidents
@@ -22,6 +20,8 @@ from labkit.practice.drills.model import Goal, Need
 from labkit.practice.drills.scene import Incident
 from labkit.practice.drills.scripts import command_lines
 from labkit.practice.drills.variants import Offer, find_offer
+from labkit.records.course.incident_files import INCIDENTS_FILE, read_variant_lists, read_withdrawn
+from labkit.records.course.incident_question import incident_names
 
 NAME = re.compile(r"[a-z0-9][a-z0-9-]{0,59}")
 """The name of an incident or of a variant."""
@@ -158,7 +158,7 @@ def _text_mistakes(incident: Incident, name: str) -> Iterator[str]:
 
 def _file_mistakes(drill: Drill) -> Iterator[str]:
     """Yield the errors in the scene's manifests and Compose files, as they are without a fault."""
-    from labkit.editing.assistant import find_problems  # loads Kubernetes' schemas
+    from labkit.jupyter.editing.assistant import find_problems  # loads Kubernetes' schemas
 
     for name, text in drill.files(broken=False).items():
         for problem in find_problems(name, text)[:1] if name.endswith((".yaml", ".yml")) else ():

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from labkit.authoring.exercise.incident_mistakes import NAME
-from labkit.authoring.exercise.new_edition import variants_table
-from labkit.authoring.toml_text import toml_lines
 from labkit.base.errors import InvalidParameter, NotFound
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.incident_files import INCIDENTS_FILE, read_variant_lists
-from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
-from labkit.judging.exercise import Exercise
+from labkit.instructor.authoring.exercise.incident_mistakes import NAME
+from labkit.instructor.authoring.exercise.new_edition import variants_table
+from labkit.instructor.authoring.toml_text import toml_lines
+from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.incident import evidence_key
 from labkit.practice.drills.variants import find_offer
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.incident_files import INCIDENTS_FILE, read_variant_lists
+from labkit.records.course.notebook_file import notebook_cell, notebook_text
 
 _EXAMPLES = {
     "compose": ("example_incidents.py", ["wrong-port", "renamed-file"]),

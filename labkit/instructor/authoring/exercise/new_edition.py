@@ -11,22 +11,22 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from labkit.authoring.exercise.editions import label_handouts
-from labkit.authoring.exercise.incident_mistakes import incident_mistakes, offers_of
 from labkit.base.errors import Conflict, InvalidParameter
-from labkit.base.stored_file import replace_file
-from labkit.base.text_files import read_text
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.edition_archive import pack
-from labkit.coursefiles.editions import EDITIONS_DIRECTORY, Editions
-from labkit.coursefiles.exercise_mark import BEGIN_LINE
-from labkit.coursefiles.incident_files import INCIDENTS_FILE, VARIANTS_TABLE
-from labkit.coursefiles.judged_by import EDITION_LINE
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import parse_document, serialize
-from labkit.judging.exercise import Exercise
+from labkit.base.files.stored_file import replace_file
+from labkit.base.files.text_files import read_text
+from labkit.instructor.authoring.exercise.editions import label_handouts
+from labkit.instructor.authoring.exercise.incident_mistakes import incident_mistakes, offers_of
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.recording.incident_restarts import INCIDENT_LINE
 from labkit.practice.drills.incident_solution import worked_variants
-from labkit.recording.incident_restarts import INCIDENT_LINE
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.edition_archive import pack
+from labkit.records.course.editions import EDITIONS_DIRECTORY, Editions
+from labkit.records.course.exercise_mark import BEGIN_LINE
+from labkit.records.course.incident_files import INCIDENTS_FILE, VARIANTS_TABLE
+from labkit.records.course.judged_by import EDITION_LINE
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import parse_document, serialize
 
 _WORKED = (
     "The two cells above run the commands for this notebook's seed. "

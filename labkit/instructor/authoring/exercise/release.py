@@ -8,34 +8,34 @@ from collections.abc import Sequence
 from copy import deepcopy
 from pathlib import Path
 
-from labkit.authoring.exercise.incident_mistakes import incident_mistakes
-from labkit.authoring.exercise.solution_files import ADVICE, solution_leftovers
-from labkit.authoring.exercise.undefined_names import undefined_names
-from labkit.authoring.toml_text import toml_lines
 from labkit.base.errors import Conflict, InvalidParameter
-from labkit.base.git_ignore import hide_from_git
-from labkit.base.text_files import read_text
-from labkit.coursefiles.editions import HANDOUT
-from labkit.coursefiles.exercise_settings import read_exercise_settings
-from labkit.coursefiles.given_files import given_entries, is_leftover
-from labkit.coursefiles.incident_files import INCIDENTS_FILE, read_variant_lists
-from labkit.coursefiles.links import links_in
-from labkit.coursefiles.notebook_file import (
+from labkit.base.files.git_ignore import hide_from_git
+from labkit.base.files.text_files import read_text
+from labkit.grading.reports.result import slug
+from labkit.grading.submissions.given_cells import notebook_seed
+from labkit.instructor.authoring.exercise.incident_mistakes import incident_mistakes
+from labkit.instructor.authoring.exercise.solution_files import ADVICE, solution_leftovers
+from labkit.instructor.authoring.exercise.undefined_names import undefined_names
+from labkit.instructor.authoring.toml_text import toml_lines
+from labkit.instructor.gradebook.lms.roster import Person
+from labkit.instructor.gradebook.seeds import seeds_of, write_deliveries
+from labkit.lessons.checks.checks import HIDDEN_POINTS, load_checks
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.hidden_checks import without_checks
+from labkit.records.course.editions import HANDOUT
+from labkit.records.course.exercise_settings import read_exercise_settings
+from labkit.records.course.given_files import given_entries, is_leftover
+from labkit.records.course.incident_files import INCIDENTS_FILE, read_variant_lists
+from labkit.records.course.links import links_in
+from labkit.records.course.notebook_file import (
     Cell,
     clear_outputs,
     read_document,
     read_notebook,
     serialize,
 )
-from labkit.coursefiles.private_content import check_private_marks
-from labkit.coursefiles.seed_cell import with_seed
-from labkit.gradebook.lms.roster import Person
-from labkit.gradebook.seeds import seeds_of, write_deliveries
-from labkit.grading.reports.result import slug
-from labkit.grading.submissions.given_cells import notebook_seed
-from labkit.judging.checks import HIDDEN_POINTS, load_checks
-from labkit.judging.exercise import Exercise
-from labkit.judging.hidden_checks import without_checks
+from labkit.records.course.private_content import check_private_marks
+from labkit.records.course.seed_cell import with_seed
 
 _PICTURES = (".gif", ".jpeg", ".jpg", ".png", ".svg", ".webp")
 

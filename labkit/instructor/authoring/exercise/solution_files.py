@@ -10,17 +10,17 @@ import json
 from contextlib import suppress
 from pathlib import Path
 
-from labkit.base.listing import abbreviate
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.editions import Editions
-from labkit.coursefiles.notebook_file import Cell, read_notebook
-from labkit.coursefiles.writefile_cell import parse_writefile
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
+from labkit.base.output.listing import abbreviate
 from labkit.grading.replay.saved_outputs import output_text
-from labkit.judging.exercise import Exercise
-from labkit.sandbox.interface import Shell
-from labkit.sandbox.plan import STUDENT_HOME
+from labkit.grading.sandbox.interface import Shell
+from labkit.grading.sandbox.plan import STUDENT_HOME
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.editions import Editions
+from labkit.records.course.notebook_file import Cell, read_notebook
+from labkit.records.course.writefile_cell import parse_writefile
 
 ADVICE = "remove it; if students start from it, restore it and list it under editable"
 _PRINT_TIMES = "import os; print(*(os.path.exists(p) and os.stat(p).st_ctime_ns for p in {!r}))"

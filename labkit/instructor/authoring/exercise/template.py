@@ -5,9 +5,12 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from labkit.authoring.exercise.incident_template import borrowed_incident_files, own_incident_files
 from labkit.base.errors import Conflict, InvalidParameter
-from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
+from labkit.instructor.authoring.exercise.incident_template import (
+    borrowed_incident_files,
+    own_incident_files,
+)
+from labkit.records.course.notebook_file import notebook_cell, notebook_text
 
 TEMPLATE_FLAGS = """
 --borrow string   | Give the exercise the incident of this name from labkit's course

@@ -11,8 +11,8 @@ from difflib import get_close_matches
 from importlib.util import decode_source
 from pathlib import Path
 
-from labkit.judging.state.bounded_http import BoundedHttpClient
-from labkit.judging.state.world import World
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient
+from labkit.lessons.checks.state.world import World
 
 
 def undefined_names(path: Path) -> Iterator[str]:

@@ -9,25 +9,29 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from labkit.authoring.exercise.incident_mistakes import incident_mistakes, offers_of
-from labkit.authoring.exercise.solution_files import ADVICE, WriteWatcher, solution_leftovers
-from labkit.authoring.exercise.undefined_names import undefined_names
-from labkit.authoring.exercise.validation_record import record_validation
 from labkit.base.errors import InvalidParameter, Unavailable
-from labkit.base.text_files import read_text
-from labkit.coursefiles.notebook_file import Notebook, public_notebook, read_notebook
-from labkit.coursefiles.seed_cell import DRAWN_SEEDS
+from labkit.base.files.text_files import read_text
 from labkit.grading.needs import unmet_needs
 from labkit.grading.runner import Grader, default_seed
 from labkit.grading.self_check import describe_losses, prepare_images
 from labkit.grading.submissions.given_cells import notebook_seed, restore_given_cells
 from labkit.grading.submissions.variants import variant_files
 from labkit.grading.submissions.written import written_questions, written_solutions
-from labkit.judging.checks import replaced_checks, total_weight
-from labkit.judging.exercise import PLANTED, Exercise
-from labkit.judging.report import format_points
+from labkit.instructor.authoring.exercise.incident_mistakes import incident_mistakes, offers_of
+from labkit.instructor.authoring.exercise.solution_files import (
+    ADVICE,
+    WriteWatcher,
+    solution_leftovers,
+)
+from labkit.instructor.authoring.exercise.undefined_names import undefined_names
+from labkit.instructor.authoring.exercise.validation_record import record_validation
+from labkit.lessons.checks.checks import replaced_checks, total_weight
+from labkit.lessons.checks.exercise import PLANTED, Exercise
+from labkit.lessons.checks.report import format_points
 from labkit.practice.drills.incident_trial import PROBLEM, prove
 from labkit.practice.drills.variants import Offer
+from labkit.records.course.notebook_file import Notebook, public_notebook, read_notebook
+from labkit.records.course.seed_cell import DRAWN_SEEDS
 
 _TOLERANCE = 0.005  # points are printed, and copied by authors, with two decimals
 _TRIAL_S = 120  # a variant that fails is waited for

@@ -10,11 +10,11 @@ from pathlib import Path
 from shlex import quote
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.incident_files import read_variant_lists
-from labkit.judging.exercise import Exercise
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.incident_files import read_variant_lists
 
 
 def record_validation(exercise: Exercise, failure: str, *, can_run: bool) -> None:

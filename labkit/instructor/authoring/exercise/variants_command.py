@@ -6,17 +6,15 @@ import secrets
 import textwrap
 from pathlib import Path
 
-from labkit.authoring.exercise.incident_mistakes import incident_mistakes, offers_of
 from labkit.base.errors import Forbidden, InvalidParameter, NotFound
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
 from labkit.client import ensure_daemon
 from labkit.commands.grammar.tree import Call
 from labkit.commands.terminal import resume_lesson
-from labkit.coursefiles.course_copy import copy_around
-from labkit.coursefiles.incident_files import INCIDENTS_FILE
 from labkit.grading.exercise_lookup import find_exercise
-from labkit.judging.exercise import Exercise
+from labkit.instructor.authoring.exercise.incident_mistakes import incident_mistakes, offers_of
+from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills import cli as drills
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import evidence_of
@@ -25,6 +23,8 @@ from labkit.practice.drills.incident_solution import script_cells
 from labkit.practice.drills.session import say
 from labkit.practice.drills.solution import difference
 from labkit.practice.drills.variants import Offer
+from labkit.records.course.course_copy import copy_around
+from labkit.records.course.incident_files import INCIDENTS_FILE
 
 
 def variants(call: Call) -> None:

@@ -9,18 +9,18 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from labkit.authoring.lecture.slides import FONTS_KEY, Slide, slides_of, text_cell
 from labkit.base.errors import InvalidParameter
-from labkit.base.written_files import WrittenFiles
-from labkit.coursecopy.cell_merge import hashes
-from labkit.coursefiles.course_config import Course
-from labkit.coursefiles.course_copy import STATE
-from labkit.coursefiles.links import supporting_files, without_links_outside
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import document_text, read_document
-from labkit.outline.lesson import Lesson
-from labkit.outline.navigation import Navigation
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.base.files.written_files import WrittenFiles
+from labkit.instructor.authoring.lecture.slides import FONTS_KEY, Slide, slides_of, text_cell
+from labkit.lessons.copy.cell_merge import hashes
+from labkit.lessons.outline.lesson import Lesson
+from labkit.lessons.outline.navigation import Navigation
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.course.course_config import Course
+from labkit.records.course.course_copy import STATE
+from labkit.records.course.links import supporting_files, without_links_outside
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import document_text, read_document
 
 # jupyterlab-deck applies these through jupyterlab-fonts, to this notebook only.
 _STYLES = {

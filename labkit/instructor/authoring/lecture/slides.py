@@ -15,11 +15,11 @@ from dataclasses import dataclass, field
 from string import ascii_uppercase
 from typing import Any
 
-from labkit.coursefiles.markup import read_marks, source_of
-from labkit.coursefiles.private_content import is_for_instructors, public_document
-from labkit.outline.lesson import Gap, Lesson, Step
-from labkit.outline.why import Why
-from labkit.tutor.questions import read_question
+from labkit.lessons.outline.lesson import Gap, Lesson, Step
+from labkit.lessons.outline.why import Why
+from labkit.lessons.tutor.questions import read_question
+from labkit.records.course.markup import read_marks, source_of
+from labkit.records.course.private_content import is_for_instructors, public_document
 
 FONTS_KEY = "@deathbeds/jupyterlab-fonts"
 _BLOCK = re.compile(r"^#{1,6} .*|(?:^ *(```|~~~)(?s:.*?)^ *\1.*\n?|^.*\S.*\n?)+", re.MULTILINE)

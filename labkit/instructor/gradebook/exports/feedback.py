@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from labkit.base.errors import InvalidParameter
-from labkit.gradebook.merging import ABSENT
-from labkit.gradebook.pages.html_report import render
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.student_view import student_view
+from labkit.instructor.gradebook.merging import ABSENT
+from labkit.instructor.gradebook.pages.html_report import render
 
 
 def feedback_zip(grades: Sequence[Result], title: str) -> tuple[bytes, int, list[str]]:

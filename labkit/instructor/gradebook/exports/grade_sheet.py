@@ -9,10 +9,10 @@ from decimal import ROUND_HALF_UP, Decimal
 from typing import NamedTuple
 
 from labkit.base.errors import InvalidParameter
-from labkit.gradebook.lms.roster import MOODLE_NO, Person, Roster, fold
-from labkit.gradebook.lms.sheet import Field
-from labkit.gradebook.merging import ABSENT, DRAFT, assign
 from labkit.grading.reports.result import Result
+from labkit.instructor.gradebook.lms.roster import MOODLE_NO, Person, Roster, fold
+from labkit.instructor.gradebook.lms.sheet import Field
+from labkit.instructor.gradebook.merging import ABSENT, DRAFT, assign
 
 _NUMBER = re.compile(r"\d+(?:([.,])(\d+))?")
 _GROUPED_NUMBER = re.compile(r"\d{1,3}(?:([., ])\d{3})+(?!\1)([.,]\d+)")

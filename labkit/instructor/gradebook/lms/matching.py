@@ -6,8 +6,8 @@ import re
 from collections import defaultdict
 from dataclasses import dataclass
 
-from labkit.gradebook.lms.roster import Person, Roster, fold
 from labkit.grading.submissions.origin import Origin
+from labkit.instructor.gradebook.lms.roster import Person, Roster, fold
 
 _BY_NAME, _BY_GROUP, _BY_ACCOUNT = 1, 2, 3
 

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.gradebook.lms.sheet import Field, Sheet, parse_sheets
 from labkit.grading.submissions.origin import Origin
+from labkit.instructor.gradebook.lms.sheet import Field, Sheet, parse_sheets
 
 # Folded headings in order of preference.
 _HEADINGS = {

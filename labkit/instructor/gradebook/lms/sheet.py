@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import decode_exactly
+from labkit.base.files.text_files import decode_exactly
 
 _MAX_BYTES = 16 << 20
 

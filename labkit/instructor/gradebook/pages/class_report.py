@@ -8,19 +8,19 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from labkit.exercise.hint_counts import EXPLAIN
-from labkit.gradebook.check_points import (
+from labkit.grading.handin.hint_counts import EXPLAIN
+from labkit.grading.reports.result import Result
+from labkit.grading.reports.result_json import GradedIncident
+from labkit.instructor.gradebook.check_points import (
     decided_checks,
     incident_hints,
     incident_points,
 )
-from labkit.gradebook.pages.charts import BLUE, VERMILION, as_image, new_axes
-from labkit.gradebook.pages.page import render_page, shortened
-from labkit.gradebook.pages.progress_report import class_progress
-from labkit.gradebook.term import GradedExercise, term_table
-from labkit.grading.reports.result import Result
-from labkit.grading.reports.result_json import GradedIncident
-from labkit.judging.report import format_points
+from labkit.instructor.gradebook.pages.charts import BLUE, VERMILION, as_image, new_axes
+from labkit.instructor.gradebook.pages.page import render_page, shortened
+from labkit.instructor.gradebook.pages.progress_report import class_progress
+from labkit.instructor.gradebook.term import GradedExercise, term_table
+from labkit.lessons.checks.report import format_points
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from labkit.gradebook.pages.page import render_page
 from labkit.grading.reports.student_view import StudentView
+from labkit.instructor.gradebook.pages.page import render_page
 
 _STATES = {
     "passed": "holds",

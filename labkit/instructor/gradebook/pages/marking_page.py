@@ -13,13 +13,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from string import ascii_lowercase
 
-from labkit.coursefiles.incident_question import ANSWER_ID
-from labkit.coursefiles.pictures import DATA_URL
-from labkit.gradebook.pages.page import render_page
-from labkit.gradebook.written_marks import WrittenMarks
 from labkit.grading.reports.result import Result
 from labkit.grading.submissions.upgrade import CAUSE_QUESTION
 from labkit.grading.submissions.written import WrittenAnswer
+from labkit.instructor.gradebook.pages.page import render_page
+from labkit.instructor.gradebook.written_marks import WrittenMarks
+from labkit.records.course.incident_question import ANSWER_ID
+from labkit.records.course.pictures import DATA_URL
 
 
 @dataclass

@@ -10,8 +10,8 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.sanitize import for_terminal
-from labkit.judging.report import format_points
+from labkit.base.output.sanitize import for_terminal
+from labkit.lessons.checks.report import format_points
 
 if TYPE_CHECKING:
     from jinja2 import Environment

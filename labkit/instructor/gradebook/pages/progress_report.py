@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from labkit.base.errors import InvalidParameter
-from labkit.gradebook.pages.charts import BLUE, VERMILION, Bar, bar_chart
-from labkit.gradebook.term import GradedExercise, grades_by_student
-from labkit.progress.export_file import (
+from labkit.instructor.gradebook.pages.charts import BLUE, VERMILION, Bar, bar_chart
+from labkit.instructor.gradebook.term import GradedExercise, grades_by_student
+from labkit.lessons.progress.export_file import (
     Prediction,
     Progress,
     Requirement,

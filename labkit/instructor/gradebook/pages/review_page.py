@@ -8,15 +8,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from shlex import join
 
-from labkit.gradebook.merging import ABSENT
-from labkit.gradebook.pages.marking_page import answer_groups
-from labkit.gradebook.pages.page import render_page
-from labkit.gradebook.resemblance import Pair
 from labkit.grading.reports.result import MARKED, Result, slug
 from labkit.grading.reports.result_json import GradedCheck
 from labkit.grading.reports.student_view import describe_adjustments
 from labkit.grading.review_reason import ReasonKind, has_reason
-from labkit.judging.report import format_points
+from labkit.instructor.gradebook.merging import ABSENT
+from labkit.instructor.gradebook.pages.marking_page import answer_groups
+from labkit.instructor.gradebook.pages.page import render_page
+from labkit.instructor.gradebook.resemblance import Pair
+from labkit.lessons.checks.report import format_points
 
 _MAX_PAIRS = 50
 

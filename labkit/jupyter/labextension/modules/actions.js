@@ -29,10 +29,10 @@ import { ResultInSight } from "./result_in_sight.js";
 import { LOAD, panelRequest, SpareKernels } from "./spare_kernel.js";
 import { isRunning } from "./workspace.js";
 
-const PANEL_CELL = "labkit-panel"; // as in coursefiles/course_panel.py
+const PANEL_CELL = "labkit-panel"; // as in records/course/course_panel.py
 const PROMPT_TIMEOUT_MS = 4000;
 const SAVE_DELAY_MS = 1500;
-export const INCIDENT_AGAIN = "Start the incident again"; // as in coursefiles/course_panel.py
+export const INCIDENT_AGAIN = "Start the incident again"; // as in records/course/course_panel.py
 const OUTDATED_BY_A_CELL = ["Check", "Start again", INCIDENT_AGAIN, EXPERIMENT];
 const NOT_RUN = "The selected cell has not run since you edited it. Check judges the lab, so run it with Shift+Enter.";
 const TYPED =

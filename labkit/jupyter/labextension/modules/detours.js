@@ -1,4 +1,4 @@
-// The card that tells a learner of an experiment which is in the lesson's way, and its button (tutor/detours.py).
+// The card that tells a learner of an experiment which is in the lesson's way, and its button (lessons/tutor/detours.py).
 
 import { announce, spokenResults } from "./announcer.js";
 import { goToCell, indexOfCell } from "./place.js";

@@ -6,7 +6,7 @@ export { element };
 
 export const text = (selector, ...children) => element(selector, {}, ...children);
 
-// Returns whether an output is a card of judging/card.py with this outcome.
+// Returns whether an output is a card of lessons/checks/card.py with this outcome.
 export function isVerdict({ data }, outcome) {
   return String(data?.["text/html"]).match(/class="lk-card[^"]*" data-outcome="([^"]*)"/)?.[1] === outcome;
 }

@@ -28,7 +28,7 @@ const MAGICS = {
 
 export const typeOfFile = (name) => FILES.find(([pattern]) => pattern.test(name))?.[1];
 
-// Parses a cell with `%%writefile [-a] FILE [&& COMMAND]`, as coursefiles/writefile_cell.py does.
+// Parses a cell with `%%writefile [-a] FILE [&& COMMAND]`, as records/course/writefile_cell.py does.
 export function parseWritefile(source) {
   const [header = "", line = ""] = /^(?:\s*#.*\n)*\s*%%writefile\b(.*)\n?/.exec(source) ?? [];
   const own = /^((?:"[^"]*"|'[^']*'|[^"'])*?)\s&&/.exec(line)?.[1] ?? line;

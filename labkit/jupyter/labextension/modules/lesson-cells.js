@@ -8,7 +8,7 @@ import { foldStep } from "./view_steps.js";
 
 const BLANK = "____";
 const QUESTION = /^%%(ask|why)/;
-const SIGNPOST = "labkit-skip-"; // as in outline/navigation.py
+const SIGNPOST = "labkit-skip-"; // as in lessons/outline/navigation.py
 const RESTORE = "labkit:restore-cell";
 
 function protectText(cell) {

@@ -12,7 +12,7 @@ import { indexOfCell, partAt } from "./place.js";
 function placeIn({ parts, check }, notebook, cellId) {
   if (!parts || !notebook?.content.widgets) return check ? points(check) : "";
   const part = partAt(notebook, parts, indexOfCell(notebook, cellId));
-  // As in tutor/banner.py.
+  // As in lessons/tutor/banner.py.
   const listed = part.is_skipped ? parts : parts.filter(({ is_skipped }) => !is_skipped);
   const total = listed.at(-1) === parts[listed.length - 1] ? ` of ${listed.length}` : "";
   return `Part ${parts.indexOf(part) + 1}${total}${part.is_done ? " ✓" : ""}`;

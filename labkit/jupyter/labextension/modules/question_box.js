@@ -26,7 +26,7 @@ export function questionBox(kind, { text, choices, chosen }, onChoice) {
   return element(`div.lk-box.lk-question.lk-${kind}`, {}, element("fieldset", {}, legend, ...labels));
 }
 
-// Shows the feedback on a cause, which outline/why.py begins with a tick if it is the right one.
+// Shows the feedback on a cause, which lessons/outline/why.py begins with a tick if it is the right one.
 export function showFeedback(status, feedback) {
   status.className = "lk-box lk-verdict";
   status.dataset.outcome = feedback.startsWith("✓") ? "met" : "wrong";

@@ -6,7 +6,7 @@ export const LOAD = 'get_ipython().extension_manager.load_extension("labkit");';
 // Returns the code that calls a function of magics/panel_requests.py.
 export function panelRequest(name, ...args) {
   const values = ["get_ipython()", ...args.map((value) => JSON.stringify(value))];
-  return `__import__("importlib").import_module("labkit.notebook.magics.panel_requests").${name}(${values})`;
+  return `__import__("importlib").import_module("labkit.jupyter.magics.panel_requests").${name}(${values})`;
 }
 
 export class SpareKernels {

@@ -1,5 +1,5 @@
 // What an action in a view does to the notebook: it runs the cell of the step that it has completed, and Shift+Enter
-// then goes on from there. That cell judges the step, and does not repeat its commands (tutor/view_steps.py).
+// then goes on from there. That cell judges the step, and does not repeat its commands (lessons/tutor/view_steps.py).
 
 import { element, text } from "./elements.js";
 import { VIEW } from "./pictures.js";

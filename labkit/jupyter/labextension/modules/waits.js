@@ -1,5 +1,5 @@
 // The line at a notebook's lower edge that says what its running cell waits for, and for how long. The cell itself may
-// have scrolled out of sight. base/cell_phase.py sends the phases.
+// have scrolled out of sight. base/output/cell_phase.py sends the phases.
 
 import { element, loadStyles, text } from "./elements.js";
 

@@ -24,7 +24,7 @@ from labkit.base.errors import (
     Unavailable,
     Unsupported,
 )
-from labkit.base.http_tunnel import request_tunnel
+from labkit.base.network.http_tunnel import request_tunnel
 
 _MAX_ANSWER_BYTES = 16 << 20
 

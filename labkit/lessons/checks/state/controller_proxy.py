@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from labkit.base.types import JsonDict
-from labkit.judging.state.errors import Missing
+from labkit.lessons.checks.state.errors import Missing
 
 if TYPE_CHECKING:
     from labkit.controller import View

@@ -7,8 +7,8 @@ from contextlib import contextmanager, suppress
 
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, SystemFailure
 from labkit.base.polling import wait_until
-from labkit.judging.state.bounded_http import BoundedHttpClient
-from labkit.judging.state.errors import Missing
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient
+from labkit.lessons.checks.state.errors import Missing
 
 _STOP_TIMEOUT_S = 2
 _RETRY_S = 10.0

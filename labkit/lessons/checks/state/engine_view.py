@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from labkit.base.errors import Conflict, NotFound, Unavailable
-from labkit.judging.state.bounded_http import BoundedHttpClient
-from labkit.judging.state.commands import note_read, record_command
-from labkit.judging.state.errors import Missing
-from labkit.judging.state.swarm import Node, Service, Task
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient
+from labkit.lessons.checks.state.commands import note_read, record_command
+from labkit.lessons.checks.state.errors import Missing
+from labkit.lessons.checks.state.swarm import Node, Service, Task
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,7 +241,7 @@ class EngineView:
 
     def in_layers(self, image: str, path: str) -> list[tuple[int, bytes]]:
         """Return (layer number, content) for each image layer that has `path`, even if hidden."""
-        from labkit.judging.state.image_archive import files_in_layers
+        from labkit.lessons.checks.state.image_archive import files_in_layers
 
         return files_in_layers(self.saved_image(image), path)
 
@@ -249,7 +249,7 @@ class EngineView:
         """Return the numbers of the image layers in which any file, even hidden, contains
         `needle`.
         """
-        from labkit.judging.state.image_archive import layers_holding
+        from labkit.lessons.checks.state.image_archive import layers_holding
 
         return layers_holding(self.saved_image(image), needle)
 

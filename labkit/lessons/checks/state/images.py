@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from contextlib import suppress
 
 from labkit.base.errors import LabkitError
-from labkit.judging.state.errors import Missing
-from labkit.judging.state.world import World
+from labkit.lessons.checks.state.errors import Missing
+from labkit.lessons.checks.state.world import World
 
 
 def image_ids(world: World, names: Iterable[str]) -> dict[str, str]:

@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
-from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.base.lab.paths import LabPaths
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
 
 LAB_HOST = "lab host"
 """The group of the lab host's node in a swarm, which has the name of the student's machine."""

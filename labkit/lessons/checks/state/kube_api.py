@@ -7,8 +7,8 @@ from urllib.parse import urlencode
 
 from labkit.base.errors import Conflict, NotFound
 from labkit.client.kube_api import KubeError, Query
-from labkit.judging.state.bounded_http import BoundedHttpClient
-from labkit.judging.state.errors import CannotJudge
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient
+from labkit.lessons.checks.state.errors import CannotJudge
 
 
 class LabKubeApi:

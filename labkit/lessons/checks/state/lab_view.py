@@ -6,12 +6,12 @@ from typing import Any
 
 from labkit.base.errors import Conflict, NotFound, Unsupported
 from labkit.client.obstacle import Obstacle, read_obstacle
-from labkit.judging.state.bounded_http import BoundedHttpClient
-from labkit.judging.state.commands import note_read, record_command
-from labkit.judging.state.engine_view import EngineView
-from labkit.judging.state.errors import Missing, NotGradableHere
-from labkit.judging.state.kube_api import LabKubeApi
-from labkit.judging.state.selected_api import SelectedApi
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient
+from labkit.lessons.checks.state.commands import note_read, record_command
+from labkit.lessons.checks.state.engine_view import EngineView
+from labkit.lessons.checks.state.errors import Missing, NotGradableHere
+from labkit.lessons.checks.state.kube_api import LabKubeApi
+from labkit.lessons.checks.state.selected_api import SelectedApi
 
 LOAD_TEST = "%lab load"
 """The command under which a check's evidence has a load test with failed requests."""

@@ -10,7 +10,7 @@ from base64 import b64encode
 from collections.abc import Iterator
 from typing import Any
 
-from labkit.judging.state.world import World
+from labkit.lessons.checks.state.world import World
 
 _RESOURCES = (
     *("deployments.apps", "statefulsets.apps", "daemonsets.apps", "replicasets.apps"),

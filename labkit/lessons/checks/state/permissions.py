@@ -7,7 +7,7 @@ from itertools import product
 from typing import NamedTuple
 
 from labkit.base.types import Json
-from labkit.judging.state.world import World
+from labkit.lessons.checks.state.world import World
 
 _RBAC = "rbac.authorization.k8s.io"
 

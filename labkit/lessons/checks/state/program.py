@@ -14,8 +14,8 @@ from pathlib import PurePath
 from typing import Any, Self
 
 from labkit.base.errors import Unavailable, Unsupported
-from labkit.judging.state.bounded_http import BoundedHttpClient
-from labkit.judging.state.errors import CannotJudge, Missing, NotGradableHere
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient
+from labkit.lessons.checks.state.errors import CannotJudge, Missing, NotGradableHere
 
 _HEADER = struct.Struct(">B3xI")
 _STDOUT, _STDERR = 1, 2

@@ -11,9 +11,9 @@ import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from labkit.base.kubeapi.label_selector import matches
 from labkit.base.types import Json
-from labkit.judging.state.world import World
-from labkit.kubeapi.label_selector import matches
+from labkit.lessons.checks.state.world import World
 
 _POLICIES = "networkpolicies.networking.k8s.io"
 _DNS_PORTS = (53, "dns", "dns-tcp")

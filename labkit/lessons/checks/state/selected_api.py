@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from functools import cached_property
 from typing import Any
 
-from labkit.base.paths import LabPaths
-from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
-from labkit.judging.state.errors import NotGradableHere
-from labkit.targets.selection import ClusterTarget, EngineTarget, NeedsLab, selected_cluster
-from labkit.targets.source import PublicApiSource
-from labkit.targets.views import cluster_source, engine_source
+from labkit.base.lab.paths import LabPaths
+from labkit.client.targets.selection import ClusterTarget, EngineTarget, NeedsLab, selected_cluster
+from labkit.client.targets.source import PublicApiSource
+from labkit.client.targets.views import cluster_source, engine_source
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.lessons.checks.state.errors import NotGradableHere
 
 
 class SelectedApi(BoundedHttpClient):

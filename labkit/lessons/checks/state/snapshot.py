@@ -12,9 +12,9 @@ from typing import Any
 from urllib.parse import urlencode
 
 from labkit.base.errors import LabkitError, NotFound
-from labkit.judging.state.bounded_http import BoundedHttpClient
-from labkit.judging.state.errors import NotGradableHere
-from labkit.judging.state.world import World
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient
+from labkit.lessons.checks.state.errors import NotGradableHere
+from labkit.lessons.checks.state.world import World
 
 _MAX_BYTES = 4 << 20
 _MANAGED = frozenset({"com.docker.swarm.task.id", "io.kubernetes.pod.uid"})

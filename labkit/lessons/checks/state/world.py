@@ -13,16 +13,16 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from labkit.judging.state.bounded_http import BoundedHttpClient
-from labkit.judging.state.commands import note_read
-from labkit.judging.state.controller_proxy import Reconcile, missing
-from labkit.judging.state.disturber import Disturber
-from labkit.judging.state.engine_view import ExecResult
-from labkit.judging.state.errors import UNANSWERED, Missing, NotGradableHere
-from labkit.judging.state.lab_view import LabView
-from labkit.judging.state.program import Program
-from labkit.judging.state.waiting import note_change
-from labkit.lesson_labs.incident_records import VariantRecord
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient
+from labkit.lessons.checks.state.commands import note_read
+from labkit.lessons.checks.state.controller_proxy import Reconcile, missing
+from labkit.lessons.checks.state.disturber import Disturber
+from labkit.lessons.checks.state.engine_view import ExecResult
+from labkit.lessons.checks.state.errors import UNANSWERED, Missing, NotGradableHere
+from labkit.lessons.checks.state.lab_view import LabView
+from labkit.lessons.checks.state.program import Program
+from labkit.lessons.checks.state.waiting import note_change
+from labkit.records.labs.incident_records import VariantRecord
 
 _UNSET: Any = object()
 _OUTPUT_BYTES_MAX = 1 << 16

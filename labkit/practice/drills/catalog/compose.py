@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import product
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.engine_view import Container
-from labkit.judging.state.errors import Missing
-from labkit.judging.state.leaks import fields_with
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.engine_view import Container
+from labkit.lessons.checks.state.errors import Missing
+from labkit.lessons.checks.state.leaks import fields_with
 from labkit.practice.drills.catalog.docker import (
     COMPANION,
     DOCKERFILE,

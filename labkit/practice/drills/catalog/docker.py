@@ -10,10 +10,10 @@ from functools import partial
 from itertools import product
 from typing import Any
 
-from labkit.judging.checks import Verdict, expect, expect_all
-from labkit.judging.state.commands import recording
-from labkit.judging.state.engine_view import Container
-from labkit.judging.state.leaks import (
+from labkit.lessons.checks.checks import Verdict, expect, expect_all
+from labkit.lessons.checks.state.commands import recording
+from labkit.lessons.checks.state.engine_view import Container
+from labkit.lessons.checks.state.leaks import (
     DISTINCTIVE_LENGTH,
     fields_with,
 )

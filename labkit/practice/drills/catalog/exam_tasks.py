@@ -19,16 +19,16 @@ from typing import Any
 import yaml
 
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.paths import LabPaths
-from labkit.base.text_files import read_text
+from labkit.base.files.text_files import read_text
+from labkit.base.kubeapi.quantity import exact
+from labkit.base.lab.paths import LabPaths
 from labkit.client.kustomize import build_confined
 from labkit.commands import kubectl
 from labkit.commands.surface import BufferSurface
-from labkit.judging.checks import Verdict, expect, expect_all
-from labkit.judging.state.errors import Missing
-from labkit.judging.state.permissions import Permission, permissions_of
-from labkit.judging.state.reachability import other_sources
-from labkit.kubeapi.quantity import exact
+from labkit.lessons.checks.checks import Verdict, expect, expect_all
+from labkit.lessons.checks.state.errors import Missing
+from labkit.lessons.checks.state.permissions import Permission, permissions_of
+from labkit.lessons.checks.state.reachability import other_sources
 from labkit.practice.drills.catalog.kube_requirements import connects, require_proxy_image, shells
 from labkit.practice.drills.catalog.kubernetes import COUPONS, GATEWAY
 from labkit.practice.drills.catalog.shop import (

@@ -12,16 +12,16 @@ from functools import partial
 from itertools import product
 from typing import Any
 
+from labkit.base.kubeapi.gateway_api import GATEWAYS
+from labkit.base.kubeapi.quantity import exact
 from labkit.base.polling import wait_until
-from labkit.judging.checks import Verdict, eventually, expect, expect_all
-from labkit.judging.state.engine_view import Container
-from labkit.judging.state.errors import CannotJudge, Missing
-from labkit.judging.state.leaks import leaks_in_namespace
-from labkit.judging.state.permissions import Permission, permissions_of
-from labkit.judging.state.reachability import other_destinations, other_sources
-from labkit.judging.state.world import World
-from labkit.kubeapi.gateway_api import GATEWAYS
-from labkit.kubeapi.quantity import exact
+from labkit.lessons.checks.checks import Verdict, eventually, expect, expect_all
+from labkit.lessons.checks.state.engine_view import Container
+from labkit.lessons.checks.state.errors import CannotJudge, Missing
+from labkit.lessons.checks.state.leaks import leaks_in_namespace
+from labkit.lessons.checks.state.permissions import Permission, permissions_of
+from labkit.lessons.checks.state.reachability import other_destinations, other_sources
+from labkit.lessons.checks.state.world import World
 from labkit.practice.drills.catalog.shop import (
     READ_ONLY,
     RECOVERY_S,

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from labkit.judging.checks import Verdict, expect
+from labkit.lessons.checks.checks import Verdict, expect
 from labkit.practice.drills.catalog import compose, docker
 from labkit.practice.drills.catalog.shop import (
     AWAIT_API,

@@ -12,10 +12,10 @@ from random import Random
 
 from labkit.base.errors import NotFound
 from labkit.base.polling import wait_until
-from labkit.judging.checks import Verdict, expect, expect_all
-from labkit.judging.state.commands import recording
-from labkit.judging.state.engine_view import Container
-from labkit.judging.state.errors import Missing
+from labkit.lessons.checks.checks import Verdict, expect, expect_all
+from labkit.lessons.checks.state.commands import recording
+from labkit.lessons.checks.state.engine_view import Container
+from labkit.lessons.checks.state.errors import Missing
 from labkit.practice.drills.instances import Shell, shells_in
 from labkit.practice.drills.model import App, Companion, Disturbance, Goal, Scenario
 

@@ -5,8 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.expectations import expect_command, expect_in, expect_output, expect_running
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.expectations import (
+    expect_command,
+    expect_in,
+    expect_output,
+    expect_running,
+)
 from labkit.practice.drills.catalog.docker import expect_published
 from labkit.practice.drills.catalog.shop import container_shells
 from labkit.practice.drills.model import App, Fault, Goal, Scenario

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from labkit.judging.checks import Verdict, expect, expect_all
-from labkit.judging.state.engine_view import Container
-from labkit.judging.state.leaks import leaks_in_swarm
+from labkit.lessons.checks.checks import Verdict, expect, expect_all
+from labkit.lessons.checks.state.engine_view import Container
+from labkit.lessons.checks.state.leaks import leaks_in_swarm
 from labkit.practice.drills.catalog.docker import health_requirement
 from labkit.practice.drills.catalog.shop import (
     CATALOG,

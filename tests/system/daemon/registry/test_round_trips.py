@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from labkit.base.image_reference import parse
+from labkit.base.dockerapi.image_reference import parse
 from labkit.host.image.registry.options import RegistryOptions
 from labkit.host.image.registry.pull_options import PullOptions
 from labkit.host.image.registry.push import push

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.offline.pull import pull
 from tests.system.host.builder.builder_site import Site
 from tests.system.host.engine.engine_lab import open_lab

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.offline.pull import pull
 from tests.system.host.engine.engine_lab import Lab, open_lab

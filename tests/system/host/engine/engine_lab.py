@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.engine.engine import Engine
 from labkit.host.engine.model.ports import Ports
 from labkit.host.image.store.image_store import ImageStore

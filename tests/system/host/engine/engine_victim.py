@@ -12,7 +12,7 @@ import sys
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from tests.system.host.engine.engine_lab import Lab, open_lab
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.engine.model.container import Container
 from tests.support.seed import SEED
 from tests.system.host.engine.engine_lab import Lab, open_lab

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.directories import open_directory
+from labkit.base.files.directories import open_directory
 from labkit.host.image.confined_fs import remove_tree
 from labkit.host.image.layers.apply import LayerApplier
 from labkit.host.image.layers.diff import write_upper
@@ -256,7 +256,7 @@ from labkit.host.offline.catalog import Catalog
 from labkit.host.image.store.commit import add_layer
 from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.store.ingest import ingest
-from labkit.base.image_reference import parse
+from labkit.base.dockerapi.image_reference import parse
 from labkit.host.image.store.snapshots import Snapshotter
 from labkit.host.image.store.image_store import ImageStore
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.syscalls import pidfd_open
+from labkit.base.linux.syscalls import pidfd_open
 from labkit.host.isolation.exit_status import ExitStatus
 from labkit.host.isolation.spec import IoSpec, ResourceLimits
 from tests.system.host.isolation.isolation_kit import Host, process_state

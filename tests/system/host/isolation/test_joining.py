@@ -8,7 +8,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.isolation.anchor import find_anchor, start_anchor, stop_anchor
 from labkit.host.isolation.probe import probe
 from labkit.host.isolation.runtime import Runtime

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import Conflict, Unavailable
-from labkit.base.syscalls import pidfd_open, pidfd_send_signal
+from labkit.base.linux.syscalls import pidfd_open, pidfd_send_signal
 from labkit.host.isolation.exit_status import ExitStatus
 from labkit.host.isolation.protocol import Connection, Message, connect
 from labkit.host.isolation.runtime import Runtime

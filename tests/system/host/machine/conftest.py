@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import Unsupported
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.isolation.anchor import find_anchor, start_anchor, stop_anchor
 from labkit.host.isolation.cgroups import CgroupDriver
 from labkit.host.isolation.findings import Probe

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 import labkit
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 
 pytestmark = pytest.mark.root
 
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.root
 INSIDE = """
 import os, subprocess, sys
 from pathlib import Path
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.isolation.anchor import run_on_host, start_anchor, stop_anchor
 from labkit.host.isolation.probe import probe
 own = sys.argv[1]

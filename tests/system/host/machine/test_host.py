@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import SystemFailure, Unavailable
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.isolation.anchor import find_anchor, run_on_host, start_anchor, stop_anchor
 from labkit.host.isolation.cgroups.processes import process_start_time
 from labkit.host.isolation.findings import Probe

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.isolation.doctor import examine
 from labkit.host.isolation.findings import Probe
 from labkit.host.isolation.probe import probe

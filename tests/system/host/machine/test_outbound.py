@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.isolation.anchor import run_on_host, start_anchor, stop_anchor
 from labkit.host.isolation.outbound import TOOLS, running_outbound, start_outbound, stop_outbound
 from labkit.host.isolation.probe import probe

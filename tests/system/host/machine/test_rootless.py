@@ -23,7 +23,7 @@ UNUSED_ID = 64321
 
 SCRIPT = """
 import asyncio, json, os, subprocess, sys
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.isolation import anchor
 from labkit.host.isolation.box.box import BoxProcess
 from labkit.host.isolation.cgroups import CgroupDriver

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.isolation.anchor import run_on_host, start_anchor, stop_anchor
 from labkit.host.isolation.doctor import examine
 from labkit.host.isolation.findings import Probe

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.isolation.anchor import stop_anchor
 from labkit.host.network.namespaces import open_namespace

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from labkit.base.ids import is_id_prefix, new_id, short_id
+from labkit.base.dockerapi.ids import is_id_prefix, new_id, short_id
 
 
 def test_an_id_has_64_hex_digits_and_its_short_form_is_never_decimal() -> None:

@@ -6,8 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from labkit.base.errors import InvalidParameter
-from labkit.base.quantities import (
+from labkit.base.dockerapi.quantities import (
     format_age,
     format_binary_size,
     format_duration,
@@ -16,6 +15,7 @@ from labkit.base.quantities import (
     parse_cpus,
     parse_duration_ns,
 )
+from labkit.base.errors import InvalidParameter
 
 
 @pytest.mark.parametrize(

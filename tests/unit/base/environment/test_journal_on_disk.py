@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.environment.real.disk import SqliteDisk
 from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.cluster.raft import Config, Entry, EntryKind, HardState, Snapshot
 from labkit.cluster.raft.journal import CodedDisk, compact, recover
-from labkit.world.real.disk import SqliteDisk
 
-ROOT = Path(__file__).resolve().parents[3]
+ROOT = Path(__file__).resolve().parents[4]
 CONFIG = Config(frozenset((1, 2)), frozenset((1,)), frozenset((3,)))
 ENTRIES = [
     Entry(1, 1, EntryKind.NOOP, None),
@@ -88,7 +88,7 @@ def test_a_folder_that_is_not_there_is_named(tmp_path: Path) -> None:
 
 def test_a_sealed_journal_needs_its_key(tmp_path: Path) -> None:
     pytest.importorskip("cryptography", reason="the package cryptography is not installed")
-    from labkit.world.real.cipher import AesGcm
+    from labkit.base.environment.real.cipher import AesGcm
 
     key, plain = AesGcm.new_key(), SqliteDisk(tmp_path / "j")
     sealed = CodedDisk(plain, AesGcm(key))
@@ -113,8 +113,8 @@ from pathlib import Path
 from labkit.cluster.raft import Config, Node, Role
 from labkit.cluster.raft import journal
 from labkit.cluster.store import Batch, Group, Replica, Op, pack_group
-from labkit.world.real.disk import SqliteDisk
-from labkit.world.sim.rng import seeded
+from labkit.base.environment.real.disk import SqliteDisk
+from labkit.base.environment.sim.rng import seeded
 
 disk = journal.CodedDisk(SqliteDisk(Path(sys.argv[1])))
 found = journal.recover(disk)

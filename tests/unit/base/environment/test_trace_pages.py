@@ -5,8 +5,8 @@ from __future__ import annotations
 import random
 from typing import Any
 
+from labkit.base.environment.trace_pages import RollingTrace, recorded
 from labkit.cluster.raft_simulation.scenarios import play
-from labkit.world.trace_pages import RollingTrace, recorded
 
 
 def folded(piece: dict[str, Any]) -> dict[str, dict[str, Any]]:

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from labkit.base.text_files import decode
+from labkit.base.files.text_files import decode
 from labkit.commands.compose_file.dotenv import read_variables
 from labkit.commands.compose_file.nodes import Source
 from labkit.commands.docker.options.container import _read_lines

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.base.text_files import check_keys, decode, describe_unusual_whitespace
+from labkit.base.files.text_files import check_keys, decode, describe_unusual_whitespace
 from labkit.client.endpoint import load_config
 from labkit.client.kubeconfig import read_config
 from labkit.commands.compose_file.document import parse
@@ -23,7 +23,7 @@ from labkit.commands.kubectl.cmd.create_config import _data_sources
 from labkit.commands.kubectl.serialization import read_yaml
 from labkit.daemon.api.registry.htpasswd import Accounts
 from labkit.host.engine.core.settings import read_settings
-from labkit.judging.exercise import Exercise
+from labkit.lessons.checks.exercise import Exercise
 
 SAVED = ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]
 HASHED = "ana:$2b$05$abcdefghijklmnopqrstuuDqWcl3NJmaWqyQ0KqRbqEO8GP0Gj5dS"

@@ -8,8 +8,13 @@ import pytest
 import yaml
 
 from labkit.base.errors import LabkitError
-from labkit.base.text_files import describe_yaml_error, read_settings
-from labkit.base.yaml_loader import json_as_yaml, load_document, load_documents, load_only_document
+from labkit.base.files.text_files import describe_yaml_error, read_settings
+from labkit.base.files.yaml_loader import (
+    json_as_yaml,
+    load_document,
+    load_documents,
+    load_only_document,
+)
 from labkit.client.kubeconfig import read_config
 from labkit.commands.compose_file import load
 from labkit.commands.compose_file.model import ProjectOptions

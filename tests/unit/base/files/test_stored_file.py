@@ -11,14 +11,20 @@ import pytest
 
 from labkit import cli
 from labkit.base.errors import InvalidParameter, SystemFailure
-from labkit.base.stored_file import lock_file, replace_file, replacing
+from labkit.base.files.stored_file import lock_file, replace_file, replacing
 from labkit.client.kubeconfig import read_config
 from labkit.commands import kubectl
 from labkit.commands.docker.registry import credentials
 from labkit.commands.surface import BufferSurface
-from labkit.coursefiles.answers import MAX_BYTES, read_answers, record
+from labkit.lessons.progress.store import (
+    change_state,
+    load_state,
+    record_step,
+    save_state,
+    steps_done,
+)
 from labkit.practice.drills import session
-from labkit.progress.store import change_state, load_state, record_step, save_state, steps_done
+from labkit.records.course.answers import MAX_BYTES, read_answers, record
 
 
 @pytest.fixture

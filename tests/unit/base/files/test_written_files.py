@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from labkit.base.written_files import WrittenFiles, content_hash
+from labkit.base.files.written_files import WrittenFiles, content_hash
 
 
 def test_a_later_process_replaces_and_removes_what_the_ledger_lists(tmp_path):

@@ -5,7 +5,7 @@ import json
 import pytest
 import yaml
 
-from labkit.base.yaml_loader import load_document
+from labkit.base.files.yaml_loader import load_document
 
 ALIAS_BOMB = "a0: &a0 [a, a, a, a, a, a, a, a, a, a]\n" + "".join(
     f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 10)}]\n" for n in range(1, 12)

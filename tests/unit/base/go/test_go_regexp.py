@@ -6,7 +6,7 @@ import re
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.go_regexp import PatternSet
+from labkit.base.go.regexp import PatternSet
 
 
 def test_the_common_syntax_agrees_with_python() -> None:

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from labkit.base.gotemplate import GoMap, TemplateError, TemplateSyntaxError, go_json, render
-from labkit.base.gotemplate.printf import sprintf
+from labkit.base.go.template import GoMap, TemplateError, TemplateSyntaxError, go_json, render
+from labkit.base.go.template.printf import sprintf
 
 DATA = {
     "Name": "/web",

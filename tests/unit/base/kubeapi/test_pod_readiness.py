@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from labkit.base.kubeapi.pods import is_ready, is_ready_for_traffic
 from labkit.commands.kubectl.pod_selection import pods_of
-from labkit.kubeapi.pods import is_ready, is_ready_for_traffic
 
 TERMINATING = {"deletionTimestamp": "2027-01-15T08:00:00Z"}
 

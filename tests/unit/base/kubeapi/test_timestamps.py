@@ -2,7 +2,7 @@
 
 import pytest
 
-from labkit.kubeapi.timestamps import seconds_of, stamp
+from labkit.base.kubeapi.timestamps import seconds_of, stamp
 
 
 def test_a_timestamp_is_truncated_to_seconds():

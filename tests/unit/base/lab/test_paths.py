@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import SystemFailure
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 
 
 def test_the_folders_are_closed_to_others(short_tmp: Path) -> None:

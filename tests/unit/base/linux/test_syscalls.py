@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.syscalls import copy_file_range, memfd_create, pidfd_open, pidfd_send_signal
+from labkit.base.linux.syscalls import copy_file_range, memfd_create, pidfd_open, pidfd_send_signal
 
 
 @pytest.mark.pidfd

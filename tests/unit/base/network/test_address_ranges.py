@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base import address_ranges as ranges
+from labkit.base.network import address_ranges as ranges
 from labkit.cluster.swarm.overlays import subnet_from_pools
 from labkit.host.network.ipam import choose_subnet
 
-ROOT = Path(__file__).parents[3]
+ROOT = Path(__file__).parents[4]
 LINKS = [
     ranges.TUNNELS,
     *ranges.MACHINE_LINKS,

@@ -5,7 +5,7 @@ from http.client import HTTPResponse
 
 import pytest
 
-from labkit.base.http_body import iter_body
+from labkit.base.network.http_body import iter_body
 
 
 def read_body(message: bytes) -> bytes:

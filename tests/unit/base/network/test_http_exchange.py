@@ -4,8 +4,8 @@ import socket
 
 import pytest
 
-from labkit.base.http_exchange import HttpExchange
-from labkit.base.http_tunnel import request_tunnel
+from labkit.base.network.http_exchange import HttpExchange
+from labkit.base.network.http_tunnel import request_tunnel
 
 UPGRADE = {"Host": "node", "Connection": "Upgrade", "Upgrade": "tcp"}
 SWITCHED = b"HTTP/1.1 101 UPGRADED\r\nUpgrade: tcp\r\n\r\n"

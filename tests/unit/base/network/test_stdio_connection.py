@@ -5,7 +5,7 @@ import socket
 
 import pytest
 
-from labkit.base.stdio_connection import open_stdio_connection
+from labkit.base.network.stdio_connection import open_stdio_connection
 
 
 @pytest.fixture

@@ -8,9 +8,9 @@ import threading
 
 import pytest
 
-from labkit.base import trust
-from labkit.base.download import download
 from labkit.base.errors import LabkitError
+from labkit.base.network import trust
+from labkit.base.network.download import download
 from labkit.commands.kubectl import manifests
 from labkit.host.engine.process.package_access import machine_certificates
 from labkit.host.image.builder import build_state

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.base import cell_phase
-from labkit.base.cell_phase import SERVER_VARIABLE, phase
+from labkit.base.output import cell_phase
+from labkit.base.output.cell_phase import SERVER_VARIABLE, phase
 from labkit.base.polling import wait_until
 
 

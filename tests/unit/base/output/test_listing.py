@@ -2,7 +2,7 @@
 
 import pytest
 
-from labkit.base.listing import join_names
+from labkit.base.output.listing import join_names
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from labkit.base.sanitize import strip_ansi
+from labkit.base.output.sanitize import strip_ansi
 
 
 @pytest.mark.parametrize(

@@ -5,9 +5,9 @@ import re
 
 import pytest
 
-from labkit.base import status_line
+from labkit.base.output import status_line
+from labkit.base.output.status_line import running_step
 from labkit.base.polling import wait_until
-from labkit.base.status_line import running_step
 
 
 class Stream(io.StringIO):

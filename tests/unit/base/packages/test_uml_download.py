@@ -7,9 +7,9 @@ import subprocess
 
 import pytest
 
-from labkit.base import apt_archives, uml_download, uml_installation, uml_modules
 from labkit.base.errors import SystemFailure
-from labkit.base.uml_download import download_kernel_source, provide_kernel
+from labkit.base.packages import apt_archives, uml_download, uml_installation, uml_modules
+from labkit.base.packages.uml_download import download_kernel_source, provide_kernel
 
 pytestmark = pytest.mark.skipif(
     not shutil.which("apt-get") or platform.machine() != "x86_64", reason="apt is not installed"

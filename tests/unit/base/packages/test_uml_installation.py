@@ -4,8 +4,8 @@ import os
 
 import pytest
 
-from labkit.base import uml_installation
-from labkit.base.available_memory import compiler_jobs
+from labkit.base.linux.available_memory import compiler_jobs
+from labkit.base.packages import uml_installation
 
 
 def test_the_advice_follows_the_build(tmp_path, monkeypatch):

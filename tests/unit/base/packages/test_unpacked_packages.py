@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from labkit.base.errors import SystemFailure
-from labkit.base.unpacked_packages import LAUNCHERS, is_unpacked, unpack_packages
+from labkit.base.packages.unpacked_packages import LAUNCHERS, is_unpacked, unpack_packages
 
 pytestmark = pytest.mark.skipif(not shutil.which("apt-get"), reason="apt is not installed")
 

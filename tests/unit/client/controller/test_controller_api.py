@@ -4,8 +4,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from labkit.client.controller.api import send_write
 from labkit.controller import KubeError, Write
-from labkit.controller.api import send_write
 
 
 def test_a_refused_deletion_counts_as_done_only_if_the_object_is_gone():

@@ -2,11 +2,11 @@
 
 import pytest
 
-from labkit.base.socket_probe import Attempt
-from labkit.diagnosis.client_settings import check_container_settings, check_shell_settings
-from labkit.diagnosis.docker_facts import Container, Engines
-from labkit.diagnosis.model import Diagnosis, Sockets, parse_destination
-from labkit.diagnosis.verdict import add_attempt
+from labkit.base.network.socket_probe import Attempt
+from labkit.client.diagnosis.client_settings import check_container_settings, check_shell_settings
+from labkit.client.diagnosis.docker_facts import Container, Engines
+from labkit.client.diagnosis.model import Diagnosis, Sockets, parse_destination
+from labkit.client.diagnosis.verdict import add_attempt
 
 PROXY = "http_proxy=http://ann:secret@proxy.example:3128"
 

@@ -8,15 +8,15 @@ import socket
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.socket_probe import Attempt, Listener, read_listeners, try_connection
+from labkit.base.network.socket_probe import Attempt, Listener, read_listeners, try_connection
 from labkit.base.types import Json
-from labkit.diagnosis.docker_facts import Container, Engines
-from labkit.diagnosis.docker_ports import unpublished
-from labkit.diagnosis.docker_walk import walk_from_container
-from labkit.diagnosis.kube_facts import why_unready
-from labkit.diagnosis.mentions import after_failure
-from labkit.diagnosis.model import Diagnosis, Sockets, parse_destination
-from labkit.diagnosis.verdict import add_attempt, headline
+from labkit.client.diagnosis.docker_facts import Container, Engines
+from labkit.client.diagnosis.docker_ports import unpublished
+from labkit.client.diagnosis.docker_walk import walk_from_container
+from labkit.client.diagnosis.kube_facts import why_unready
+from labkit.client.diagnosis.mentions import after_failure
+from labkit.client.diagnosis.model import Diagnosis, Sockets, parse_destination
+from labkit.client.diagnosis.verdict import add_attempt, headline
 from labkit.views.connection.picture import describe, draw
 
 

@@ -5,11 +5,11 @@ import struct
 
 import pytest
 
-from labkit.diagnosis.findings import conceal, mask_secrets
-from labkit.diagnosis.logs import last_error
-from labkit.diagnosis.mentions import in_output
-from labkit.diagnosis.mounts import path_errors
-from labkit.diagnosis.traffic import attempts_in
+from labkit.client.diagnosis.findings import conceal, mask_secrets
+from labkit.client.diagnosis.logs import last_error
+from labkit.client.diagnosis.mentions import in_output
+from labkit.client.diagnosis.mounts import path_errors
+from labkit.client.diagnosis.traffic import attempts_in
 from labkit.host.engine.reports.connections import sockets
 from labkit.host.network.outbound import OutboundLog
 

@@ -5,15 +5,15 @@ import time
 import pytest
 import yaml
 
+from labkit.base.kubeapi.timestamps import stamp
+from labkit.client.diagnosis.docker_facts import Engines, Service
+from labkit.client.diagnosis.health import is_on_probation, service_differences, swarm_differences
+from labkit.client.diagnosis.kube_facts import Cluster
+from labkit.client.diagnosis.kube_health import object_differences
+from labkit.client.diagnosis.kube_kinds import Kinds
+from labkit.client.diagnosis.mentions import in_command
 from labkit.cluster.control import View
 from labkit.cluster.kube.apiserver.resources import BUILT_IN
-from labkit.diagnosis.docker_facts import Engines, Service
-from labkit.diagnosis.health import is_on_probation, service_differences, swarm_differences
-from labkit.diagnosis.kube_facts import Cluster
-from labkit.diagnosis.kube_health import object_differences
-from labkit.diagnosis.kube_kinds import Kinds
-from labkit.diagnosis.mentions import in_command
-from labkit.kubeapi.timestamps import stamp
 
 
 def verdict(differences):

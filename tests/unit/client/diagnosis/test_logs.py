@@ -4,8 +4,8 @@ import string
 
 import pytest
 
-from labkit.diagnosis.findings import Finding, Report, Section
-from labkit.diagnosis.logs import log_excerpt
+from labkit.client.diagnosis.findings import Finding, Report, Section
+from labkit.client.diagnosis.logs import log_excerpt
 from labkit.views.connection.findings import findings_html, findings_text
 
 NOISE = "".join(f"step {letter} is done\n" for letter in string.ascii_letters)

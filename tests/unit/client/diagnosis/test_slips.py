@@ -2,10 +2,10 @@
 
 import pytest
 
+from labkit.client.diagnosis.kube_slips import ingress_rewrites, route_rewrites
+from labkit.client.diagnosis.mounts import path_errors
 from labkit.commands.advice.processes import Process, explain_failure
 from labkit.commands.explain.slips import paths_in
-from labkit.diagnosis.kube_slips import ingress_rewrites, route_rewrites
-from labkit.diagnosis.mounts import path_errors
 
 
 @pytest.mark.parametrize(

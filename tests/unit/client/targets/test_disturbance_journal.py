@@ -3,7 +3,7 @@
 import pytest
 
 from labkit.base.errors import Conflict, SystemFailure, Unavailable
-from labkit.targets.disturbances.journal import DisturbanceJournal
+from labkit.client.targets.disturbances.journal import DisturbanceJournal
 
 
 @pytest.fixture(autouse=True)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from labkit.targets.disturbances.field_owners import FIELD_MANAGER, owners_of, with_owners
+from labkit.client.targets.disturbances.field_owners import FIELD_MANAGER, owners_of, with_owners
 
 FIELD = ("spec", "replicas")
 

@@ -12,11 +12,11 @@ import yaml
 from labkit.base.errors import Conflict
 from labkit.client.kube import KubeClient
 from labkit.client.kube_api import KubeError
+from labkit.client.targets.selection import ClusterTarget, NeedsLab
 from labkit.commands.lab import kube, load
 from labkit.commands.surface import BufferSurface
-from labkit.notebook.explain_command import explain, report_text
-from labkit.notebook.magics import open_port
-from labkit.targets.selection import ClusterTarget, NeedsLab
+from labkit.jupyter.explain_command import explain, report_text
+from labkit.jupyter.magics import open_port
 from labkit.views.choice import choose_view
 from tests.unit.commands.kubectl.kubectl_kit import Sandbox, api_server
 
@@ -146,7 +146,7 @@ def test_open_forwards_to_the_selected_clusters_service(monkeypatch, line, expec
 
 def test_load_looks_in_the_contexts_namespace(cluster, monkeypatch):
     target = ClusterTarget(cluster.client, is_lab=False)  # a client that the fixture closes
-    monkeypatch.setattr("labkit.targets.views.other_cluster", lambda: target)
+    monkeypatch.setattr("labkit.client.targets.views.other_cluster", lambda: target)
     with pytest.raises(Conflict, match="Service wrong: it has no address outside its cluster"):
         load.run(["deployment/web"], None, BufferSurface())
 

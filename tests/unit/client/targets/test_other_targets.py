@@ -11,11 +11,11 @@ from labkit.base.errors import Conflict
 from labkit.client import ApiError, Client
 from labkit.client.kubeconfig import KubeContext
 from labkit.client.ownership import acting_for, record
-from labkit.exercise.instant import local_world
-from labkit.judging.state.errors import NotGradableHere
-from labkit.targets.selection import NeedsLab
-from labkit.targets.views import view_source
-from labkit.targets.workload_history import WorkloadWatcher
+from labkit.client.targets.selection import NeedsLab
+from labkit.client.targets.views import view_source
+from labkit.client.targets.workload_history import WorkloadWatcher
+from labkit.grading.handin.instant import local_world
+from labkit.lessons.checks.state.errors import NotGradableHere
 from labkit.views import VIEWS, render_static
 from labkit.views.apply.picture import apply_state
 from labkit.views.apply.state import steps_of

@@ -10,13 +10,13 @@ from aiohttp.test_utils import TestClient, TestServer
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from labkit.base.kubeapi.errors import StatusError
 from labkit.cluster.control import WorkQueue
 from labkit.cluster.kube.controller_manager import controllers
 from labkit.cluster.kube.controllers.service_account_token import TokenController
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
 from labkit.daemon.kube.apiserver.tokens import Tokens
-from labkit.kubeapi.errors import StatusError
 from tests.support.memory_store import MemoryStore
 
 CONTAINERS = "containers: [{name: c, image: busybox}]"

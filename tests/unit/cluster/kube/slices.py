@@ -1,6 +1,6 @@
 """EndpointSlices as test input."""
 
-from labkit.kubeapi.endpoint_slices import SERVICE_NAME_LABEL, SLICES
+from labkit.base.kubeapi.endpoint_slices import SERVICE_NAME_LABEL, SLICES
 
 
 def slice_of(service, *endpoints, ports=(), namespace="default", suffix="abcde"):

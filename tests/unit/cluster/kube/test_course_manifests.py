@@ -9,13 +9,13 @@ import pytest
 import yaml
 from aiohttp.test_utils import TestClient, TestServer
 
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.cluster.control import WorkQueue, Write
 from labkit.cluster.kube.controller_manager import UNWATCHED_RESOURCES, controllers
 from labkit.cluster.kube.kubelet.hollow import hollow_node
 from labkit.daemon.controlplane.runner import Runner
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
-from labkit.kubeapi.timestamps import stamp
 from tests.support.memory_store import MemoryStore
 
 

@@ -4,17 +4,17 @@ import base64
 
 import pytest
 
-from labkit.cluster.kube.apiserver.printers.table import cells_of
-from labkit.cluster.kube.ingress.manifests import DEPLOYMENT, SECRET
-from labkit.commands.lab.gateway_crds import definitions
-from labkit.kubeapi.gateway_api import (
+from labkit.base.kubeapi.gateway_api import (
     CONTROLLER_NAME,
     GATEWAY_CLASSES,
     GATEWAYS,
     HTTP_ROUTES,
     REFERENCE_GRANTS,
 )
-from labkit.kubeapi.timestamps import stamp
+from labkit.base.kubeapi.timestamps import stamp
+from labkit.cluster.kube.apiserver.printers.table import cells_of
+from labkit.cluster.kube.ingress.manifests import DEPLOYMENT, SECRET
+from labkit.commands.lab.gateway_crds import definitions
 from tests.unit.cluster.kube.control_plane import ControlPlane
 
 GATEWAY, ROUTE = f"{GATEWAYS}/default/edge", f"{HTTP_ROUTES}/default/shop"

@@ -2,12 +2,12 @@
 
 import pytest
 
+from labkit.base.kubeapi.pods import node_of
+from labkit.base.kubeapi.timestamps import micro_stamp
 from labkit.cluster.kube.apiserver.registry.timeline import past_of
 from labkit.cluster.kube.manual_control import DURATION_S, LEASE
 from labkit.cluster.kube.manual_deletions import add_judgements
 from labkit.cluster.kube.manual_moves import judge_bind, judge_create, judge_delete
-from labkit.kubeapi.pods import node_of
-from labkit.kubeapi.timestamps import micro_stamp
 from labkit.views.objects.picture import objects_state
 from labkit.views.objects.state import moments
 from tests.unit.cluster.kube.control_plane import ControlPlane, template

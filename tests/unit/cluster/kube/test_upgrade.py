@@ -7,6 +7,7 @@ import pytest
 import yaml
 
 from labkit.base.errors import Conflict, Unavailable
+from labkit.base.kubeapi.endpoint_slices import SLICES
 from labkit.cluster.control import Write, merged
 from labkit.cluster.kube.upgrade import ORIGINAL_ANNOTATION
 from labkit.cluster.kube.volumes import PROVISIONER, VOLUME_ROOT
@@ -15,7 +16,6 @@ from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.upgrade import FORMAT_KEY
 from labkit.daemon.kube.proxy.sanitize import sanitize
 from labkit.daemon.nodes.upgrade_kubernetes import upgrade_record
-from labkit.kubeapi.endpoint_slices import SLICES
 from tests.support.memory_store import MemoryStore
 from tests.unit.cluster.kube.control_plane import ControlPlane, template
 from tests.unit.cluster.kube.slices import slice_of

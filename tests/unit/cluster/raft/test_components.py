@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from labkit.base.environment.sim.rng import seeded
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.blobs import dumps, loads
 from labkit.cluster.raft.encoding import pack, unpack
@@ -26,7 +27,6 @@ from labkit.cluster.raft.types import (
     Role,
     Vote,
 )
-from labkit.world.sim.rng import seeded
 
 servers = st.frozensets(st.integers(1, 7), min_size=1)
 configs = st.builds(Config, servers, st.one_of(st.just(frozenset()), servers))

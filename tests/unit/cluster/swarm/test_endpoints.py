@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from labkit.base.environment.sim.rng import seeded
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.gossip import Gossip
 from labkit.cluster.gossip.datagrams import pack, unpack
 from labkit.cluster.gossip.types import Member, Ping, Records, Status, Sync
 from labkit.cluster.swarm.endpoints import Stage, local_endpoint_records, merge_gossip
-from labkit.world.sim.rng import seeded
 
 A, B, C = "192.168.99.101", "192.168.99.102", "192.168.99.103"
 VIP = "10.0.1.2"

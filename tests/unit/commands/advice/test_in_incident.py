@@ -9,15 +9,15 @@ from types import SimpleNamespace
 import pytest
 
 from labkit.client import Client
+from labkit.client.diagnosis.practice import set_unsolved_drill
 from labkit.commands.advice.docker import advise_on_docker, remark_on_docker
 from labkit.commands.advice.kube_objects import hint_after_describe, hint_after_get
 from labkit.commands.advice.messages import advise_unasked
 from labkit.commands.compose.execution.conditions import last_probe
 from labkit.commands.kubectl.suggestions import advise_on_kubectl, hint_for_error
 from labkit.commands.surface import BufferSurface
-from labkit.diagnosis.practice import set_unsolved_drill
-from labkit.lesson_labs.drill_records import record_path
-from labkit.lesson_labs.incident_records import IncidentRecord, save_incident
+from labkit.records.labs.drill_records import record_path
+from labkit.records.labs.incident_records import IncidentRecord, save_incident
 from tests.unit.commands.fake_daemon import FakeEngine
 
 # No name below is the incident's: a fault can show in any object.

@@ -2,8 +2,8 @@
 
 import pytest
 
+from labkit.client.diagnosis.docker_facts import Container
 from labkit.commands.advice.stale_settings import changed_env_files
-from labkit.diagnosis.docker_facts import Container
 
 
 @pytest.mark.parametrize(

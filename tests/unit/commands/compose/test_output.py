@@ -11,8 +11,8 @@ from labkit.commands.compose.labels import Naming, is_interim
 from labkit.commands.compose.output.log_printer import LogPrinter
 from labkit.commands.compose.output.progress import DONE, ProgressRow, ProgressWriter
 from labkit.commands.surface import BufferSurface
-from labkit.notebook.magics.activity import activity_html
-from labkit.notebook.magics.compose import with_cell
+from labkit.jupyter.magics.activity import activity_html
+from labkit.jupyter.magics.compose import with_cell
 
 
 def test_log_lines_are_printed_whole_with_an_aligned_container_prefix() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from labkit.base.gotemplate import TemplateError, render
+from labkit.base.go.template import TemplateError, render
 from labkit.commands.docker.formatter.go_types import as_go
 
 CONTAINER = {

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from labkit.base.gotemplate import parse, render
+from labkit.base.go.template import parse, render
 from labkit.commands.docker.formatter.go_types import as_go
 
 META = {"ID": "abc", "Version": {"Index": 3}, "CreatedAt": "2026-01-02T03:04:05.120000000Z"}

@@ -15,7 +15,7 @@ from typing import Any, Self
 
 from aiohttp.test_utils import TestServer
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client.kube import KubeClient
 from labkit.client.kube_api import KubeError
 from labkit.client.kubeconfig import read_context

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.yaml_loader import load_documents
+from labkit.base.files.yaml_loader import load_documents
 from labkit.client.kube import KubeClient
 from labkit.cluster.kube.apiserver.resources import BUILT_IN
 from labkit.commands.kubectl.discovery import Kind

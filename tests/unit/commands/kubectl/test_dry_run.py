@@ -2,7 +2,7 @@
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.kubectl import main
 from labkit.commands.surface import BufferSurface
 

@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from labkit.base.errors import CommandError, Unavailable
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client import kustomize
 from labkit.client.kustomize import build_confined, find_kubectl, is_missed_in
 from labkit.commands import kubectl

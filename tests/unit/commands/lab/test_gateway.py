@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.gateway_api import CONTROLLER_NAME
 from labkit.commands.lab import gateway
-from labkit.kubeapi.gateway_api import CONTROLLER_NAME
 
 
 class SlowDiscovery:

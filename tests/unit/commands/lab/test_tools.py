@@ -15,8 +15,8 @@ import pytest
 import zstandard
 
 from labkit.base.errors import SystemFailure, Unavailable
+from labkit.base.kubeapi.programs import find_program, tools_directory
 from labkit.commands.lab.tools import ARM_TOOLS, TOOLS, Package, install_package, main
-from labkit.kubeapi.programs import find_program, tools_directory
 
 
 def publish(channel, file):

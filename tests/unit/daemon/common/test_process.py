@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import InvalidParameter, SystemFailure
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.base.version import __version__
 from labkit.client.version_skew import find_version_skew
 from labkit.daemon.common import daemonize, sockets

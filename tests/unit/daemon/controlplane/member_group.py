@@ -8,13 +8,13 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from labkit.base.environment.real.addresses import UnixAddress
 from labkit.cluster.raft.state import Options
 from labkit.cluster.raft.types import Config, Role
 from labkit.daemon.controlplane.members.link_faults import LinkFaults
 from labkit.daemon.controlplane.members.member import Member
 from labkit.daemon.controlplane.members.settings import MemberEnvironment, MemberSettings
 from labkit.daemon.controlplane.members.trace import Recorder
-from labkit.world.real.addresses import UnixAddress
 
 __all__ = ["Group", "until"]
 

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, Unavailable
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.daemon.common.machine import Machine
 from labkit.daemon.controlplane.supervisor import ControlProcesses
 from labkit.daemon.nodes.fleet import Fleet

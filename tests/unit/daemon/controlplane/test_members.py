@@ -4,12 +4,12 @@ import asyncio
 
 import pytest
 
+from labkit.base.environment.real.cipher import AesGcm
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, Unavailable
 from labkit.cluster.store import Batch, Op
 from labkit.daemon.controlplane.members.group import Members
 from labkit.daemon.controlplane.members.keys import Locked
 from labkit.daemon.controlplane.members.settings import CLOCKS
-from labkit.world.real.cipher import AesGcm
 from tests.unit.daemon.controlplane.member_group import until
 
 TRIO = ("a", "b", "c")

@@ -7,6 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from labkit.base.environment.real.cipher import AesGcm
+from labkit.base.environment.real.disk import SqliteDisk
 from labkit.base.errors import InvalidParameter, Unavailable
 from labkit.cluster.store.errors import Compacted, FutureRevision
 from labkit.cluster.store.interface import BATCH_BYTES_MAX, VALUE_BYTES_MAX, Batch, Op
@@ -16,8 +18,6 @@ from labkit.daemon.controlplane.local_store import LocalStore
 from labkit.daemon.controlplane.members import persistence, settings
 from labkit.daemon.controlplane.members.group import Members
 from labkit.daemon.controlplane.members.store import MemberStore
-from labkit.world.real.cipher import AesGcm
-from labkit.world.real.disk import SqliteDisk
 from tests.support.memory_store import MemoryStore
 
 

@@ -13,11 +13,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from labkit.base.environment.real.addresses import UnixAddress
+from labkit.base.environment.real.transport import FRAME_BYTES_MAX, Transport, _Frames, frame
 from labkit.cluster.raft.encoding import decode, encode_body, encode_numbered
 from labkit.cluster.raft.errors import BadMessage
 from labkit.cluster.raft.types import Vote
-from labkit.world.real.addresses import UnixAddress
-from labkit.world.real.transport import FRAME_BYTES_MAX, Transport, _Frames, frame
 from tests.unit.daemon.controlplane.member_group import until
 
 

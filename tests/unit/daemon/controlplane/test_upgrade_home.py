@@ -7,6 +7,8 @@ from pkgutil import resolve_name
 
 import pytest
 
+from labkit.base.environment.real.cipher import AesGcm
+from labkit.base.environment.real.disk import DiskFull, SqliteDisk
 from labkit.base.errors import SystemFailure
 from labkit.daemon.common.machine import Machine
 from labkit.daemon.controlplane.directory import ClusterDirectory
@@ -16,8 +18,6 @@ from labkit.daemon.controlplane.supervisor import ControlProcesses
 from labkit.daemon.nodes.fleet import Fleet
 from labkit.daemon.repair.damage import find_damage
 from labkit.daemon.upgrade import upgrade_home
-from labkit.world.real.cipher import AesGcm
-from labkit.world.real.disk import DiskFull, SqliteDisk
 from tests.unit.daemon.controlplane.test_fleet import HOLLOW, write
 from tests.unit.daemon.controlplane.test_members import put, values
 

@@ -7,6 +7,7 @@ import random
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
+from labkit.base.kubeapi.errors import StatusError
 from labkit.cluster.control import Write
 from labkit.cluster.kube.apiserver.discovery import routes_of
 from labkit.cluster.kube.apiserver.resources import BUILT_IN
@@ -15,7 +16,6 @@ from labkit.daemon.http.tls import Subject
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
 from labkit.daemon.kube.apiserver.tokens import Tokens
-from labkit.kubeapi.errors import StatusError
 from tests.support.memory_store import MemoryStore
 
 RBAC = "rbac.authorization.k8s.io"

@@ -5,6 +5,7 @@ from ipaddress import IPv4Address
 
 import pytest
 
+from labkit.base.kubeapi.endpoint_slices import SLICES
 from labkit.cluster.control import View, Write
 from labkit.cluster.kube.apiserver.admission import drop_stale_node_ports
 from labkit.cluster.kube.controllers.endpoints import EndpointsController
@@ -25,7 +26,6 @@ from labkit.daemon.kube.proxy.services import (
 from labkit.host.network.dns import wire
 from labkit.host.network.dns.server import make_sockets
 from labkit.host.network.firewall.services import Backend, Frontend
-from labkit.kubeapi.endpoint_slices import SLICES
 from tests.support.simulation import simulate
 from tests.unit.cluster.kube.slices import slice_of
 

@@ -6,9 +6,9 @@ import random
 import pytest
 
 from labkit.base.errors import Unavailable
+from labkit.base.kubeapi.errors import ConcurrentUpdateError, StoreTimeoutError
 from labkit.cluster.control import Write
 from labkit.daemon.kube.apiserver.cluster import Cluster
-from labkit.kubeapi.errors import ConcurrentUpdateError, StoreTimeoutError
 from tests.support.memory_store import MemoryStore
 
 KEY = "configmaps/default/counter"

@@ -7,6 +7,7 @@ import pytest
 import yaml
 
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, Unsupported
+from labkit.base.kubeapi.programs import PROGRAMS
 from labkit.cluster.control import Update, View, Write
 from labkit.cluster.kube.apiserver.metrics import stats_summary
 from labkit.cluster.kube.controllers.persistent_volume import ExternalProvisioner
@@ -25,7 +26,6 @@ from labkit.daemon.kube.upstream.installation import Installation
 from labkit.daemon.kube.upstream.manifests import COMPONENTS, NODE_DIR
 from labkit.daemon.kube.upstream.metrics_server import usage_of
 from labkit.daemon.kube.upstream.rest import path_of
-from labkit.kubeapi.programs import PROGRAMS
 
 MANIFEST = "{apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {containers: [%s]}}"
 WEB = (MANIFEST % "{name: c, image: busybox}").encode()

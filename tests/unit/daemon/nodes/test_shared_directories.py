@@ -3,7 +3,7 @@
 import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.lab.host import split_node
 from labkit.commands.lab.machine_tools import translate
 from labkit.daemon.nodes.file_system import NodeFileSystem, parse_mount, user_mounts

@@ -5,10 +5,10 @@ from __future__ import annotations
 import base64
 from ipaddress import IPv4Address
 
+from labkit.base.environment.real.cipher import AesGcm
 from labkit.cluster.gossip.datagrams import pack
 from labkit.cluster.gossip.types import Member, Message, Ping, Status
 from labkit.daemon.swarm.network.gossip import EndpointGossip
-from labkit.world.real.cipher import AesGcm
 
 KEY = bytes(range(32))
 HERE, OTHER, LOST = "192.168.99.101", "192.168.99.102", "192.168.99.103"

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from labkit.base import machine_ports
+from labkit.base.lab import machine_ports
 from labkit.daemon.swarm.network import mesh_ports
 from labkit.host.network import proxy
 

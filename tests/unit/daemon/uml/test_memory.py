@@ -8,7 +8,7 @@ import threading
 
 import pytest
 
-from labkit.base.available_memory import available_bytes
+from labkit.base.linux.available_memory import available_bytes
 from labkit.daemon.uml.memory_reclaim import Console, spare_mib
 
 MIB = 1 << 20

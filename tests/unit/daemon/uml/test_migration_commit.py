@@ -7,8 +7,8 @@ import os
 import pytest
 
 from labkit import cli
-from labkit.base import lab_state, move_error
 from labkit.base.errors import Conflict, InvalidParameter
+from labkit.base.lab import lab_state, move_error
 from labkit.daemon.uml import migration_commit, state_stream
 
 OLD = {"hosts/default/old": "", "swarm-2/control.json": "", "nodes.json": "old", "disk": "old"}

@@ -4,12 +4,12 @@ import os
 
 import pytest
 
-from labkit.base import uml_installation, uml_modules
-from labkit.base.apt_archives import as_source_entries
+from labkit.base.dockerapi.firewall_routes import needs_firewall
 from labkit.base.errors import SystemFailure
+from labkit.base.packages import uml_installation, uml_modules
+from labkit.base.packages.apt_archives import as_source_entries
 from labkit.client import module_wait
 from labkit.daemon.uml import module_build
-from labkit.dockerapi.firewall_routes import needs_firewall
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ import threading
 
 import pytest
 
-from labkit.base.syscalls import memfd_create
+from labkit.base.linux.syscalls import memfd_create
 from labkit.daemon.uml.relay import Relay
 from labkit.daemon.uml.ring_buffer import (
     MEMORY_BYTES,

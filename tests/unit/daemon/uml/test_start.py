@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from labkit.base.errors import SystemFailure, Unsupported
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.daemon.uml import kernel, slirp, supervisor
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from labkit.exercise.comparison import describe_rehearsal
+from labkit.grading.handin.comparison import describe_rehearsal
 from labkit.grading.reports.student_view import student_view
-from tests.unit.gradebook.test_gradebook import result
+from tests.unit.instructor.gradebook.test_gradebook import result
 
 ADVICE = "look for steps that you ran in a terminal"
 

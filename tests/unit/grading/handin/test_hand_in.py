@@ -10,21 +10,21 @@ from types import SimpleNamespace
 import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
-from labkit.coursefiles.answers import record
-from labkit.coursefiles.judged_by import JudgedBy
-from labkit.exercise import hand_in, rehearsal
-from labkit.exercise.hand_in_summary import HandIn
-from labkit.exercise.last_check import remember_check
+from labkit.grading.handin import hand_in, rehearsal
+from labkit.grading.handin.hand_in_summary import HandIn
+from labkit.grading.handin.last_check import remember_check
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.grading.submissions.receipt import PROGRESS_FILE, RECEIPT_FILE, Receipt
-from labkit.judging.checks import CheckResult
-from labkit.judging.exercise import Exercise
-from labkit.judging.report import Report, Unsaved
-from labkit.recording import terminal_cells
-from labkit.recording.exercise_history import ExerciseHistory
+from labkit.lessons.checks.checks import CheckResult
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.report import Report, Unsaved
+from labkit.lessons.recording import terminal_cells
+from labkit.lessons.recording.exercise_history import ExerciseHistory
+from labkit.records.course.answers import record
+from labkit.records.course.judged_by import JudgedBy
 from tests.system.grading import tiny
-from tests.unit.exercise.test_rehearse_command import folder, labs  # noqa: F401
 from tests.unit.grading.fake_labs import tiny_grader
+from tests.unit.grading.handin.test_rehearse_command import folder, labs  # noqa: F401
 
 ZIP, NOTEBOOK = f"{tiny.NAME}.zip", f"{tiny.NAME}.ipynb"
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from labkit.exercise.hint_counts import count_hint, hint_counts
-from labkit.lesson_labs.labs import lab_of
+from labkit.grading.handin.hint_counts import count_hint, hint_counts
+from labkit.records.labs.labs import lab_of
 
 NAME = "07-volumes"
 

@@ -7,13 +7,13 @@ from types import SimpleNamespace
 import pytest
 
 from labkit.base.errors import InvalidParameter, Unavailable
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client import kustomize
-from labkit.coursefiles.answers import record
-from labkit.exercise import instant
-from labkit.exercise.last_check import remember_check
 from labkit.grading.exercise_lookup import find_exercise
-from labkit.judging.state.errors import Missing, NotGradableHere
+from labkit.grading.handin import instant
+from labkit.grading.handin.last_check import remember_check
+from labkit.lessons.checks.state.errors import Missing, NotGradableHere
+from labkit.records.course.answers import record
 from tests.system.grading import tiny
 from tests.unit.commands.fake_daemon import FakeEngine
 
@@ -155,7 +155,9 @@ def test_another_cluster_is_named_and_a_check_of_the_labs_nodes_is_not_gradable(
             get=lambda _: {"items": [{"metadata": {"name": "web", "namespace": "default"}}]}
         ),
     )
-    monkeypatch.setattr("labkit.judging.state.selected_api.selected_cluster", lambda: cluster)
+    monkeypatch.setattr(
+        "labkit.lessons.checks.state.selected_api.selected_cluster", lambda: cluster
+    )
     world = instant.local_world(tiny.NAME)
     with pytest.raises(NotGradableHere, match="another cluster"):
         world.pod_exec("web", ["id"])

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from labkit.base.errors import InvalidParameter, Unavailable
-from labkit.coursefiles.answers import record
-from labkit.exercise import rehearsal
+from labkit.grading.handin import rehearsal
+from labkit.records.course.answers import record
 from tests.system.grading import tiny
 from tests.unit.grading.fake_labs import FakeLabs
 

@@ -5,11 +5,11 @@ from dataclasses import replace
 
 import pytest
 
-from labkit.exercise import stop_losses
-from labkit.judging.checks import Check, CheckResult, Verdict
-from labkit.judging.report import Report
-from labkit.lesson_labs.incident_records import IncidentRecord, save_incident
-from labkit.lesson_labs.labs import lab_of
+from labkit.grading.handin import stop_losses
+from labkit.lessons.checks.checks import Check, CheckResult, Verdict
+from labkit.lessons.checks.report import Report
+from labkit.records.labs.incident_records import IncidentRecord, save_incident
+from labkit.records.labs.labs import lab_of
 
 AGAIN = "%lab drill incident tunnel --again"
 

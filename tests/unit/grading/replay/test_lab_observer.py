@@ -4,7 +4,7 @@ import pytest
 
 from labkit.base.errors import Unavailable
 from labkit.grading.replay.observer import LabObserver
-from tests.unit.judging.fake_api import FakeApi
+from tests.unit.lessons.checks.fake_api import FakeApi
 
 ELECTION = "the managers elect a leader"
 WORKER = {"/info": {"Swarm": {"ControlAvailable": False}}}

@@ -9,11 +9,11 @@ from labkit.grading.replay import capacity
 from labkit.grading.replay.exclusive import RunLock
 from labkit.grading.replay.session import ReplaySession
 from labkit.grading.replay.upgrade_pasted_ids import PastedIds
-from labkit.judging.checks import Verdict, eventually
-from labkit.judging.exercise import Exercise
-from labkit.judging.state import waiting
-from labkit.judging.state.world import World
-from labkit.sandbox.session import CellOutcome
+from labkit.grading.sandbox.session import CellOutcome
+from labkit.lessons.checks.checks import Verdict, eventually
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.state import waiting
+from labkit.lessons.checks.state.world import World
 from tests.unit.grading.fake_labs import submission, tiny_grader
 from tests.unit.grading.replay.test_settling import VirtualLab
 

@@ -4,11 +4,11 @@ from dataclasses import asdict, replace
 
 import pytest
 
-from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
-from labkit.exam.left_state import compare_with_state, judge_state, pack_state
-from labkit.gradebook.pages.review_page import render_review
 from labkit.grading.review_reason import ReasonKind, ReviewReason
-from labkit.judging.checks import Check, Verdict
+from labkit.instructor.gradebook.pages.review_page import render_review
+from labkit.lessons.checks.checks import Check, Verdict
+from labkit.practice.exam.left_state import compare_with_state, judge_state, pack_state
+from labkit.records.course.notebook_file import notebook_cell, notebook_text
 from tests.system.grading import tiny
 from tests.unit.grading.fake_labs import SOLVED, submission, tiny_grader
 

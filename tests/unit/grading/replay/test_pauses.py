@@ -1,9 +1,9 @@
 """The student's pauses in a second run."""
 
-from labkit.coursefiles.notebook_file import Cell, Notebook
 from labkit.grading.replay.pauses import early_commands, plan_pauses, with_pauses
-from labkit.judging.exercise import Limits
-from labkit.recording.cell_source import heading
+from labkit.lessons.checks.exercise import Limits
+from labkit.lessons.recording.cell_source import heading
+from labkit.records.course.notebook_file import Cell, Notebook
 
 SOURCES = [
     f"{heading('run', 2)}\n%docker run -d db",

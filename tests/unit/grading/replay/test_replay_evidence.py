@@ -4,7 +4,6 @@ import json
 
 import pytest
 
-from labkit.coursefiles.notebook_file import parse_notebook
 from labkit.grading.replay.difference import first_difference
 from labkit.grading.replay.saved_outputs import (
     SavedCheck,
@@ -18,7 +17,8 @@ from labkit.grading.replay.second_run import (
     could_be_timing,
 )
 from labkit.grading.reports.result import Result
-from labkit.judging.report import MIME_TYPE
+from labkit.lessons.checks.report import MIME_TYPE
+from labkit.records.course.notebook_file import parse_notebook
 
 ERROR = {"ename": "KeyError", "evalue": "'port'"}
 

@@ -3,7 +3,7 @@
 from labkit.grading.replay.session import ReplaySession
 from labkit.grading.replay.transitions import Transition
 from labkit.grading.replay.upgrade_pasted_ids import PastedIds
-from labkit.sandbox.session import CellOutcome
+from labkit.grading.sandbox.session import CellOutcome
 from tests.unit.grading.replay.test_settling import VirtualLab
 
 

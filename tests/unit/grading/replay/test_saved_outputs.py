@@ -7,8 +7,7 @@ import threading
 
 import pytest
 
-from labkit.coursefiles.notebook_file import parse_notebook
-from labkit.exercise.comparison import describe_rehearsal
+from labkit.grading.handin.comparison import describe_rehearsal
 from labkit.grading.replay.exclusive import RunLock
 from labkit.grading.replay.saved_outputs import SavedCheck, saved_checks
 from labkit.grading.replay.second_run import (
@@ -19,7 +18,8 @@ from labkit.grading.replay.second_run import (
 from labkit.grading.replay.upgrade_pasted_ids import PastedIds
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.student_view import student_view
-from labkit.judging.report import MIME_TYPE
+from labkit.lessons.checks.report import MIME_TYPE
+from labkit.records.course.notebook_file import parse_notebook
 
 
 def run(score, status="partial"):

@@ -16,8 +16,8 @@ from labkit.grading.replay.transitions import (
     raft_transitions,
     swarm_transitions,
 )
-from labkit.judging.checks import Check, Verdict
-from labkit.judging.report import run_all
+from labkit.lessons.checks.checks import Check, Verdict
+from labkit.lessons.checks.report import run_all
 
 
 class VirtualLab:

@@ -3,9 +3,9 @@
 import pytest
 
 from labkit.grading.reports.status import RunEvidence, Suspicions, decide
-from labkit.judging.checks import Check, CheckResult
-from labkit.judging.exercise import Limits
-from labkit.judging.report import Report
+from labkit.lessons.checks.checks import Check, CheckResult
+from labkit.lessons.checks.exercise import Limits
+from labkit.lessons.checks.report import Report
 
 LIMITS = Limits(memory_bytes=64 << 20, pids=20, disk_bytes=8 << 20)
 

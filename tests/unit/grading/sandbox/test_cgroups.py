@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import SystemFailure
+from labkit.grading.sandbox import cgroups
+from labkit.grading.sandbox.cgroups import CgroupHierarchies, SubmissionCgroup
 from labkit.host.isolation.cgroups import directories
-from labkit.judging.exercise import Limits
-from labkit.sandbox import cgroups
-from labkit.sandbox.cgroups import CgroupHierarchies, SubmissionCgroup
+from labkit.lessons.checks.exercise import Limits
 
 LIMITS = Limits(memory_bytes=1 << 28, pids=64)
 

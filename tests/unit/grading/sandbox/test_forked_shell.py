@@ -8,7 +8,7 @@ from contextlib import ExitStack
 import pytest
 
 from labkit.base.errors import SystemFailure
-from labkit.sandbox.launcher import Zygote
+from labkit.grading.sandbox.launcher import Zygote
 
 LIMIT = 20_000
 

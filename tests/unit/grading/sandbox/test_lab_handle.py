@@ -14,11 +14,11 @@ import pytest
 
 import labkit
 from labkit.base.errors import SystemFailure, Unavailable
-from labkit.coursefiles.notebook_file import Attachment
-from labkit.judging.exercise import Exercise
-from labkit.sandbox import cgroups
-from labkit.sandbox import lab as lab_module
-from labkit.sandbox.lab import LabFactory, refuse_without_namespaces
+from labkit.grading.sandbox import cgroups
+from labkit.grading.sandbox import lab as lab_module
+from labkit.grading.sandbox.lab import LabFactory, refuse_without_namespaces
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.notebook_file import Attachment
 from tests.system.grading import tiny
 from tests.unit.commands.fake_daemon import Answer, FakeEngine
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from labkit.coursefiles.answers import parse_answers
-from labkit.sandbox.outputs import CellOutputs
+from labkit.grading.sandbox.outputs import CellOutputs
+from labkit.records.course.answers import parse_answers
 
 
 def test_neighbouring_text_of_one_stream_is_one_output() -> None:

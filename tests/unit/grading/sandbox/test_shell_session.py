@@ -1,4 +1,4 @@
-"""The grader's side of the protocol in sandbox/shell.py. The outputs follow nbformat 4."""
+"""The grader's side of the protocol in grading/sandbox/shell.py. The outputs follow nbformat 4."""
 
 import json
 import os
@@ -6,8 +6,8 @@ import socket
 
 import pytest
 
-from labkit.judging.state.errors import Missing
-from labkit.sandbox.session import ShellSession
+from labkit.grading.sandbox.session import ShellSession
+from labkit.lessons.checks.state.errors import Missing
 
 DONE = {"t": "done", "n": 1, "ok": True, "count": 4}
 OLD = {"t": "stream", "name": "stdout", "text": "old"}

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.sandbox import temporary_lab
+from labkit.grading.sandbox import temporary_lab
 
 
 def run_watcher(monkeypatch, directory, status=0):

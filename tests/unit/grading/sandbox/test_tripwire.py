@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from labkit.sandbox.tripwire import watch
+from labkit.grading.sandbox.tripwire import watch
 
 
 @pytest.fixture

@@ -3,7 +3,7 @@
 import os
 import sys
 
-from labkit.sandbox.launcher import Zygote
+from labkit.grading.sandbox.launcher import Zygote
 
 
 def test_a_notebook_has_its_own_folders_whatever_the_grader_was_started_with(tmp_path, monkeypatch):

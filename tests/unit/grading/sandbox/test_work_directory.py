@@ -7,11 +7,11 @@ import subprocess
 import sys
 from pathlib import Path
 
-from labkit.sandbox.work_directory import WorkFolder
+from labkit.grading.sandbox.work_directory import WorkFolder
 
 _MAKER = """
 import pathlib, sys, time
-from labkit.sandbox.work_directory import WorkFolder
+from labkit.grading.sandbox.work_directory import WorkFolder
 work = WorkFolder(pathlib.Path(sys.argv[1]))
 print(work.path, flush=True)
 time.sleep(600)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from labkit.judging import exercise as exercise_module
+from labkit.lessons.checks import exercise as exercise_module
 from tests.system.grading.tiny import CHECKS
 from tests.unit.grading.submissions.walls import (
     CHAPTER,

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.notebook_file import parse_notebook
-from labkit.judging.exercise import Exercise, Limits
+from labkit.lessons.checks.exercise import Exercise, Limits
+from labkit.records.course.notebook_file import parse_notebook
 from tests.unit.grading.submissions import walls
 from tests.unit.grading.submissions.walls import NAME, notebook
 from tests.unit.grading.test_submissions import put

@@ -1,6 +1,6 @@
 """The notebooks of the `exercise` fixture."""
 
-from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
+from labkit.records.course.notebook_file import notebook_cell, notebook_text
 
 NAME = "03-walls"
 IN_EVERY_EXERCISE = "Run %check to see your points, and %hint for help."

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from tests.unit.host.engine.engine_fakes import World, open_world
 
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
+from labkit.base.dockerapi.signals import parse_signal
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.base.signals import parse_signal
 from labkit.host.engine.model.config import (
     ContainerConfig,
     command_line,

@@ -8,6 +8,7 @@ import re
 
 import pytest
 
+from labkit.base.dockerapi.container_states import STATES, TRANSITIONS, successor
 from labkit.base.errors import (
     Conflict,
     InvalidParameter,
@@ -17,7 +18,6 @@ from labkit.base.errors import (
     StartFailure,
     SystemFailure,
 )
-from labkit.dockerapi.container_states import STATES, TRANSITIONS, successor
 from tests.unit.host.engine.engine_fakes import World, fake_image
 
 

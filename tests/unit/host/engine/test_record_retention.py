@@ -3,7 +3,7 @@
 import sqlite3
 from contextlib import closing
 
-from labkit.dockerapi.container_states import Change
+from labkit.base.dockerapi.container_states import Change
 from labkit.host.engine.core.events import EventLog
 from labkit.host.engine.core.records import EVENTS_KEPT
 from labkit.host.engine.model.container import HISTORY_KEPT

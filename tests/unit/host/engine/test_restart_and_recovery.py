@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.engine.containers.restart_policy import after_exit, should_start_with_engine
 from labkit.host.engine.engine import Engine
 from labkit.host.engine.model.container import State

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.host.engine.core.trash import Trash
 from tests.unit.host.engine.engine_fakes import World, open_world
 

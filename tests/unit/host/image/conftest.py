@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.image_reference import parse
+from labkit.base.dockerapi.image_reference import parse
 from labkit.host.image.store.image_store import ImageStore
 
 MakeImage = Callable[..., str]

@@ -17,8 +17,8 @@ from pathlib import Path
 import pytest
 import zstandard
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
-from labkit.base.image_reference import parse
 from labkit.host.image.save_load import load, save
 from labkit.host.image.store.commit import commit, export, import_image
 from labkit.host.image.store.image_store import ImageStore

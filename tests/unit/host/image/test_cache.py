@@ -11,7 +11,7 @@ from tarfile import TarFile, TarInfo
 
 import pytest
 
-from labkit.base.image_reference import parse
+from labkit.base.dockerapi.image_reference import parse
 from labkit.host.image.platforms import architecture
 from labkit.host.image.registry.cached_pull import restore_cached
 from labkit.host.image.store import layer_pool

@@ -7,9 +7,9 @@ import pytest_asyncio
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
+from labkit.base.dockerapi.git_context import checkout
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import LabkitError
-from labkit.base.image_reference import parse
-from labkit.dockerapi.git_context import checkout
 from labkit.host.image.registry.client import RegistryClient
 from labkit.host.image.registry.options import RegistryOptions
 from labkit.host.image.tar.entry import TarEntry

@@ -7,8 +7,8 @@ import tarfile
 
 import pytest
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import NotFound
-from labkit.base.image_reference import parse
 from labkit.host.image.store import lending
 from labkit.host.image.store.image_store import ImageStore
 

@@ -11,8 +11,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from labkit.base.dockerapi.layer_rows import instruction
 from labkit.base.errors import NotFound
-from labkit.dockerapi.layer_rows import instruction
 from labkit.host.image.layers.listing import NumberedLayer, list_directory
 from labkit.host.image.layers.union import UnionView
 from labkit.host.image.layers.whiteouts import make_whiteout, set_opaque

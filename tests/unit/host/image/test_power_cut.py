@@ -8,7 +8,7 @@ from contextlib import closing
 
 import pytest
 
-from labkit.base.image_reference import parse
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.polling import wait_until
 from labkit.host.image.store import layer_store
 from labkit.host.image.store.commit import import_image

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from labkit.base.dockerapi.image_reference import Reference, parse
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.image_reference import Reference, parse
 from labkit.commands.docker.options.reference import parse_image_name
 
 _DIGEST = "sha256:" + "a1" * 32

@@ -9,8 +9,8 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import LabkitError, Unavailable, Unsupported
-from labkit.base.image_reference import parse
 from labkit.host.image.builder.cache_mounts import CacheMounts
 from labkit.host.image.registry.client import RegistryClient
 from labkit.host.image.registry.options import RegistryOptions

@@ -21,8 +21,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import InvalidParameter, NotFound, SystemFailure, Unauthorized, Unavailable
-from labkit.base.image_reference import parse
 from labkit.host.image.registry import client as client_module
 from labkit.host.image.registry import tls
 from labkit.host.image.registry.auth import Authorizer, parse_challenges
@@ -400,7 +400,7 @@ async def test_a_token_server_is_verified(
     host = f"127.0.0.1:{server.port}"
     monkeypatch.setattr(tls, "_system_context", tls.client_context)  # not cached
     monkeypatch.setattr(
-        "labkit.base.trust._SYSTEM_BUNDLES", (str(authority.file),) * (trust == "machine")
+        "labkit.base.network.trust._SYSTEM_BUNDLES", (str(authority.file),) * (trust == "machine")
     )
     monkeypatch.setenv("SSL_CERT_FILE", str(authority.file) if trust == "variable" else os.devnull)
     if name := {"registry": "registry.test", "token server": host}.get(trust):

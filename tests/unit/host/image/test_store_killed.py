@@ -19,7 +19,7 @@ from tests.unit.host.image.trees import members
 from labkit.host.image.tar.entry import TarEntry as Entry
 from labkit.host.image.store.ingest import ingest
 from labkit.host.image.store.commit import add_layer
-from labkit.base.image_reference import parse
+from labkit.base.dockerapi.image_reference import parse
 from labkit.host.image.store.image_store import ImageStore
 import io
 root, work, fatal = sys.argv[1], sys.argv[2], int(sys.argv[3])

@@ -8,8 +8,8 @@ from dataclasses import asdict
 
 import pytest
 
-from labkit.base.directories import open_directory
 from labkit.base.errors import InvalidParameter, Unsupported
+from labkit.base.files.directories import open_directory
 from labkit.host.image.layers.tree_stream import receive_tree, send_tree
 from labkit.host.image.layers.walk import entry_of, walk
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout, make_whiteout, set_opaque

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Literal
 
-from labkit.base.directories import open_directory
+from labkit.base.files.directories import open_directory
 from labkit.host.image.layers.apply import LayerApplier
 from labkit.host.image.layers.metadata import ApplyResult
 from labkit.host.image.tar.entry import TarEntry

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.base.uml_installation import BUILT_KERNEL
+from labkit.base.packages.uml_installation import BUILT_KERNEL
 from labkit.host.isolation import features
 
 HOLLOW, ROOTLESS = SimpleNamespace(mode="hollow"), SimpleNamespace(mode="rootless")

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from labkit.base import privileges
+from labkit.base.linux import privileges
 from labkit.host.isolation import doctor, idmap
 from labkit.host.isolation.idmap import subordinate_ranges
 

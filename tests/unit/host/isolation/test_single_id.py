@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.daemon.labkitd.status import one_id_warning
 from labkit.host.isolation import single_id
 from labkit.host.isolation.capabilities import capability_sets

@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 from unittest.mock import Mock
 
-from labkit.base import relayed_ports
+from labkit.base.lab import relayed_ports
 from labkit.commands.browser_links import link_urls
 from labkit.host.network.port_relay import PortRelay
 

@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
+from labkit.base.dockerapi.image_reference import parse
+from labkit.base.dockerapi.labels import STAND_IN_LABEL
 from labkit.base.errors import LabkitError, NotFound, Unavailable, Unsupported
-from labkit.base.image_reference import parse
-from labkit.dockerapi.labels import STAND_IN_LABEL
 from labkit.host.image.registry.pull_options import PullOptions
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.offline.catalog import Catalog

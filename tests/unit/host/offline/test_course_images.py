@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import LabkitError
-from labkit.base.image_reference import parse
 from labkit.commands.lab.images import catalog_page
 from labkit.host.image.registry.pull_options import PullOptions
 from labkit.host.image.registry.settings import certificate_dirs

@@ -17,8 +17,8 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import InvalidParameter, NotFound, SystemFailure
-from labkit.base.image_reference import parse
 from labkit.host.image.store.commit import import_image
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.tar.entry import TarEntry

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import Unsupported
-from labkit.base.image_reference import parse
 from labkit.host.offline.catalog import Catalog
 from labkit.host.offline.host_files import programs
 from labkit.host.offline.host_files.apt_packages import DebianPackage

@@ -2,7 +2,7 @@
 
 import pytest
 
-from labkit.base.image_reference import parse
+from labkit.base.dockerapi.image_reference import parse
 from labkit.host.offline.catalog import Catalog
 from labkit.host.offline.tags import is_plausible_tag
 

@@ -7,28 +7,28 @@ from pathlib import Path
 
 import pytest
 
-from labkit.authoring.exercise import release
-from labkit.authoring.exercise.incident_mistakes import incident_mistakes
-from labkit.authoring.exercise.undefined_names import undefined_names
-from labkit.authoring.toml_text import toml_lines
-from labkit.coursefiles.course_location import exercise_files
-from labkit.coursefiles.judged_by import JudgedBy
-from labkit.coursefiles.notebook_file import notebook_cell, parse_notebook
-from labkit.gradebook.grade_directory import GradeDirectory
-from labkit.gradebook.levels import answered_levels
-from labkit.gradebook.pages.page import render_page
-from labkit.gradebook.pages.review_page import case_key
-from labkit.gradebook.review_server import ReviewServer
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
-from labkit.judging.exercise import Exercise
-from labkit.lesson_labs.incident_records import VariantRecord
+from labkit.instructor.authoring.exercise import release
+from labkit.instructor.authoring.exercise.incident_mistakes import incident_mistakes
+from labkit.instructor.authoring.exercise.undefined_names import undefined_names
+from labkit.instructor.authoring.toml_text import toml_lines
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.levels import answered_levels
+from labkit.instructor.gradebook.pages.page import render_page
+from labkit.instructor.gradebook.pages.review_page import case_key
+from labkit.instructor.gradebook.review_server import ReviewServer
+from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.variants import find_offer
+from labkit.records.course.course_location import exercise_files
+from labkit.records.course.judged_by import JudgedBy
+from labkit.records.course.notebook_file import notebook_cell, parse_notebook
+from labkit.records.labs.incident_records import VariantRecord
 from tests.system.grading import tiny
-from tests.unit.authoring.test_own_course import change
-from tests.unit.gradebook.pages.pages import parse, text
-from tests.unit.gradebook.test_gradebook import rows
 from tests.unit.grading.conftest import classroom  # noqa: F401 - a fixture
+from tests.unit.instructor.authoring.test_own_course import change
+from tests.unit.instructor.gradebook.pages.pages import parse, text
+from tests.unit.instructor.gradebook.test_gradebook import rows
 
 TILL = Path("exercises/31-till")
 WEEK = '[[weeks]]\ndate = 2020-01-06\nchapters = [{}]\nexercises = ["{}"]\n'

@@ -10,21 +10,21 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.authoring.course.cli import main
-from labkit.authoring.course.site import privacy
-from labkit.authoring.course.site.chapter import ChapterText
-from labkit.authoring.course.site.outputs import output_html
-from labkit.authoring.course.site.pages import Pages
-from labkit.authoring.course.site.privacy import MachineMask
-from labkit.authoring.course.site.recorder import _Recorder
-from labkit.authoring.course.site.route import cells_of_parts
-from labkit.authoring.course.site.run import Moment, Run, keep_run, kept_run
 from labkit.base.errors import CommandError, Conflict, LabkitError
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import read_document
-from labkit.outline.lesson import read_lesson
+from labkit.instructor.authoring.course.cli import main
+from labkit.instructor.authoring.course.site import privacy
+from labkit.instructor.authoring.course.site.chapter import ChapterText
+from labkit.instructor.authoring.course.site.outputs import output_html
+from labkit.instructor.authoring.course.site.pages import Pages
+from labkit.instructor.authoring.course.site.privacy import MachineMask
+from labkit.instructor.authoring.course.site.recorder import _Recorder
+from labkit.instructor.authoring.course.site.route import cells_of_parts
+from labkit.instructor.authoring.course.site.run import Moment, Run, keep_run, kept_run
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import read_document
 
 COURSE = """\
 id = "cs"

@@ -9,19 +9,19 @@ from pathlib import Path
 
 import pytest
 
-from labkit.authoring.exercise.cli import main
-from labkit.authoring.exercise.release import release_exercise
 from labkit.base.errors import Conflict, InvalidParameter
-from labkit.coursefiles.course_location import exercise_files
-from labkit.gradebook.lms.roster import read_roster
-from labkit.gradebook.seeds import with_seed_doubts
 from labkit.grading.runner import Grader
 from labkit.grading.submissions.discovery import find_submissions
-from labkit.judging.checks import hidden_points, load_checks
-from labkit.judging.exercise import Exercise
-from labkit.judging.hidden_checks import without_checks
-from tests.unit.gradebook.test_grade_sheets import CANVAS, MOODLE
-from tests.unit.gradebook.test_gradebook import rows
+from labkit.instructor.authoring.exercise.cli import main
+from labkit.instructor.authoring.exercise.release import release_exercise
+from labkit.instructor.gradebook.lms.roster import read_roster
+from labkit.instructor.gradebook.seeds import with_seed_doubts
+from labkit.lessons.checks.checks import hidden_points, load_checks
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.hidden_checks import without_checks
+from labkit.records.course.course_location import exercise_files
+from tests.unit.instructor.gradebook.test_grade_sheets import CANVAS, MOODLE
+from tests.unit.instructor.gradebook.test_gradebook import rows
 
 
 @pytest.fixture

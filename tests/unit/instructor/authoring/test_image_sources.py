@@ -2,10 +2,10 @@
 
 import pytest
 
-from labkit.authoring.course.publish import publish
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.image_sources import ImageSources
+from labkit.instructor.authoring.course.publish import publish
+from labkit.records.course.course_config import load_course
+from labkit.records.course.image_sources import ImageSources
 
 
 def course_with(directory, lines):

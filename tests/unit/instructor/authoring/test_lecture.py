@@ -8,12 +8,12 @@ from pathlib import Path
 import nbformat
 import pytest
 
-from labkit.authoring.course.cli import main
-from labkit.authoring.lecture.edition import write_lecture
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.questions import read_question
+from labkit.instructor.authoring.course.cli import main
+from labkit.instructor.authoring.lecture.edition import write_lecture
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.lessons.tutor.questions import read_question
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import builtin_course
 
 
 @pytest.mark.long

@@ -6,13 +6,13 @@ from types import SimpleNamespace
 import pytest
 
 from labkit import cli
-from labkit.authoring.course import machine_test
-from labkit.authoring.course.kernel import Shown
-from labkit.authoring.course.machine_test import FAILED, IMPOSSIBLE, PASSED
-from labkit.base.paths import LabPaths
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.outline.lesson import Part
+from labkit.base.lab.paths import LabPaths
+from labkit.instructor.authoring.course import machine_test
+from labkit.instructor.authoring.course.kernel import Shown
+from labkit.instructor.authoring.course.machine_test import FAILED, IMPOSSIBLE, PASSED
+from labkit.lessons.outline.lesson import Part
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import builtin_course
 
 LACKS = "→ Skipped: this cell needs OverlayFS."
 

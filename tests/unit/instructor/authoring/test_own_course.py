@@ -9,16 +9,16 @@ from pathlib import Path
 
 import pytest
 
-from labkit.authoring.course.check import check_course
-from labkit.authoring.course.cli import main
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.links import links_in, supporting_files
-from labkit.coursefiles.notebook_file import read_notebook
 from labkit.grading.submissions.given_cells import restore_given_cells
-from labkit.judging.exercise import Exercise
-from labkit.progress.store import parts_done, record_part
+from labkit.instructor.authoring.course.check import check_course
+from labkit.instructor.authoring.course.cli import main
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.progress.store import parts_done, record_part
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.links import links_in, supporting_files
+from labkit.records.course.notebook_file import read_notebook
 
 COURSE = """\
 id = "cs"

@@ -8,15 +8,15 @@ from pathlib import Path
 import pytest
 
 from labkit import cli
-from labkit.authoring.exercise.incident_mistakes import incident_mistakes
-from labkit.authoring.exercise.template import create_exercise
-from labkit.authoring.exercise.validation import structural_mistakes
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.incident_files import read_variant_lists
-from labkit.coursefiles.notebook_file import read_notebook
-from labkit.judging.exercise import Exercise
+from labkit.instructor.authoring.exercise.incident_mistakes import incident_mistakes
+from labkit.instructor.authoring.exercise.template import create_exercise
+from labkit.instructor.authoring.exercise.validation import structural_mistakes
+from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.variants import find_offer
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.incident_files import read_variant_lists
+from labkit.records.course.notebook_file import read_notebook
 
 SEEDS = range(10**9, 10**9 + 50)
 THIRD = """\

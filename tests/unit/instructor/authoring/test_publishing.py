@@ -12,16 +12,16 @@ from pathlib import Path
 
 import pytest
 
-from labkit.authoring.course.publish import released_until
-from labkit.authoring.exercise.template import create_exercise
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.markdown import link_addresses, without_comments
-from labkit.coursefiles.notebook_file import read_notebook
-from labkit.coursefiles.schedule import exercise_dates, lesson_dates
 from labkit.grading.submissions.given_cells import restore_given_cells
-from labkit.judging.exercise import Exercise
-from tests.unit.authoring.test_own_course import (
+from labkit.instructor.authoring.course.publish import released_until
+from labkit.instructor.authoring.exercise.template import create_exercise
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.course_config import load_course
+from labkit.records.course.markdown import link_addresses, without_comments
+from labkit.records.course.notebook_file import read_notebook
+from labkit.records.course.schedule import exercise_dates, lesson_dates
+from tests.unit.instructor.authoring.test_own_course import (
     CHAPTER,
     CHECKS,
     EXERCISE,
@@ -34,7 +34,7 @@ from tests.unit.authoring.test_own_course import (
 pytestmark = pytest.mark.long
 
 HANDOUT, SOLUTION = f"{EXERCISE}/30-first.ipynb", f"{EXERCISE}/solution.ipynb"
-MANUAL = Path(__file__).resolve().parents[3] / "docs/courses.md"
+MANUAL = Path(__file__).resolve().parents[4] / "docs/courses.md"
 COMMIT = "git init -q; git add -A; git -c user.name=a -c user.email=a@a.test commit -qm a"
 needs_git = pytest.mark.skipif(not shutil.which("git"), reason="needs git")
 

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from labkit.coursefiles.notebook_file import read_notebook
 from labkit.grading.submissions.given_cells import notebook_seed
+from labkit.records.course.notebook_file import read_notebook
 from tests.system.grading import tiny
-from tests.unit.gradebook.test_grade_sheets import CANVAS, MOODLE
-from tests.unit.gradebook.test_gradebook import rows
+from tests.unit.instructor.gradebook.test_grade_sheets import CANVAS, MOODLE
+from tests.unit.instructor.gradebook.test_gradebook import rows
 
 NOTEBOOK = f"{tiny.NAME}.ipynb"
 RELEASE = Path("release", tiny.NAME)

@@ -2,14 +2,17 @@
 
 import pytest
 
-from labkit.authoring.exercise.release import release_exercise
-from labkit.authoring.exercise.solution_files import describe_unwatched, solution_leftovers
-from labkit.authoring.exercise.template import create_exercise
-from labkit.authoring.exercise.validation import validate_exercise
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
 from labkit.grading.runner import open_grader
-from labkit.judging.exercise import Exercise
+from labkit.instructor.authoring.exercise.release import release_exercise
+from labkit.instructor.authoring.exercise.solution_files import (
+    describe_unwatched,
+    solution_leftovers,
+)
+from labkit.instructor.authoring.exercise.template import create_exercise
+from labkit.instructor.authoring.exercise.validation import validate_exercise
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.notebook_file import notebook_cell, notebook_text
 
 WRITEFILE = "%%writefile app/a.txt\nthe answer\n"
 

@@ -4,12 +4,12 @@ import datetime
 
 import pytest
 
-from labkit.authoring.course.scaffold import create_course
-from labkit.authoring.course.term_plan import SHORT_TERM_PLAN, TERM_PLAN, week_minutes
-from labkit.coursecopy.start_page import entries, rounded_hours, route_minutes
-from labkit.coursefiles.course_config import load_course, number_of
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.outline.navigation import Navigation
+from labkit.instructor.authoring.course.scaffold import create_course
+from labkit.instructor.authoring.course.term_plan import SHORT_TERM_PLAN, TERM_PLAN, week_minutes
+from labkit.lessons.copy.start_page import entries, rounded_hours, route_minutes
+from labkit.lessons.outline.navigation import Navigation
+from labkit.records.course.course_config import load_course, number_of
+from labkit.records.course.course_directory import builtin_course
 
 COURSE = load_course(builtin_course())
 each_plan = pytest.mark.parametrize(

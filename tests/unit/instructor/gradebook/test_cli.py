@@ -14,11 +14,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.gradebook import grade_class, grading_run
-from labkit.gradebook.grade_directory import GradeDirectory
 from labkit.grading.reports.result import ResultStore
+from labkit.instructor.gradebook import grade_class, grading_run
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from tests.system.grading import tiny
-from tests.unit.gradebook.test_grade_sheets import MOODLE
+from tests.unit.instructor.gradebook.test_grade_sheets import MOODLE
 
 WRONG_SUM = 'record("sum", 1)'
 # Without a handler, a real signal would end pytest.
@@ -419,7 +419,7 @@ def test_a_run_writes_the_class_report(classroom):
 
 
 def test_the_gradescope_recipe_writes_its_results_when_the_grader_cannot_run(tmp_path):
-    manual = (Path(__file__).parents[3] / "docs/other-graders.md").read_text()
+    manual = (Path(__file__).parents[4] / "docs/other-graders.md").read_text()
     script = manual.partition("\n## Gradescope")[2].split("```")[1].removeprefix("sh")
     script = script.replace("/tmp/", "./").replace("/autograder/", "./")
     for name in ("results", "submission"):

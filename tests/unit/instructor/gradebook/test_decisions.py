@@ -3,13 +3,13 @@
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.gradebook.marks import Mark, decide
-from labkit.gradebook.merging import merge
-from labkit.gradebook.policy import LateRule, Policy
-from labkit.gradebook.written_marks import WrittenMarks
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.written import WrittenAnswer
+from labkit.instructor.gradebook.marks import Mark, decide
+from labkit.instructor.gradebook.merging import merge
+from labkit.instructor.gradebook.policy import LateRule, Policy
+from labkit.instructor.gradebook.written_marks import WrittenMarks
 from tests.support.tables import table
 from tests.unit.grading.results import replayed
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from labkit.gradebook.grade_cli import read_options
+from labkit.instructor.gradebook.grade_cli import read_options
 
 
 @pytest.mark.parametrize(

@@ -11,18 +11,18 @@ from dataclasses import replace
 import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError
-from labkit.gradebook.cli import main
-from labkit.gradebook.exports.feedback import feedback_zip
-from labkit.gradebook.exports.grade_sheet import fill_sheet
-from labkit.gradebook.grade_directory import GradeDirectory, RunSettings
-from labkit.gradebook.lms.roster import parse_roster
-from labkit.gradebook.marks import Mark, read_marks
-from labkit.gradebook.merging import merge
-from labkit.gradebook.resemblance import similar_pairs
-from labkit.gradebook.term import GradedExercise, term_table
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.origin import Origin
-from tests.unit.gradebook.test_gradebook import result, rows
+from labkit.instructor.gradebook.cli import main
+from labkit.instructor.gradebook.exports.feedback import feedback_zip
+from labkit.instructor.gradebook.exports.grade_sheet import fill_sheet
+from labkit.instructor.gradebook.grade_directory import GradeDirectory, RunSettings
+from labkit.instructor.gradebook.lms.roster import parse_roster
+from labkit.instructor.gradebook.marks import Mark, read_marks
+from labkit.instructor.gradebook.merging import merge
+from labkit.instructor.gradebook.resemblance import similar_pairs
+from labkit.instructor.gradebook.term import GradedExercise, term_table
+from tests.unit.instructor.gradebook.test_gradebook import result, rows
 
 MOODLE = """\ufeffIdentifier,"Full name","Email address",Status,Grade,"Maximum grade","Grade can be changed","Last modified (grade)","Feedback comments"\r
 "Participant 1","Ada Quill",ada@example.edu,"Submitted for grading",{},100.00,Yes,-,"two\nlines, ""quoted"" "\r

@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from labkit.gradebook.pages.html_report import render
-from labkit.gradebook.tables import GRADES_COLUMNS, Gradebook
 from labkit.grading.reports.result import Result, ResultStore, slug
 from labkit.grading.reports.status import RunEvidence, Suspicions, decide
 from labkit.grading.reports.student_view import student_view
 from labkit.grading.review_reason import ReasonKind, ReviewReason
-from labkit.judging.exercise import Limits
+from labkit.instructor.gradebook.pages.html_report import render
+from labkit.instructor.gradebook.tables import GRADES_COLUMNS, Gradebook
+from labkit.lessons.checks.exercise import Limits
 
 
 def result(**changes: Any) -> Result:

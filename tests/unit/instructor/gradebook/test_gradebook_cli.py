@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.gradebook import cli as gradebook_cli
-from labkit.gradebook.grade_directory import GradeDirectory
-from labkit.gradebook.review_server import ReviewServer
 from labkit.grading.review_reason import ReasonKind, ReviewReason
-from tests.unit.gradebook.test_grade_sheets import ADAS, MOODLE, roster, submitted
-from tests.unit.gradebook.test_gradebook import result
+from labkit.instructor.gradebook import cli as gradebook_cli
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.review_server import ReviewServer
+from tests.unit.instructor.gradebook.test_grade_sheets import ADAS, MOODLE, roster, submitted
+from tests.unit.instructor.gradebook.test_gradebook import result
 
 ON_TIME = MOODLE.replace(" - 1 day 2 hours late", "")
 

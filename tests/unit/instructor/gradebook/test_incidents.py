@@ -9,31 +9,31 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.incident_question import ANSWER_ID, incident_cells
-from labkit.coursefiles.judged_by import JudgedBy
-from labkit.gradebook import grade_class
-from labkit.gradebook.grade_directory import GradeDirectory
-from labkit.gradebook.pages.marking_page import answer_groups
-from labkit.gradebook.pages.review_page import case_key
-from labkit.gradebook.review_server import ReviewServer
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.runner import Grader
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
 from labkit.grading.submissions.upgrade import CAUSE_QUESTION
-from labkit.judging.checks import expect
-from labkit.judging.exercise import Exercise
-from labkit.lesson_labs.incident_records import VariantRecord
+from labkit.instructor.gradebook import grade_class
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.pages.marking_page import answer_groups
+from labkit.instructor.gradebook.pages.review_page import case_key
+from labkit.instructor.gradebook.review_server import ReviewServer
+from labkit.lessons.checks.checks import expect
+from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills import variants
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import debrief, drill_of, evidence_of, hint_texts
 from labkit.practice.drills.model import Goal
 from labkit.practice.drills.scene import Scene
-from tests.unit.gradebook.pages.pages import parse, text
-from tests.unit.gradebook.test_grade_sheets import MOODLE
-from tests.unit.gradebook.test_gradebook import rows
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.incident_question import ANSWER_ID, incident_cells
+from labkit.records.course.judged_by import JudgedBy
+from labkit.records.labs.incident_records import VariantRecord
 from tests.unit.grading.fake_labs import FakeLab, FakeLabs
+from tests.unit.instructor.gradebook.pages.pages import parse, text
+from tests.unit.instructor.gradebook.test_grade_sheets import MOODLE
+from tests.unit.instructor.gradebook.test_gradebook import rows
 
 NAME = "07-volumes"
 DRAWN = {}

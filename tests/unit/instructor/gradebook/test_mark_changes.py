@@ -2,10 +2,10 @@
 
 import pytest
 
-from labkit.coursefiles.judged_by import JudgedBy
-from labkit.gradebook.mark_changes import with_change_recorded, with_fall_listed
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.seen_marks import compare_with_seen
+from labkit.instructor.gradebook.mark_changes import with_change_recorded, with_fall_listed
+from labkit.records.course.judged_by import JudgedBy
 from tests.support.tables import table
 from tests.unit.grading.results import BEFORE_CORRECTION, UNRECORDED, replayed, saw
 

@@ -1,11 +1,11 @@
 """Who gets which mark: "The roster" in docs/gradebook.md."""
 
-from labkit.gradebook.marks import Mark
-from labkit.gradebook.merging import DRAFT, assign, merge
 from labkit.grading.reports.result import MARKED
 from labkit.grading.submissions.origin import Origin
-from tests.unit.gradebook.test_grade_sheets import ADAS, MOODLE, roster, submitted
-from tests.unit.gradebook.test_gradebook import result
+from labkit.instructor.gradebook.marks import Mark
+from labkit.instructor.gradebook.merging import DRAFT, assign, merge
+from tests.unit.instructor.gradebook.test_grade_sheets import ADAS, MOODLE, roster, submitted
+from tests.unit.instructor.gradebook.test_gradebook import result
 
 CLASS = roster("name,login\nAda Quill,aquill\n")
 

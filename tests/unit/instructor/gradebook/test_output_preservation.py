@@ -6,16 +6,16 @@ from dataclasses import replace
 
 import pytest
 
-from labkit.coursefiles.notebook_file import Attachment, Cell, Notebook
-from labkit.gradebook.tables import Gradebook
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import ResultStore
 from labkit.grading.reports.student_view import student_view
 from labkit.grading.runner import Grader
 from labkit.grading.submissions.attempts import Submission
-from labkit.judging.exercise import Exercise
-from tests.unit.gradebook.test_gradebook import result
+from labkit.instructor.gradebook.tables import Gradebook
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.notebook_file import Attachment, Cell, Notebook
 from tests.unit.grading.test_submissions import NAME, exercise
+from tests.unit.instructor.gradebook.test_gradebook import result
 
 __all__ = ["exercise"]  # the fixture
 
@@ -100,8 +100,8 @@ def test_limits_and_every_file_of_the_exercise_decide_whether_to_regrade(exercis
 
 
 def test_missing_papermill_is_reported_with_the_install_command(monkeypatch, capsys, tmp_path):
-    from labkit.coursefiles.course_directory import course_files
-    from labkit.gradebook import grade_cli as cli
+    from labkit.instructor.gradebook import grade_cli as cli
+    from labkit.records.course.course_directory import course_files
 
     exercise = course_files() / "exercises" / "07-volumes"
     (tmp_path / "in").mkdir()
@@ -114,7 +114,7 @@ def test_missing_papermill_is_reported_with_the_install_command(monkeypatch, cap
 
 @pytest.mark.parametrize("text", ["7", "each"])
 def test_the_seed_option_takes_a_number_or_each(text):
-    from labkit.gradebook.grade_cli import read_options
+    from labkit.instructor.gradebook.grade_cli import read_options
 
     options = read_options(["x", "--submissions", "s", "--out", "o", "--seed", text])
     assert (options.seed, options.seeds_differ) == ((None, True) if text == "each" else (7, False))

@@ -7,14 +7,14 @@ from dataclasses import replace
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.gradebook.marks import Mark
-from labkit.gradebook.merging import merge
-from labkit.gradebook.policy import parse_policy
 from labkit.grading.reports.student_view import student_view
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.submissions.origin import Origin
+from labkit.instructor.gradebook.marks import Mark
+from labkit.instructor.gradebook.merging import merge
+from labkit.instructor.gradebook.policy import parse_policy
 from tests.support.tables import table
-from tests.unit.gradebook.test_gradebook import result
+from tests.unit.instructor.gradebook.test_gradebook import result
 
 LATE = ReasonKind.LATE
 RULE = "[late]\npercent_per_day = 10\n"

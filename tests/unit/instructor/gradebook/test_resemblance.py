@@ -2,8 +2,8 @@
 
 from random import Random
 
-from labkit.gradebook.resemblance import similar_pairs, solution_pairs
 from labkit.grading.reports.result import Result
+from labkit.instructor.gradebook.resemblance import similar_pairs, solution_pairs
 
 SOLUTION = """\
 ports = {"http": 80, "https": 443, "ssh": 22, "domain": 53}

@@ -10,13 +10,13 @@ from urllib.parse import urlencode
 
 import pytest
 
-from labkit.coursefiles.notebook_file import parse_notebook
-from labkit.gradebook.grade_directory import GradeDirectory
-from labkit.gradebook.pages.review_page import case_key
-from labkit.gradebook.review_server import ReviewServer
 from labkit.grading.replay.difference import first_difference
 from labkit.grading.review_reason import ReasonKind, ReviewReason
-from tests.unit.gradebook.test_gradebook import result
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.pages.review_page import case_key
+from labkit.instructor.gradebook.review_server import ReviewServer
+from labkit.records.course.notebook_file import parse_notebook
+from tests.unit.instructor.gradebook.test_gradebook import result
 
 MARKUP = '"><script>alert(1)</script>'
 

@@ -4,10 +4,10 @@ import io
 import zipfile
 from xml.etree import ElementTree
 
-from labkit.gradebook.spreadsheet import spreadsheet
-from labkit.gradebook.tables import Gradebook
 from labkit.grading.reports.result import ResultStore
-from tests.unit.gradebook.test_gradebook import result
+from labkit.instructor.gradebook.spreadsheet import spreadsheet
+from labkit.instructor.gradebook.tables import Gradebook
+from tests.unit.instructor.gradebook.test_gradebook import result
 
 MAIN = "{http://schemas.openxmlformats.org/spreadsheetml/2006/main}"
 

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from labkit.coursefiles.pictures import source_with_pictures
-from labkit.gradebook.grade_directory import GradeDirectory
-from labkit.gradebook.review_server import ReviewServer
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.review_server import ReviewServer
+from labkit.records.course.pictures import source_with_pictures
 from tests.system.grading import tiny
-from tests.unit.gradebook.pages.pages import parse, text
-from tests.unit.gradebook.test_gradebook import rows
+from tests.unit.instructor.gradebook.pages.pages import parse, text
+from tests.unit.instructor.gradebook.test_gradebook import rows
 
 PLACEHOLDER = "YOUR ANSWER HERE"
 TAG = {"tags": ["points-3"]}

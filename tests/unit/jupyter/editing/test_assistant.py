@@ -4,9 +4,9 @@ import random
 
 import pytest
 
-from labkit.editing import dockerfile
-from labkit.editing.assistant import complete, find_problems
 from labkit.host.image.builder.dockerfile.parser import _PARSERS
+from labkit.jupyter.editing import dockerfile
+from labkit.jupyter.editing.assistant import complete, find_problems
 
 APPLY = "# Task 15.1\n%%kubectl apply -f -\n"
 POD = "apiVersion: v1\nkind: Pod\nspec:\n  containers:\n  - name: web\n"

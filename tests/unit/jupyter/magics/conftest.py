@@ -12,8 +12,8 @@ from hypothesis import settings
 from IPython.core.interactiveshell import InteractiveShell
 from traitlets.config import Config
 
-from labkit.notebook import magics
-from labkit.notebook.magics.session import KernelSession
+from labkit.jupyter import magics
+from labkit.jupyter.magics.session import KernelSession
 
 # Two noisy cores: how long an example takes says nothing.
 settings.register_profile("labkit", deadline=None)

@@ -11,10 +11,10 @@ import pytest
 from IPython.utils.capture import capture_output
 
 from labkit.base.errors import Unavailable
-from labkit.cells.execution import extension_of
-from labkit.notebook.magics import chapter, course_images
-from labkit.notebook.magics.session import KernelSession
-from tests.unit.notebook.magics.magic_fakes import FakeClient
+from labkit.jupyter.magics import chapter, course_images
+from labkit.jupyter.magics.session import KernelSession
+from labkit.lessons.cells.execution import extension_of
+from tests.unit.jupyter.magics.magic_fakes import FakeClient
 
 STATUS = {
     "version": "0.1.0",

@@ -5,7 +5,7 @@ from matplotlib.figure import Figure
 
 from labkit.base.errors import InvalidParameter
 from labkit.commands.surface import Table
-from labkit.notebook.magics.results import Rows
+from labkit.jupyter.magics.results import Rows
 
 
 def plot(columns, cells, records=(), column=None):

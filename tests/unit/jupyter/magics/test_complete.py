@@ -9,7 +9,7 @@ from IPython.core.completer import provisionalcompleter
 
 from labkit.base.errors import Unavailable
 from labkit.commands.grammar.completion import Completion
-from labkit.notebook.magics.session import KernelSession
+from labkit.jupyter.magics.session import KernelSession
 from labkit.views import VIEWS
 
 

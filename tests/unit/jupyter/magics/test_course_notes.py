@@ -7,7 +7,7 @@ import pytest
 
 from labkit.base.errors import CommandError
 from labkit.commands.lab.machine_tools import translate
-from labkit.notebook.magics import other_tools
+from labkit.jupyter.magics import other_tools
 
 REPORT = 'lines = !command -v docker && command -v kubectl; echo "$DOCKER_HOST"'
 

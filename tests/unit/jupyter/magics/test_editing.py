@@ -3,7 +3,7 @@
 import time
 
 from labkit.base.errors import CommandError
-from labkit.notebook.magics import editor
+from labkit.jupyter.magics import editor
 
 
 def until(look):

@@ -10,8 +10,8 @@ import pytest
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.raft_simulation import election_times
 from labkit.commands.lab.elections import measure_elections
-from labkit.notebook.magics.elections import election_sliders
-from labkit.notebook.magics.results import Rows
+from labkit.jupyter.magics.elections import election_sliders
+from labkit.jupyter.magics.results import Rows
 
 pyplot = pytest.importorskip("matplotlib.pyplot")
 pyplot.switch_backend("agg")

@@ -10,15 +10,15 @@ import pytest
 from IPython.utils.capture import capture_output
 
 from labkit.base.errors import NotFound
-from labkit.notebook.magics.explain import (
+from labkit.jupyter.magics.explain import (
     RecordedRequests,
     RecordingClient,
     request_name,
     timeline_state,
 )
-from labkit.notebook.magics.reasons import REASONS, reason
-from labkit.notebook.magics.session import KernelSession
-from tests.unit.notebook.magics.magic_fakes import FakeClient
+from labkit.jupyter.magics.reasons import REASONS, reason
+from labkit.jupyter.magics.session import KernelSession
+from tests.unit.jupyter.magics.magic_fakes import FakeClient
 
 ROOT = Path(__file__).parents[4]
 

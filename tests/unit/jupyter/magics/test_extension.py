@@ -14,7 +14,7 @@ from IPython.utils.capture import capture_output
 
 from labkit.base.errors import CommandError, NotFound
 from labkit.commands.surface import Table
-from labkit.notebook import magics
+from labkit.jupyter import magics
 
 ROOT = Path(__file__).parents[4]
 TABLE = Table(
@@ -240,7 +240,7 @@ def test_command_substitution_runs_docker_in_process(
 
 
 def test_help_of_lab_lists_every_command_and_typos_get_the_nearest(shell: Any) -> None:
-    from labkit.notebook.magics.lab import SUBCOMMANDS
+    from labkit.jupyter.magics.lab import SUBCOMMANDS
 
     captured = run(shell, "%lab")
     for name in SUBCOMMANDS:

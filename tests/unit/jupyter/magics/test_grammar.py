@@ -10,9 +10,9 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from labkit.notebook.magics.grammar import MagicLine, parse, substitute_text
-from labkit.notebook.magics.quotes import GrammarError
-from labkit.notebook.magics.results import Lines
+from labkit.jupyter.magics.grammar import MagicLine, parse, substitute_text
+from labkit.jupyter.magics.quotes import GrammarError
+from labkit.jupyter.magics.results import Lines
 
 
 def parse_args(text: str, /, **names: object) -> list[str]:

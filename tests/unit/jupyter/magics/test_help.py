@@ -3,8 +3,8 @@
 import pytest
 
 from labkit.commands.docker_cli import main
-from labkit.notebook.magics.definitions import MAGICS
-from labkit.notebook.magics.surface import NotebookSurface
+from labkit.jupyter.magics.definitions import MAGICS
+from labkit.jupyter.magics.surface import NotebookSurface
 
 
 @pytest.mark.parametrize("name", [magic.prefix + magic.name for magic in MAGICS])

@@ -8,7 +8,7 @@ from typing import Any, Self
 import pytest
 from IPython.utils.capture import capture_output
 
-from labkit.notebook.magics.session import KernelSession
+from labkit.jupyter.magics.session import KernelSession
 
 
 class Stream:

@@ -8,9 +8,9 @@ import time
 import pytest
 
 from labkit.commands.surface import Table
-from labkit.notebook.magics.line import Interrupted, NotebookKernel
-from labkit.notebook.magics.results import Rows
-from labkit.notebook.magics.session import KernelSession
+from labkit.jupyter.magics.line import Interrupted, NotebookKernel
+from labkit.jupyter.magics.results import Rows
+from labkit.jupyter.magics.session import KernelSession
 
 
 def test_an_interrupt_acts_once_the_import_has_finished(tmp_path, monkeypatch):

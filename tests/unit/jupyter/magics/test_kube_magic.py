@@ -3,8 +3,8 @@
 import pytest
 from IPython.utils.capture import capture_output
 
-from labkit.notebook.magics.session import KernelSession
-from tests.unit.notebook.magics.magic_fakes import FakeClient
+from labkit.jupyter.magics.session import KernelSession
+from tests.unit.jupyter.magics.magic_fakes import FakeClient
 
 
 @pytest.fixture

@@ -3,7 +3,7 @@
 import pytest
 
 from labkit.commands.surface import Table
-from labkit.notebook.magics.results import Rows
+from labkit.jupyter.magics.results import Rows
 
 
 @pytest.mark.parametrize(

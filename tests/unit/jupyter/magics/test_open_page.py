@@ -8,9 +8,9 @@ from urllib.parse import urlsplit
 import pytest
 
 from labkit.base.errors import CommandError
-from labkit.notebook.magics import open_port, terminal
-from labkit.notebook.magics.terminal import JupyterServer
-from tests.unit.notebook.magics.magic_fakes import FakeClient
+from labkit.jupyter.magics import open_port, terminal
+from labkit.jupyter.magics.terminal import JupyterServer
+from tests.unit.jupyter.magics.magic_fakes import FakeClient
 
 
 @pytest.fixture

@@ -7,8 +7,8 @@ from IPython.core.interactiveshell import InteractiveShell
 from traitlets.config import Config
 
 from labkit.base import source_identity as identity
-from labkit.notebook.magics import outdated_kernel
-from labkit.notebook.magics.outdated_kernel import RESTART_ADVICE, UpdateWatcher
+from labkit.jupyter.magics import outdated_kernel
+from labkit.jupyter.magics.outdated_kernel import RESTART_ADVICE, UpdateWatcher
 
 
 @pytest.fixture
@@ -27,7 +27,7 @@ def source(tmp_path, monkeypatch):
         (lambda root: (root / "daemon/module.py").write_text("newer"), True, True),
         (lambda root: os.utime(root / "daemon/module.py", (1, 1)), True, True),
         (lambda root: (root / "daemon/module.py").rename(root / "daemon/moved.py"), True, True),
-        (lambda root: (root / "notebook/module.py").unlink(), False, True),
+        (lambda root: (root / "jupyter/module.py").unlink(), False, True),
         (lambda root: (root / "daemon/__pycache__/module.pyc").touch(), False, False),
         (lambda root: (root / "daemon/.#module.py").symlink_to("an editor's lock"), False, False),
     ],
@@ -56,7 +56,7 @@ def test_a_kernel_asks_for_a_restart_once_and_in_place_of_an_import_error(
 
     UpdateWatcher(shell).install()
     assert "Traceback" in run("import labkit.gone")
-    (source / "notebook/module.py").write_text("newer")
+    (source / "jupyter/module.py").write_text("newer")
     assert run("pass") == f"{RESTART_ADVICE}\n"
     assert run("pass") == ""
     assert run("import labkit.gone").strip() == RESTART_ADVICE

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from labkit.commands.surface import Table
-from labkit.notebook.magics.stats_chart import SAMPLES, StatsChart
-from labkit.notebook.magics.surface import NotebookSurface
+from labkit.jupyter.magics.stats_chart import SAMPLES, StatsChart
+from labkit.jupyter.magics.surface import NotebookSurface
 
 
 def _table(**containers: tuple[str, str]) -> Table:

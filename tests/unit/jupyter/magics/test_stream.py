@@ -7,7 +7,7 @@ import tracemalloc
 from hypothesis import given
 from hypothesis import strategies as st
 
-from labkit.notebook.magics.stream import HEAD_CHARACTERS, HEAD_LINES, TAIL_CHARACTERS, BoundedText
+from labkit.jupyter.magics.stream import HEAD_CHARACTERS, HEAD_LINES, TAIL_CHARACTERS, BoundedText
 
 
 def through(*pieces: str) -> str:

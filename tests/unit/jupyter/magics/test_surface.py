@@ -9,9 +9,9 @@ import pytest
 
 from labkit.base.errors import CommandError
 from labkit.commands.surface import Table
-from labkit.notebook.magics.layers import LayerBars
-from labkit.notebook.magics.surface import NotebookSurface
-from labkit.notebook.magics.tables import table_html
+from labkit.jupyter.magics.layers import LayerBars
+from labkit.jupyter.magics.surface import NotebookSurface
+from labkit.jupyter.magics.tables import table_html
 
 PULL = [
     {"status": "Pulling from library/busybox", "id": "latest"},

@@ -14,10 +14,10 @@ import pytest
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.commands.docker.interactive import detach_keys
 from labkit.commands.kubectl import needs_terminal
-from labkit.notebook.jupyter.request import read_request
-from labkit.notebook.magics.surface import NotebookSurface
-from labkit.notebook.magics.terminal import find_server, open_terminal, paste_line
-from tests.unit.notebook.magics.magic_fakes import FakeClient
+from labkit.jupyter.magics.surface import NotebookSurface
+from labkit.jupyter.magics.terminal import find_server, open_terminal, paste_line
+from labkit.jupyter.server.request import read_request
+from tests.unit.jupyter.magics.magic_fakes import FakeClient
 
 TERMINAL = {"Config": {"Tty": True, "OpenStdin": True}, "State": {"Running": True}}
 PIPE = {"Config": {"Tty": False, "OpenStdin": True}, "State": {"Running": True}}
@@ -159,7 +159,7 @@ def test_without_a_page_the_line_to_paste_is_printed(
     monkeypatch.delenv("JPY_PARENT_PID", raising=False)
     displayed: list[str] = []
     monkeypatch.setattr(
-        "labkit.notebook.magics.terminal.show", lambda text, html=None, **_: displayed.append(text)
+        "labkit.jupyter.magics.terminal.show", lambda text, html=None, **_: displayed.append(text)
     )
     surface = NotebookSurface(can_ask=lambda: True)
     assert open_terminal(["run", "-it", "alpine", "sh", "-c", "a b"], b"\x10\x11", surface) == 1

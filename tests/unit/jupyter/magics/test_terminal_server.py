@@ -20,7 +20,7 @@ import pytest
 
 pytest.importorskip("jupyter_server_terminals", reason="jupyter-server-terminals is not installed")
 
-from labkit.notebook.magics.terminal import JupyterServer
+from labkit.jupyter.magics.terminal import JupyterServer
 
 ROOT = Path(__file__).parents[4]
 TOKEN = "unit"
@@ -48,7 +48,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[JupyterServer]:
                 sys.executable, "-m", "jupyter_server", "--no-browser", "--allow-root",
                 "--ip=127.0.0.1", f"--port={port}", f"--IdentityProvider.token={TOKEN}",
                 "--ServerApp.base_url=/base/", f"--ServerApp.root_dir={folder}",
-                "--ServerApp.jpserver_extensions={'labkit.notebook.jupyter': True}",
+                "--ServerApp.jpserver_extensions={'labkit.jupyter.server': True}",
             ],
             env=environment, stdout=log, stderr=log, cwd=folder, start_new_session=True,
         )  # fmt: skip

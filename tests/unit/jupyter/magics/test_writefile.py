@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from IPython.core.error import UsageError
 
-from labkit.coursefiles.writefile_cell import parse_writefile
+from labkit.records.course.writefile_cell import parse_writefile
 
 
 def test_without_a_command_it_expands_quotes_and_appends_as_in_ipython(shell):

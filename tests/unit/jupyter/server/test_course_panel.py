@@ -2,16 +2,13 @@
 
 import pytest
 
-from labkit.authoring.course.scaffold import take_over
-from labkit.coursecopy.start_page import start_page
-from labkit.coursefiles.answers_directory import answers_of_copy
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.notebook.jupyter.course_handlers import find_course
-from labkit.notebook.jupyter.course_outline import outline, revision
-from labkit.notebook.jupyter.workloads import container_row
-from labkit.progress.review import ReviewCard, record_result
-from labkit.progress.store import (
+from labkit.instructor.authoring.course.scaffold import take_over
+from labkit.jupyter.server.course_handlers import find_course
+from labkit.jupyter.server.course_outline import outline, revision
+from labkit.jupyter.server.workloads import container_row
+from labkit.lessons.copy.start_page import start_page
+from labkit.lessons.progress.review import ReviewCard, record_result
+from labkit.lessons.progress.store import (
     record_checks,
     record_last_part,
     record_mark,
@@ -20,6 +17,9 @@ from labkit.progress.store import (
     record_route,
     record_visit,
 )
+from labkit.records.course.answers_directory import answers_of_copy
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import course_files
 
 
 @pytest.fixture

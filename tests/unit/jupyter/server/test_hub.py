@@ -4,8 +4,8 @@ import logging
 
 import pytest
 
-from labkit.base.paths import LabPaths
-from labkit.notebook.jupyter.hub import prepare_hub_user
+from labkit.base.lab.paths import LabPaths
+from labkit.jupyter.server.hub import prepare_hub_user
 
 LOG = logging.getLogger("hub-test")
 

@@ -6,7 +6,7 @@ import pytest
 from jupyter_client.kernelspec import KernelSpec
 from jupyter_client.manager import KernelManager
 
-from labkit.notebook.jupyter.private_kernels import make_kernels_private
+from labkit.jupyter.server.private_kernels import make_kernels_private
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,8 @@ from IPython.core.interactiveshell import InteractiveShell
 from traitlets.config import Config
 
 import labkit
-from labkit.cells.pipeline import Slot, Stage, pipeline_of
-from labkit.cells.rejection import NotRunError
+from labkit.lessons.cells.pipeline import Slot, Stage, pipeline_of
+from labkit.lessons.cells.rejection import NotRunError
 
 
 @pytest.fixture
@@ -65,4 +65,6 @@ def test_only_the_pipeline_and_the_views_hook_into_ipython():
     users = [
         path.relative_to(root) for path in root.rglob("*.py") if hook.search(path.read_bytes())
     ]
-    assert [str(path) for path in users if path.parts[0] != "views"] == ["cells/pipeline.py"]
+    assert [str(path) for path in users if path.parts[0] != "views"] == [
+        "lessons/cells/pipeline.py"
+    ]

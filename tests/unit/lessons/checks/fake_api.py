@@ -4,7 +4,7 @@ import json
 from typing import Any, NamedTuple
 
 from labkit.base.errors import NotFound
-from labkit.judging.state.bounded_http import BoundedHttpClient
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient
 
 
 class Request(NamedTuple):

@@ -4,14 +4,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.judging.card import Card, Remark, RequirementRow
-from labkit.judging.checklist import Checklist, evaluate_all
-from labkit.judging.checks import Check, CheckResult, Verdict
-from labkit.judging.expectations import expect_output
-from labkit.judging.state.engine_view import ExecResult
-from labkit.tutor.feedback import wrong_answer_card
-from labkit.tutor.obstacles import missing_package
-from tests.unit.gradebook.pages.pages import parse, texts
+from labkit.lessons.checks.card import Card, Remark, RequirementRow
+from labkit.lessons.checks.checklist import Checklist, evaluate_all
+from labkit.lessons.checks.checks import Check, CheckResult, Verdict
+from labkit.lessons.checks.expectations import expect_output
+from labkit.lessons.checks.state.engine_view import ExecResult
+from labkit.lessons.tutor.feedback import wrong_answer_card
+from labkit.lessons.tutor.obstacles import missing_package
+from tests.unit.instructor.gradebook.pages.pages import parse, texts
 
 GONE = RequirementRow(
     "hello still exists", "unmet", "", ["observed: none"], hints=["Keep it.", "Name it."]

@@ -16,7 +16,7 @@ from labkit.checks import (
     expect_equal,
     expect_in,
 )
-from labkit.judging.checks import replaced_checks, total_weight
+from labkit.lessons.checks.checks import replaced_checks, total_weight
 from labkit.practice.drills.model import Goal
 
 # test_docs.py ensures that the manual has each name that these modules export.

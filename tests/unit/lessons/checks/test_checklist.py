@@ -15,13 +15,13 @@ from labkit.checks import (
     expect_all,
     record_command,
 )
-from labkit.judging.report import run_all
-from labkit.judging.state.commands import note_read
+from labkit.lessons.checks.report import run_all
+from labkit.lessons.checks.state.commands import note_read
 
 
 @pytest.fixture(autouse=True)
 def no_pauses(monkeypatch):
-    monkeypatch.setattr("labkit.judging.state.waiting._POLL_S", 0)
+    monkeypatch.setattr("labkit.lessons.checks.state.waiting._POLL_S", 0)
 
 
 def reaches(minimum, wait_s=0, **options):

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import InvalidParameter, NotFound
-from labkit.coursefiles.course_location import exercise_files
-from labkit.judging.checks import Check, Verdict, check, evaluate, expect, load_checks
-from labkit.judging.report import MIME_TYPE, run_all
-from labkit.judging.state.errors import Missing, NotGradableHere
-from labkit.judging.state.world import World
+from labkit.lessons.checks.checks import Check, Verdict, check, evaluate, expect, load_checks
+from labkit.lessons.checks.report import MIME_TYPE, run_all
+from labkit.lessons.checks.state.errors import Missing, NotGradableHere
+from labkit.lessons.checks.state.world import World
+from labkit.records.course.course_location import exercise_files
 
 
 class FakeApi:
@@ -138,7 +138,7 @@ def test_a_check_about_boxes_is_not_gradable_on_a_foreign_engine() -> None:
 
 def test_checks_are_loaded_in_the_order_they_are_written(tmp_path: Path) -> None:
     (tmp_path / "checks.py").write_text(
-        "from labkit.judging.checks import check, expect\n"
+        "from labkit.lessons.checks.checks import check, expect\n"
         "@check(title='second', points=2, hidden=True)\n"
         "def b(world): return expect(True, expected=1, found=1)\n"
         "@check(title='first', hint=['vague', 'plain'], cell='level-1')\n"

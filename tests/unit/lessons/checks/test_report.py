@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from labkit.judging.checks import Check, CheckResult, Verdict
-from labkit.judging.report import TERMINAL, Report, Unsaved
-from tests.unit.gradebook.pages.pages import parse, text
+from labkit.lessons.checks.checks import Check, CheckResult, Verdict
+from labkit.lessons.checks.report import TERMINAL, Report, Unsaved
+from tests.unit.instructor.gradebook.pages.pages import parse, text
 
 CHECK = Check("web", bool, "the server runs", 2)
 FAILED = CheckResult(CHECK, "failed", 0, (Verdict(False, "running", "exited"),))

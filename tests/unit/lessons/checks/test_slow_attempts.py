@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.judging.state import waiting
+from labkit.lessons.checks.state import waiting
 
 
 @pytest.mark.parametrize(("wait_s", "attempts"), [(0, 1), (30, 2)])

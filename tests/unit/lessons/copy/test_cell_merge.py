@@ -3,7 +3,7 @@
 import nbformat
 import pytest
 
-from labkit.coursecopy.cell_merge import (
+from labkit.lessons.copy.cell_merge import (
     digest,
     has_work,
     hashes,

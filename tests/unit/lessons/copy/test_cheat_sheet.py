@@ -4,12 +4,12 @@ import re
 
 import pytest
 
-from labkit.coursecopy.cheat_sheet import cheat_sheet
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.files import chapter_document
-from labkit.outline.lesson import read_lesson
-from labkit.outline.navigation import Navigation
+from labkit.lessons.copy.cheat_sheet import cheat_sheet
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.lessons.outline.navigation import Navigation
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.files import chapter_document
 
 SHORT = Navigation(load_course(course_files()), "short").numbers
 

@@ -6,14 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from labkit.authoring.course.cli import main
-from labkit.coursecopy.copy_seed import SEED_FILE, stored_seed
-from labkit.coursecopy.learner_copy import copy_course, given_cells
-from labkit.coursefiles.course_copy import MARK
-from labkit.coursefiles.notebook_file import read_notebook
-from labkit.coursefiles.seed_cell import DRAWN_SEEDS, with_seed
 from labkit.grading.submissions.given_cells import notebook_seed, restore_given_cells
-from labkit.judging.exercise import Exercise
+from labkit.instructor.authoring.course.cli import main
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.copy.copy_seed import SEED_FILE, stored_seed
+from labkit.lessons.copy.learner_copy import copy_course, given_cells
+from labkit.records.course.course_copy import MARK
+from labkit.records.course.notebook_file import read_notebook
+from labkit.records.course.seed_cell import DRAWN_SEEDS, with_seed
 
 FIRST, SECOND = "exercises/30-a/30-a.ipynb", "exercises/31-b/31-b.ipynb"
 KEY = "personal_seeds = true"

@@ -5,14 +5,14 @@ import re
 
 import pytest
 
-from labkit.coursecopy.cheat_sheet import cheat_sheet
-from labkit.coursecopy.learner_copy import copy_course, refresh_start_page
-from labkit.coursefiles.course_copy import MARK
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.files import chapter_document
-from labkit.coursefiles.markup import source_of
-from labkit.outline.lesson import read_lesson
-from labkit.progress.store import chosen_route, record_route, record_step
+from labkit.lessons.copy.cheat_sheet import cheat_sheet
+from labkit.lessons.copy.learner_copy import copy_course, refresh_start_page
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.lessons.progress.store import chosen_route, record_route, record_step
+from labkit.records.course.course_copy import MARK
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.files import chapter_document
+from labkit.records.course.markup import source_of
 
 
 @pytest.fixture(autouse=True)
@@ -56,8 +56,8 @@ def test_a_learners_edits_and_added_cells_survive_an_update(tmp_path):
 
 
 def test_checks_are_found_from_the_copy(tmp_path, monkeypatch):
-    from labkit.coursefiles.answers import answers_file
     from labkit.grading.exercise_lookup import find_exercise
+    from labkit.records.course.answers import answers_file
 
     folder = copy_course(tmp_path).folder / "exercises" / "01-what-is-a-container"
     monkeypatch.chdir(folder)

@@ -8,22 +8,22 @@ import pytest
 
 import labkit
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
-from labkit.coursecopy import learner_copy
-from labkit.coursecopy.copy_seed import SEED_FILE
-from labkit.coursecopy.learner_copy import (
+from labkit.grading.submissions.given_cells import notebook_seed
+from labkit.lessons.copy import learner_copy
+from labkit.lessons.copy.copy_seed import SEED_FILE
+from labkit.lessons.copy.learner_copy import (
     CopyResult,
     choose_route,
     copy_course,
     given_cells,
     outdated_copy,
 )
-from labkit.coursefiles import course_config
-from labkit.coursefiles.answers_directory import answers_of_copy
-from labkit.coursefiles.notebook_file import read_notebook
-from labkit.coursefiles.seed_cell import DRAWN_SEEDS
-from labkit.grading.submissions.given_cells import notebook_seed
-from labkit.progress.store import chosen_route, last_part, record_last_part
-from labkit.tutor import earlier_version, part_start
+from labkit.lessons.progress.store import chosen_route, last_part, record_last_part
+from labkit.lessons.tutor import earlier_version, part_start
+from labkit.records.course import course_config
+from labkit.records.course.answers_directory import answers_of_copy
+from labkit.records.course.notebook_file import read_notebook
+from labkit.records.course.seed_cell import DRAWN_SEEDS
 
 CHAPTER = "notebooks/01-small.ipynb"
 EARLIER = "notebooks/01-small.earlier.ipynb"

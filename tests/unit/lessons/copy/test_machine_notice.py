@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from labkit.coursecopy import learner_copy
-from labkit.coursecopy.learner_copy import refresh_start_page, set_machine_notice
-from labkit.coursecopy.machine_notice import machine_notice
-from labkit.coursefiles.course_copy import MARK
+from labkit.lessons.copy import learner_copy
+from labkit.lessons.copy.learner_copy import refresh_start_page, set_machine_notice
+from labkit.lessons.copy.machine_notice import machine_notice
+from labkit.records.course.course_copy import MARK
 
 
 def failed(name):

@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from labkit.outline.index import chapters
+from labkit.lessons.outline.index import chapters
 
-COURSE = Path(__file__).resolve().parents[3]
+COURSE = Path(__file__).resolve().parents[4]
 
 
 def test_the_chapters_of_this_checkout_have_titles_questions_and_exercises() -> None:

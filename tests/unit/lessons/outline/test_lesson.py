@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.markup import source_of
-from labkit.outline.lesson import BLANK, learners_form, other_engines_note, read_lesson
-from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.journal import ChapterJournal
+from labkit.lessons.outline.lesson import BLANK, learners_form, other_engines_note, read_lesson
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.lessons.tutor.journal import ChapterJournal
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.markup import source_of
 
 CHAPTERS = sorted((course_files() / "notebooks").glob("*.ipynb"))
 

@@ -5,15 +5,15 @@ import pytest
 from nbformat.v4 import new_code_cell, new_markdown_cell, new_notebook
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursecopy.start_page import entries, start_page
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.notebook_file import read_document
-from labkit.outline.index import chapters, exercise_minutes, lesson_of
-from labkit.outline.navigation import Navigation
+from labkit.lessons.copy.start_page import entries, start_page
+from labkit.lessons.outline.index import chapters, exercise_minutes, lesson_of
+from labkit.lessons.outline.navigation import Navigation
+from labkit.lessons.progress.store import complete_step, record_part, record_route, record_step
+from labkit.lessons.tutor.banner import finish_text
 from labkit.practice.drills.choice import finished_chapters
-from labkit.progress.store import complete_step, record_part, record_route, record_step
-from labkit.tutor.banner import finish_text
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.notebook_file import read_document
 
 SETTINGS = """id = "a"
 title = "A"

@@ -4,13 +4,13 @@ import re
 
 import pytest
 
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.files import chapter_document
-from labkit.coursefiles.markup import source_of
-from labkit.outline.index import lesson_of
-from labkit.outline.navigation import Navigation
+from labkit.lessons.outline.index import lesson_of
+from labkit.lessons.outline.navigation import Navigation
 from labkit.practice.project.milestones import MILESTONES
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.files import chapter_document
+from labkit.records.course.markup import source_of
 
 COURSE = load_course(builtin_course())
 WORKSHOP_MINUTES_MAX = 220

@@ -5,9 +5,9 @@ import json
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.outline.lesson import learners_form, read_lesson
-from labkit.outline.why import parse_why
-from labkit.tutor.why_question import why_html
+from labkit.lessons.outline.lesson import learners_form, read_lesson
+from labkit.lessons.outline.why import parse_why
+from labkit.lessons.tutor.why_question import why_html
 
 SOURCE = """%%why
 The file is still there.

@@ -2,16 +2,16 @@
 
 from dataclasses import replace
 
-from labkit.coursefiles.answers import record
-from labkit.coursefiles.course_copy import MARK
-from labkit.coursefiles.course_location import current_course
-from labkit.judging.checklist import Checklist
-from labkit.judging.checks import CheckResult
-from labkit.progress import export as progress_export
-from labkit.progress.export_file import parse_progress
-from labkit.progress.store import record_attempt, record_part, record_step
-from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.questions import question_of
+from labkit.lessons.checks.checklist import Checklist
+from labkit.lessons.checks.checks import CheckResult
+from labkit.lessons.progress import export as progress_export
+from labkit.lessons.progress.export_file import parse_progress
+from labkit.lessons.progress.store import record_attempt, record_part, record_step
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.lessons.tutor.questions import question_of
+from labkit.records.course.answers import record
+from labkit.records.course.course_copy import MARK
+from labkit.records.course.course_location import current_course
 
 
 def test_progress_is_sent_only_if_the_course_asks(tmp_path, monkeypatch):

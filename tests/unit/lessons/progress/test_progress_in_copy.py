@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from labkit.coursecopy.generated_page import write_page
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.answers import answers_file, answers_for, record
-from labkit.coursefiles.course_copy import MARK
-from labkit.progress.store import milestones_done, record_milestone
+from labkit.lessons.copy.generated_page import write_page
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.lessons.progress.store import milestones_done, record_milestone
+from labkit.records.course.answers import answers_file, answers_for, record
+from labkit.records.course.course_copy import MARK
 
 
 @pytest.fixture(autouse=True)

@@ -2,14 +2,14 @@
 
 import pytest
 
-from labkit.authoring.course.check import check_course
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.files import chapter_document
-from labkit.outline.index import chapters
-from labkit.outline.lesson import read_lesson
-from labkit.progress.store import complete_step, finished, parts_done
-from labkit.tutor.questions import ask, question_of, read_question
+from labkit.instructor.authoring.course.check import check_course
+from labkit.lessons.outline.index import chapters
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.lessons.progress.store import complete_step, finished, parts_done
+from labkit.lessons.tutor.questions import ask, question_of, read_question
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.files import chapter_document
 
 NUMBERS = [chapter.number for chapter in chapters(course_files())]
 

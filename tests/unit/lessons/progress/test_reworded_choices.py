@@ -5,15 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.files import chapter_document
-from labkit.outline.lesson import read_lesson
-from labkit.outline.navigation import Navigation
-from labkit.progress import rewording
-from labkit.progress.export import _collect
-from labkit.progress.review import cards
-from labkit.progress.store import finished, record_part, record_step, store_judged_choice
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.lessons.outline.navigation import Navigation
+from labkit.lessons.progress import rewording
+from labkit.lessons.progress.export import _collect
+from labkit.lessons.progress.review import cards
+from labkit.lessons.progress.store import finished, record_part, record_step, store_judged_choice
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.files import chapter_document
 
 REWORDED = json.loads(Path(rewording.__file__).with_suffix(".json").read_text())["choices"]
 # The right choice and a wrong one, as 0.9.0 had them.

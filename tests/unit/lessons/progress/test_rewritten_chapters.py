@@ -5,11 +5,11 @@ import subprocess
 
 import pytest
 
-from labkit.coursefiles.answers_directory import answers_of_copy
-from labkit.coursefiles.files import chapter_path
-from labkit.outline.lesson import read_lesson
-from labkit.progress.store import finished, record_part, record_step, steps_done
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.lessons.progress.store import finished, record_part, record_step, steps_done
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.course.answers_directory import answers_of_copy
+from labkit.records.course.files import chapter_path
 
 RELEASE_0_9 = "ea3029ca"
 

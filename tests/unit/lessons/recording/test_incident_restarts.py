@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client.ownership import history, record
-from labkit.recording.command_line import CommandLine
-from labkit.recording.exercise_history import ExerciseHistory
-from labkit.recording.incident_restarts import Restart, note_restart
-from labkit.recording.terminal_cells import TerminalWork
-from labkit.recording.typed_history import record_typed
-from labkit.recording.unsaved_work import SavedNotebook, find_unsaved
+from labkit.lessons.recording.command_line import CommandLine
+from labkit.lessons.recording.exercise_history import ExerciseHistory
+from labkit.lessons.recording.incident_restarts import Restart, note_restart
+from labkit.lessons.recording.terminal_cells import TerminalWork
+from labkit.lessons.recording.typed_history import record_typed
+from labkit.lessons.recording.unsaved_work import SavedNotebook, find_unsaved
 
 from .test_terminal_cells import OWNER, directory  # noqa: F401  # a fixture
 

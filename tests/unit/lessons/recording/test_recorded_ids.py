@@ -6,9 +6,9 @@ import json
 
 import pytest
 
-from labkit.judging.state.inventory import LAB_HOST, UNUSED, Item
-from labkit.recording.exported_manifests import portable_data, portable_text
-from labkit.recording.recorded_ids import RecordedIds, describe_pasted, without_replaced
+from labkit.lessons.checks.state.inventory import LAB_HOST, UNUSED, Item
+from labkit.lessons.recording.exported_manifests import portable_data, portable_text
+from labkit.lessons.recording.recorded_ids import RecordedIds, describe_pasted, without_replaced
 
 POD = "pod in default"
 

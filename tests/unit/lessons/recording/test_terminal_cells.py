@@ -15,14 +15,14 @@ import pytest
 
 from labkit.client.ownership import record
 from labkit.client.ownership.history import RUN_VARIABLE
-from labkit.judging.state.inventory import Item
-from labkit.recording import repeat, typed_history
-from labkit.recording.command_line import CommandLine
-from labkit.recording.folder import stamps
-from labkit.recording.terminal_cells import TerminalWork
-from labkit.recording.typed_history import record_typed
-from labkit.recording.unsaved_work import SavedNotebook
-from labkit.recording.upgrade import upgrade_history
+from labkit.lessons.checks.state.inventory import Item
+from labkit.lessons.recording import repeat, typed_history
+from labkit.lessons.recording.command_line import CommandLine
+from labkit.lessons.recording.folder import stamps
+from labkit.lessons.recording.terminal_cells import TerminalWork
+from labkit.lessons.recording.typed_history import record_typed
+from labkit.lessons.recording.unsaved_work import SavedNotebook
+from labkit.lessons.recording.upgrade import upgrade_history
 
 OWNER = "history:test"
 CELLS = {

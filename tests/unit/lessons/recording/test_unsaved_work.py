@@ -8,10 +8,10 @@ from dataclasses import asdict
 import pytest
 
 from labkit.client.ownership.record import OwnershipEntry
-from labkit.coursefiles.notebook_file import parse_notebook
 from labkit.grading.submissions.given_cells import restore_given_cells
-from labkit.recording.incident_restarts import KIND, Restart
-from labkit.recording.unsaved_work import SavedNotebook, current_cells, find_unsaved
+from labkit.lessons.recording.incident_restarts import KIND, Restart
+from labkit.lessons.recording.unsaved_work import SavedNotebook, current_cells, find_unsaved
+from labkit.records.course.notebook_file import parse_notebook
 
 CREATE, CONNECT = "%docker network create front", "%docker network connect front web"
 

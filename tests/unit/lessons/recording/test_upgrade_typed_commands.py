@@ -11,13 +11,13 @@ from IPython.core.inputtransformer2 import TransformerManager
 from labkit import repeat
 from labkit.cli import main
 from labkit.client.ownership import record
-from labkit.coursefiles.upgrade_imports import upgrade_imports
-from labkit.exam.attempt import ExamAttempt
-from labkit.exam.definition import Exam
-from labkit.exam.replay import Replay
-from labkit.recording.terminal_cells import TerminalWork
-from labkit.recording.unsaved_work import SavedNotebook
-from labkit.sandbox.plan import STUDENT_HOME
+from labkit.grading.sandbox.plan import STUDENT_HOME
+from labkit.lessons.recording.terminal_cells import TerminalWork
+from labkit.lessons.recording.unsaved_work import SavedNotebook
+from labkit.practice.exam.attempt import ExamAttempt
+from labkit.practice.exam.definition import Exam
+from labkit.practice.exam.replay import Replay
+from labkit.records.course.upgrade_imports import upgrade_imports
 
 STORED = json.loads(Path(__file__).with_name("stored_by_0_7_0.json").read_text())
 

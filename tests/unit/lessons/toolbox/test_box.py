@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from labkit.base.errors import InvalidParameter, NotFound, SystemFailure
-from labkit.toolbox.box import Box, BoxError, BoxSetupError, Output
+from labkit.lessons.toolbox.box import Box, BoxError, BoxSetupError, Output
 
 HOST = {"uts": 1, "pid": 2, "mnt": 3, "net": 4, "ipc": 5, "cgroup": 6, "user": 7}
 

@@ -12,8 +12,8 @@ import pytest
 
 import labkit
 from labkit.base.errors import NotFound
-from labkit.judging.exercise import Exercise
-from labkit.toolbox.samples import SAMPLES
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.toolbox.samples import SAMPLES
 from tests.notebooks.recorded_answers import exercise_directory
 
 

@@ -7,9 +7,9 @@ import socket
 import pytest
 
 from labkit import free_port
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.markup import source_of
 from labkit.host.offline.standins.busybox import build_busybox, find_busybox
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.markup import source_of
 
 NOTEBOOKS = sorted(
     [*course_files().glob("notebooks/*.ipynb"), *course_files().glob("exercises/*/*.ipynb")]

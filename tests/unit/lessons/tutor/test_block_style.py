@@ -10,10 +10,10 @@ import re
 import pytest
 
 from labkit.checks import load_checks
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.markup import source_of
-from labkit.toolbox.samples import SAMPLES
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.lessons.toolbox.samples import SAMPLES
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.markup import source_of
 
 COURSE = course_files()
 FILES = [

@@ -2,8 +2,8 @@
 
 import pytest
 
-from labkit.outline.lesson import Step
-from labkit.tutor.cell_effects import only_looks, waits_for_lab
+from labkit.lessons.outline.lesson import Step
+from labkit.lessons.tutor.cell_effects import only_looks, waits_for_lab
 
 
 @pytest.mark.parametrize(

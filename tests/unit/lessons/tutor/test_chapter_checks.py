@@ -6,10 +6,10 @@ from types import SimpleNamespace
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.judging.expectations import expect_command
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.lessons.checks.expectations import expect_command
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.course.course_directory import builtin_course
 
 HEADER = "from labkit.checks import Chapter, Wait\nchapter = Chapter()\n"
 

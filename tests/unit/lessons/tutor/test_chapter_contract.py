@@ -10,15 +10,15 @@ from types import SimpleNamespace
 import pytest
 from IPython.core.inputtransformer2 import TransformerManager
 
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.files import chapter_document, chapter_path
-from labkit.coursefiles.markup import source_of
-from labkit.outline.lesson import Gap, other_engines_note, read_lesson
-from labkit.tutor.attempt import Attempt
-from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.needs import describe_need
-from labkit.tutor.upgrade import upgrade_lesson
-from labkit.tutor.waits import with_waits
+from labkit.lessons.outline.lesson import Gap, other_engines_note, read_lesson
+from labkit.lessons.tutor.attempt import Attempt
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.lessons.tutor.needs import describe_need
+from labkit.lessons.tutor.upgrade import upgrade_lesson
+from labkit.lessons.tutor.waits import with_waits
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.files import chapter_document, chapter_path
+from labkit.records.course.markup import source_of
 
 NUMBERS = sorted(path.name[:2] for path in (course_files() / "notebooks").glob("*.ipynb"))
 each_chapter = pytest.mark.parametrize("number", NUMBERS)

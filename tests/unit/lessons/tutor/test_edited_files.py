@@ -2,8 +2,8 @@
 
 import pytest
 
-from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.edited_files import keeping_file
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.lessons.tutor.edited_files import keeping_file
 
 
 @pytest.mark.parametrize(("is_outdated", "kept"), [(False, "my edit\n"), (True, "replayed\n")])

@@ -2,8 +2,8 @@
 
 import pytest
 
-from labkit.tutor.banner import finish_text, part_banner
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.lessons.tutor.banner import finish_text, part_banner
+from labkit.lessons.tutor.chapter_checks import load_lesson
 
 
 @pytest.mark.parametrize("has_cleaned_up", [False, True])
@@ -11,7 +11,7 @@ def test_the_link_to_the_next_part_does_not_skip_a_cleanup(has_cleaned_up, monke
     lesson = load_lesson("25")
     steps = [step.id for step in lesson.steps if step.part == 1]
     done = steps if has_cleaned_up else steps[:-1]
-    monkeypatch.setattr("labkit.tutor.banner.steps_done", lambda _: done)
+    monkeypatch.setattr("labkit.lessons.tutor.banner.steps_done", lambda _: done)
     text = finish_text(lesson, 1)
     assert ("remaining cells" in text) != has_cleaned_up
     assert f"#cell-id={lesson.parts[1].id}" in text
@@ -27,7 +27,7 @@ def test_the_link_to_the_next_part_does_not_skip_a_cleanup(has_cleaned_up, monke
     ],
 )
 def test_the_banner_counts_the_routes_parts(route, chapter, number, place, segments, monkeypatch):
-    monkeypatch.setattr("labkit.tutor.banner.chosen_route", lambda: route)
+    monkeypatch.setattr("labkit.lessons.tutor.banner.chosen_route", lambda: route)
     lesson = load_lesson(chapter)
     banner = part_banner(lesson, lesson.parts[number - 1], [], restored=False)
     assert banner.text.startswith(f"{place}: ")

@@ -8,11 +8,11 @@ import tomllib
 import pytest
 from IPython.core.inputtransformer2 import TransformerManager
 
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import read_notebook
-from labkit.judging.exercise import Exercise
-from labkit.toolbox.samples import SAMPLES
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.toolbox.samples import SAMPLES
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import read_notebook
 
 COURSE = course_files()
 LOCK = tomllib.loads((COURSE / "notebooks/images.lock").read_text())

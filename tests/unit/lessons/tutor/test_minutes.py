@@ -2,11 +2,11 @@
 
 import pytest
 
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import course_files
-from labkit.outline.index import chapters, exercise_minutes
-from labkit.outline.project import milestone_steps
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.lessons.outline.index import chapters, exercise_minutes
+from labkit.lessons.outline.project import milestone_steps
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import course_files
 from tests.notebooks.minutes import (
     PART_MINUTES_MAX,
     Estimate,

@@ -1,7 +1,7 @@
 """Which cells a machine skips."""
 
-from labkit.notebook.magics.session import KernelSession
-from labkit.tutor.needs import missing_need
+from labkit.jupyter.magics.session import KernelSession
+from labkit.lessons.tutor.needs import missing_need
 
 
 def test_another_engine_is_not_the_lab(monkeypatch, tmp_path):

@@ -2,11 +2,11 @@
 
 from dataclasses import replace
 
-from labkit.coursefiles.course_config import Route, load_course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.outline.index import lesson_of
-from labkit.outline.navigation import Navigation
-from labkit.tutor.next_images import next_images
+from labkit.lessons.outline.index import lesson_of
+from labkit.lessons.outline.navigation import Navigation
+from labkit.lessons.tutor.next_images import next_images
+from labkit.records.course.course_config import Route, load_course
+from labkit.records.course.course_directory import builtin_course
 
 
 def images_after(place, chapters, parts):

@@ -8,11 +8,11 @@ import re
 import pytest
 from IPython.core.inputtransformer2 import TransformerManager
 
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.files import chapter_document
-from labkit.coursefiles.markup import source_of
-from labkit.outline.lesson import without_task_label
-from labkit.tutor.chapter_checks import load_lesson
+from labkit.lessons.outline.lesson import without_task_label
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.files import chapter_document
+from labkit.records.course.markup import source_of
 
 NUMBERS = sorted(path.name[:2] for path in (course_files() / "notebooks").glob("[0-9]*.ipynb"))
 

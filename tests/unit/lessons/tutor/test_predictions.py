@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from labkit.authoring.course.walkthrough import RESULT
-from labkit.coursefiles.answers import answers_file, read_answers, record
-from labkit.tutor import predictions
-from labkit.tutor.predictions import Outcome, Question
+from labkit.instructor.authoring.course.walkthrough import RESULT
+from labkit.lessons.tutor import predictions
+from labkit.lessons.tutor.predictions import Outcome, Question
+from labkit.records.course.answers import answers_file, read_answers, record
 
 
 def predict(key: str, question: str, *choices: str) -> Question:

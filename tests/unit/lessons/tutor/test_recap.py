@@ -2,20 +2,20 @@
 
 import pytest
 
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.files import chapter_document
-from labkit.coursefiles.markup import source_of
-from labkit.outline.lesson import learners_form
-from labkit.outline.navigation import Navigation
-from labkit.progress.store import (
+from labkit.lessons.outline.lesson import learners_form
+from labkit.lessons.outline.navigation import Navigation
+from labkit.lessons.progress.store import (
     complete_step,
     settle_prediction,
     store_judged_choice,
     store_prediction,
 )
-from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.recap import DEEDS, recap
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.lessons.tutor.recap import DEEDS, recap
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.files import chapter_document
+from labkit.records.course.markup import source_of
 
 
 @pytest.fixture

@@ -12,12 +12,12 @@ import pytest
 
 from labkit.commands.compose.tables import COMMANDS as COMPOSE
 from labkit.commands.docker.dispatch import COMMANDS as DOCKER
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.files import chapter_document
-from labkit.coursefiles.markup import OPTIONAL, is_on_route, source_of
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.scripts import command_lines
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.files import chapter_document
+from labkit.records.course.markup import OPTIONAL, is_on_route, source_of
 from tests.notebooks.incidents import EXERCISES, incidents_of
 
 COURSE = load_course(builtin_course())

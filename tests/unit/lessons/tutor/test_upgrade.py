@@ -9,12 +9,12 @@ from types import SimpleNamespace
 import pytest
 from IPython import InteractiveShell
 
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.upgrade_imports import upgrade_imports
-from labkit.outline.lesson import read_lesson
-from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.needs import describe_need
-from labkit.tutor.upgrade import upgrade_lesson
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.lessons.tutor.needs import describe_need
+from labkit.lessons.tutor.upgrade import upgrade_lesson
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.upgrade_imports import upgrade_imports
 from tests.support.releases import RELEASES
 
 

@@ -5,11 +5,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.outline.lesson import Gap, Lesson, Part, Premise, Step, Wait
-from labkit.tutor import detours as detours_module
-from labkit.tutor.detours import Detours, Repair
-from labkit.tutor.journal import ChapterJournal
-from labkit.tutor.view_steps import ViewSteps
+from labkit.lessons.outline.lesson import Gap, Lesson, Part, Premise, Step, Wait
+from labkit.lessons.tutor import detours as detours_module
+from labkit.lessons.tutor.detours import Detours, Repair
+from labkit.lessons.tutor.journal import ChapterJournal
+from labkit.lessons.tutor.view_steps import ViewSteps
 from labkit.views.common import faults
 from labkit.views.common.actions import ActionResult, Effect
 

@@ -4,16 +4,16 @@ from pathlib import Path
 
 import pytest
 
-from labkit.authoring.course.check import check_course
-from labkit.authoring.course.cli import main
-from labkit.coursecopy.learner_copy import choose_route, copy_course
-from labkit.coursecopy.start_page import entries, start_page
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.notebook_file import read_document
-from labkit.outline.index import lesson_of
-from labkit.outline.lesson import part_places
-from labkit.progress.store import record_last_part, record_part
+from labkit.instructor.authoring.course.check import check_course
+from labkit.instructor.authoring.course.cli import main
+from labkit.lessons.copy.learner_copy import choose_route, copy_course
+from labkit.lessons.copy.start_page import entries, start_page
+from labkit.lessons.outline.index import lesson_of
+from labkit.lessons.outline.lesson import part_places
+from labkit.lessons.progress.store import record_last_part, record_part
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.notebook_file import read_document
 
 pytestmark = pytest.mark.slow
 

@@ -3,13 +3,13 @@
 import pytest
 
 from labkit.base.errors import Conflict, NotFound
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.files import chapter_document
-from labkit.notebook.jupyter.open_notebook import answer_question
-from labkit.outline.lesson import read_lesson
+from labkit.jupyter.server.open_notebook import answer_question
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.lessons.progress.store import expected_for
+from labkit.lessons.tutor.questions import question_of
 from labkit.practice.drills.deck import answer_card, next_card
-from labkit.progress.store import expected_for
-from labkit.tutor.questions import question_of
+from labkit.records.course.files import chapter_document
 
 
 def test_a_wrong_prediction_returns_with_its_manifest_and_counts_once(tmp_path, monkeypatch):
@@ -35,7 +35,7 @@ def test_a_wrong_prediction_returns_with_its_manifest_and_counts_once(tmp_path, 
 
     monkeypatch.chdir(path.parent)
     assert expected_for(question.key) == wrong
-    monkeypatch.setattr("labkit.exam_journal.running_exam", lambda: tmp_path)
+    monkeypatch.setattr("labkit.records.exam_journal.running_exam", lambda: tmp_path)
     with pytest.raises(Conflict):
         next_card(copy)
 

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from labkit.base.errors import NotFound
-from labkit.judging.state.errors import NotGradableHere
+from labkit.lessons.checks.state.errors import NotGradableHere
 from labkit.practice.drills import incident, session
 from labkit.practice.drills.catalog import FAULTS, INCIDENT_OF, INCIDENTS
 from labkit.practice.drills.drill import Drill

@@ -5,14 +5,14 @@ import json
 import pytest
 
 from labkit import cli
-from labkit.coursecopy.copy_seed import SEED_FILE, seeded
-from labkit.coursefiles.course_directory import course_files
-from labkit.lesson_labs.incident_records import IncidentRecord, save_incident
+from labkit.lessons.copy.copy_seed import SEED_FILE, seeded
+from labkit.lessons.progress.review import ReviewCard, record_result
+from labkit.lessons.progress.store import save_state
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.choice import other_variant, unrepaired_variants
 from labkit.practice.drills.incident import REPAIRED_VARIANTS, drill_of
-from labkit.progress.review import ReviewCard, record_result
-from labkit.progress.store import save_state
+from labkit.records.course.course_directory import course_files
+from labkit.records.labs.incident_records import IncidentRecord, save_incident
 
 KINDS = set(INCIDENTS["volumes"].variants)
 OWN = "volumes-mount-point"  # of seed 1

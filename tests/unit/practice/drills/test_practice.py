@@ -14,15 +14,13 @@ import yaml
 
 from labkit import cli
 from labkit.checks import Check, evaluate_all
-from labkit.coursecopy.start_page import start_page
-from labkit.coursefiles.answers import answers_file, record
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.files import chapter_document
-from labkit.coursefiles.notebook_file import read_notebook
-from labkit.exam.cli import DOMAINS, choose_tasks, score
-from labkit.exam.task_points import earned_share
-from labkit.judging.exercise import Exercise
-from labkit.outline.lesson import read_lesson
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.copy.start_page import start_page
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.lessons.progress.review import DAY_S, ReviewCard, cards, due_cards, record_result
+from labkit.lessons.progress.store import TOPICS
+from labkit.lessons.progress.upgrade import _current_key
+from labkit.lessons.tutor.questions import read_question
 from labkit.practice.drills.catalog import FAULTS, SCENARIOS
 from labkit.practice.drills.catalog.exam_tasks import EXAM_TASKS
 from labkit.practice.drills.catalog.shop import PAGE
@@ -31,10 +29,12 @@ from labkit.practice.drills.choice import suitable_drill
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
 from labkit.practice.drills.model import Fault, Scenario
 from labkit.practice.drills.scripts import command_lines
-from labkit.progress.review import DAY_S, ReviewCard, cards, due_cards, record_result
-from labkit.progress.store import TOPICS
-from labkit.progress.upgrade import _current_key
-from labkit.tutor.questions import read_question
+from labkit.practice.exam.cli import DOMAINS, choose_tasks, score
+from labkit.practice.exam.task_points import earned_share
+from labkit.records.course.answers import answers_file, record
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.files import chapter_document
+from labkit.records.course.notebook_file import read_notebook
 from tests.wire.drill_fakes import FAKES, WRONG_REPAIRS, wrong_answers
 
 

@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from labkit.coursefiles.incident_files import read_variant_lists
-from labkit.coursefiles.incident_question import incident_names
-from labkit.coursefiles.notebook_file import parse_notebook
-from labkit.judging.exercise import Exercise
+from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.catalog import INCIDENT_OF
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.variants import find_offer
+from labkit.records.course.incident_files import read_variant_lists
+from labkit.records.course.incident_question import incident_names
+from labkit.records.course.notebook_file import parse_notebook
 from tests.notebooks.incidents import EXERCISES, incidents_of
 from tests.support.releases import since
 

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from labkit.commands.advice.swarm import explain_tasks
-from labkit.lesson_labs.incident_records import IncidentRecord, save_incident
+from labkit.records.labs.incident_records import IncidentRecord, save_incident
 
 SERVICE = {
     "ID": "1",

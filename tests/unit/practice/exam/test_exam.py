@@ -9,15 +9,15 @@ from unittest.mock import Mock
 
 import pytest
 
-from labkit import exam_journal
 from labkit.cli import main
-from labkit.diagnosis.practice import is_advice_paused
-from labkit.exam.definition import Exam
-from labkit.exam.grader import ExamGrader, with_exam_doubts
-from labkit.exam.recorder import Recorder
-from labkit.exam.replay import Replay, transcript
+from labkit.client.diagnosis.practice import is_advice_paused
+from labkit.grading.sandbox.plan import STUDENT_HOME
 from labkit.grading.submissions.discovery import find_submissions
-from labkit.sandbox.plan import STUDENT_HOME
+from labkit.practice.exam.definition import Exam
+from labkit.practice.exam.grader import ExamGrader, with_exam_doubts
+from labkit.practice.exam.recorder import Recorder
+from labkit.practice.exam.replay import Replay, transcript
+from labkit.records import exam_journal
 
 
 @pytest.fixture

@@ -8,13 +8,13 @@ import pytest
 from labkit import cli
 from labkit.base.errors import Unavailable
 from labkit.checks import CannotJudge, Check, evaluate_all
-from labkit.coursefiles.course_directory import course_files
-from labkit.exam import cli as exam
+from labkit.lessons.progress.review import cards
 from labkit.practice.drills import session
 from labkit.practice.drills.assignment import judge_assignment
 from labkit.practice.drills.catalog.kube_requirements import INGRESS
 from labkit.practice.drills.drill import Drill
-from labkit.progress.review import cards
+from labkit.practice.exam import cli as exam
+from labkit.records.course.course_directory import course_files
 
 
 @pytest.fixture

@@ -9,11 +9,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from labkit.authoring.exercise.release import release_exercise
 from labkit.grading.submissions.discovery import find_submissions
-from labkit.judging.checks import evaluate
-from labkit.judging.exercise import Exercise
-from labkit.judging.state.world import World
+from labkit.instructor.authoring.exercise.release import release_exercise
+from labkit.lessons.checks.checks import evaluate
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.state.world import World
 from labkit.practice.project.assignment import judge_milestone, write_exercise
 from labkit.practice.project.milestones import MILESTONES, Milestone
 from tests.wire.project_answers import WRONG

@@ -3,7 +3,7 @@
 from dataclasses import asdict
 
 from labkit import cli
-from labkit.judging.card import RequirementRow
+from labkit.lessons.checks.card import RequirementRow
 from labkit.practice.project.findings import Findings
 
 

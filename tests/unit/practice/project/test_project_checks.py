@@ -10,8 +10,9 @@ import pytest
 
 from labkit import cli
 from labkit.base.errors import InvalidParameter
-from labkit.judging.checks import check_of, evaluate
-from labkit.judging.state.errors import CannotJudge
+from labkit.lessons.checks.checks import check_of, evaluate
+from labkit.lessons.checks.state.errors import CannotJudge
+from labkit.lessons.progress.store import milestones_done
 from labkit.practice.project import kubernetes_checks, service_checks
 from labkit.practice.project.builds import base_images, build_steps, download_failure
 from labkit.practice.project.check import check_project
@@ -19,7 +20,6 @@ from labkit.practice.project.files import catch_up
 from labkit.practice.project.kubernetes import KubeTrial
 from labkit.practice.project.kubernetes_checks import expect_drained
 from labkit.practice.project.milestones import MILESTONES
-from labkit.progress.store import milestones_done
 
 
 @pytest.fixture

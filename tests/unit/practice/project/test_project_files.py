@@ -12,13 +12,13 @@ from pathlib import Path
 import pytest
 
 from labkit import cli
-from labkit.base.written_files import content_hash
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.course_copy import MARK
-from labkit.coursefiles.course_directory import builtin_course, course_files
+from labkit.base.files.written_files import content_hash
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.lessons.progress.store import record_milestone
 from labkit.practice.project.files import catch_up, default_directory, files_after, files_of
 from labkit.practice.project.milestones import MILESTONES
-from labkit.progress.store import record_milestone
+from labkit.records.course.course_copy import MARK
+from labkit.records.course.course_directory import builtin_course, course_files
 from tests.support.releases import since
 
 

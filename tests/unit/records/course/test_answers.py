@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from labkit.coursefiles.answers import answers_file, answers_for, read_answers, record
 from labkit.grading.exercise_lookup import find_exercise
+from labkit.records.course.answers import answers_file, answers_for, read_answers, record
 
 
 @pytest.fixture

@@ -6,10 +6,10 @@ import shutil
 import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.edition_archive import pack, packed_exercises, unpacked
-from labkit.coursefiles.editions import EDITIONS_DIRECTORY, Editions
-from labkit.judging.exercise import Exercise
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.edition_archive import pack, packed_exercises, unpacked
+from labkit.records.course.editions import EDITIONS_DIRECTORY, Editions
 from tests.system.grading import tiny
 
 SHIPPED = sorted((builtin_course() / "exercises" / EDITIONS_DIRECTORY).glob("*.zip"))

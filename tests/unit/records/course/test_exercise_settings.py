@@ -3,9 +3,9 @@
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.exercise_settings import read_exercise_settings
-from labkit.coursefiles.incident_files import read_variant_lists
-from labkit.exercise.instant import _image_names
+from labkit.grading.handin.instant import _image_names
+from labkit.records.course.exercise_settings import read_exercise_settings
+from labkit.records.course.incident_files import read_variant_lists
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])

@@ -6,17 +6,17 @@ import tomllib
 import pytest
 
 from labkit.base.errors import CommandError
-from labkit.coursefiles.course_directory import course_files
-from labkit.coursefiles.editions import Editions
-from labkit.coursefiles.image_lock import (
+from labkit.host.image.registry.releases import version_candidates
+from labkit.records.course.course_directory import course_files
+from labkit.records.course.editions import Editions
+from labkit.records.course.image_lock import (
     LockedImage,
     course_lock,
     find_locked,
     format_lock,
     read_lock,
 )
-from labkit.coursefiles.markup import read_marks
-from labkit.host.image.registry.releases import version_candidates
+from labkit.records.course.markup import read_marks
 from tests.online.images import PUBLISHED
 
 ENTRY = f'["docker.io/library/redis"]\nversion = "8.0.1"\ndigest = "sha256:{"a" * 64}"\n'

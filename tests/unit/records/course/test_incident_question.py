@@ -5,11 +5,11 @@ from dataclasses import replace
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.incident_question import ANSWER_ID, with_question
 from labkit.grading.submissions.written import written_questions
-from labkit.judging.exercise import Exercise
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.incident_question import ANSWER_ID, with_question
 
 EXERCISES = builtin_course() / "exercises"
 

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.notebook_file import (
+from labkit.records.course.notebook_file import (
     Cell,
     document_text,
     notebook_cell,

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from labkit.authoring.course.scaffold import create_course
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.course_config import available, load_course
-from labkit.coursefiles.course_directory import builtin_course
-from labkit.coursefiles.notebook_file import read_document
-from labkit.outline.lesson import read_lesson
+from labkit.instructor.authoring.course.scaffold import create_course
+from labkit.lessons.outline.lesson import read_lesson
+from labkit.records.course.course_config import available, load_course
+from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.notebook_file import read_document
 from tests.support.releases import RELEASES, since
 
 CHAPTERS = available(builtin_course(), "chapters")
@@ -29,7 +29,7 @@ def route_parts(folder: Path, chapters: list[str], places: list[str], head: str 
 @pytest.mark.long
 @pytest.mark.parametrize("version", [v for v in RELEASES if RELEASES[v] in since("0.7.0")])
 def test_each_part_of_a_release_is_found_by_its_number(version, tmp_path):
-    """If this fails, add the chapter's new numbers to labkit/coursefiles/part_numbers.py."""
+    """If this fails, add the chapter's new numbers to labkit/records/course/upgrade_course.py."""
     head = "" if version in ("0.7.0", "0.8.0") else f'part_numbers = "{version}"'
     for name, path in CHAPTERS.items():
         command = ["git", "show", f"{RELEASES[version]}:notebooks/{path.name}"]

@@ -2,11 +2,11 @@
 
 import pytest
 
-from labkit.coursefiles import course_config
-from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_location import course_exercises, named_exercise
-from labkit.coursefiles.upgrade_clone import replacement_notices
 from labkit.grading.exercise_lookup import find_exercise
+from labkit.records.course import course_config
+from labkit.records.course.course_config import load_course
+from labkit.records.course.course_location import course_exercises, named_exercise
+from labkit.records.course.upgrade_clone import replacement_notices
 
 SETTINGS = """
 id = "labkit-course"

@@ -11,15 +11,15 @@ import pytest
 from IPython import InteractiveShell
 
 from labkit import SAMPLES
-from labkit.cells.pipeline import pipeline_of
-from labkit.coursecopy.cell_merge import hashes
-from labkit.coursecopy.learner_copy import copy_course
-from labkit.coursefiles.course_copy import MARK
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import parse_notebook
-from labkit.coursefiles.upgrade_imports import earlier_spellings, fingerprinted, upgrade_imports
-from labkit.judging.checks import load_checks, run_checks_file
-from labkit.judging.exercise import Exercise
+from labkit.lessons.cells.pipeline import pipeline_of
+from labkit.lessons.checks.checks import load_checks, run_checks_file
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.copy.cell_merge import hashes
+from labkit.lessons.copy.learner_copy import copy_course
+from labkit.records.course.course_copy import MARK
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import parse_notebook
+from labkit.records.course.upgrade_imports import earlier_spellings, fingerprinted, upgrade_imports
 from tests.support.public_names import code_in, labkit_imports
 from tests.support.releases import EVERY_RELEASE, extract
 

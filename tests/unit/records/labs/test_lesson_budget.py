@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.available_memory import total_bytes, total_cores
 from labkit.base.errors import InvalidParameter
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.available_memory import total_bytes, total_cores
 from labkit.daemon.common.sockets import listen_unix
 from labkit.daemon.labkitd.demand import CpuAverage, count_foreign_labs
-from labkit.lesson_labs.budget import (
+from labkit.records.labs.budget import (
     Budget,
     Demand,
     has_default_share,

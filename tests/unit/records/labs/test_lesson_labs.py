@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.lab.reset import reset_labs
-from labkit.coursefiles.course_copy import MARK
-from labkit.lesson_labs.labs import LessonLab, all_labs, lab_of
+from labkit.records.course.course_copy import MARK
+from labkit.records.labs.labs import LessonLab, all_labs, lab_of
 
 
 @pytest.fixture

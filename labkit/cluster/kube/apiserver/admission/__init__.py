@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
+from labkit.base.environment.interfaces import Rng
+from labkit.base.kubeapi.metadata import annotations_of, labels_of
 from labkit.cluster.kube.apiserver.admission.limit_ranger import apply_limit_ranges
 from labkit.cluster.kube.apiserver.admission.pod_resize import check_node_capacity
 from labkit.cluster.kube.apiserver.admission.pod_security import (
@@ -23,8 +25,6 @@ from labkit.cluster.kube.apiserver.admission.volumes import (
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.kubelet.allocation import desired_allocation
 from labkit.cluster.kube.volumes import default_class
-from labkit.kubeapi.metadata import annotations_of, labels_of
-from labkit.world.interfaces import Rng
 
 __all__ = ["AdmissionContext", "admit", "drop_stale_node_ports"]
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, TypeAlias
 
+from labkit.base.kubeapi.errors import forbidden, invalid
+from labkit.base.kubeapi.pod_resources import pod_totals
+from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import JsonDict
 from labkit.cluster.kube.apiserver.validation.containers import check_resources
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
-from labkit.kubeapi.errors import forbidden, invalid
-from labkit.kubeapi.pod_resources import pod_totals
-from labkit.kubeapi.quantity import exact
 
 ListObjects: TypeAlias = Callable[[str], Iterable[Mapping[str, Any]]]
 

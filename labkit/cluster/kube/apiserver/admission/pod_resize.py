@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from labkit.base.kubeapi.errors import forbidden
+from labkit.base.kubeapi.pod_resources import pod_totals
+from labkit.base.kubeapi.pods import node_of
+from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import Json
-from labkit.kubeapi.errors import forbidden
-from labkit.kubeapi.pod_resources import pod_totals
-from labkit.kubeapi.pods import node_of
-from labkit.kubeapi.quantity import exact
 
 
 def check_node_capacity(get_latest: Callable[[str], Json | None], pod: Json) -> None:

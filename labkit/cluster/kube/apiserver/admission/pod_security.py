@@ -6,13 +6,13 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple, TypeAlias
 
+from labkit.base.kubeapi import errors
+from labkit.base.kubeapi.metadata import labels_of
+from labkit.base.kubeapi.version import MINOR
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.admission.pod_security_standards import Violation, violations_of
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.apiserver.validation.warnings import POD_SPEC_PATHS
-from labkit.kubeapi import errors
-from labkit.kubeapi.metadata import labels_of
-from labkit.kubeapi.version import MINOR
 
 GetLatest: TypeAlias = Callable[[str], Json | None]
 _PREFIX = "pod-security.kubernetes.io/"

@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
 from typing import Any, TypeAlias
 
+from labkit.base.kubeapi.errors import forbidden
 from labkit.base.types import JsonDict
 from labkit.cluster.kube.apiserver.name_generator import SUFFIX_LETTERS
 from labkit.cluster.kube.kubelet.qos import qos_class
-from labkit.kubeapi.errors import forbidden
 
 GetLatest: TypeAlias = Callable[[str], Mapping[str, Any] | None]
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from labkit.kubeapi import errors
+from labkit.base.kubeapi import errors
 
 _BASE_LIMIT = 5000
 _PODS_PER_NODE = 110

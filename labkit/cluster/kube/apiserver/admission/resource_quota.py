@@ -6,11 +6,11 @@ from collections.abc import Callable, Iterable, Iterator
 from fractions import Fraction
 from typing import TypeAlias
 
+from labkit.base.kubeapi.errors import forbidden
+from labkit.base.kubeapi.pod_resources import format_amount, pod_totals
+from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.qos import qos_class
-from labkit.kubeapi.errors import forbidden
-from labkit.kubeapi.pod_resources import format_amount, pod_totals
-from labkit.kubeapi.quantity import exact
 
 ListObjects: TypeAlias = Callable[[str], Iterable[Json]]
 _COUNTED = frozenset(

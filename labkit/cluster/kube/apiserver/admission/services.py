@@ -6,11 +6,11 @@ from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Address
 from typing import Any
 
-from labkit.base.address_ranges import SERVICES
+from labkit.base.environment.interfaces import Rng
+from labkit.base.kubeapi.errors import Cause, invalid
+from labkit.base.network.address_ranges import SERVICES
 from labkit.base.types import JsonDict
 from labkit.cluster.kube.apiserver.validation.services import is_externally_accessible
-from labkit.kubeapi.errors import Cause, invalid
-from labkit.world.interfaces import Rng
 
 SERVICE_CIDR = SERVICES
 NODE_PORTS = range(30000, 32768)

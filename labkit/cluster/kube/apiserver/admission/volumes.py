@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from labkit.base.kubeapi import errors
+from labkit.base.kubeapi.quantity import amount
 from labkit.base.types import Json
 from labkit.cluster.kube.volumes import (
     CLAIMS,
@@ -15,8 +17,6 @@ from labkit.cluster.kube.volumes import (
     class_of,
     default_class,
 )
-from labkit.kubeapi import errors
-from labkit.kubeapi.quantity import amount
 
 _PROTECTION_FINALIZERS = {CLAIMS: PVC_PROTECTION, VOLUMES: PV_PROTECTION}
 

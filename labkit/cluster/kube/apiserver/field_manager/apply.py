@@ -7,6 +7,9 @@ from typing import Any
 
 import orjson
 
+from labkit.base.kubeapi.errors import StatusError
+from labkit.base.kubeapi.metadata import annotations_of
+from labkit.base.kubeapi.schema_types import ANY, SchemaField, SchemaType
 from labkit.cluster.kube.apiserver.field_manager.field_sets import (
     FieldSet,
     changed_fields,
@@ -24,9 +27,6 @@ from labkit.cluster.kube.apiserver.field_manager.managed_fields import (
     with_entries,
 )
 from labkit.cluster.kube.apiserver.schema.decoder import DecodeError, ObjectDecoder
-from labkit.kubeapi.errors import StatusError
-from labkit.kubeapi.metadata import annotations_of
-from labkit.kubeapi.schema_types import ANY, SchemaField, SchemaType
 
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _EMPTY: Mapping[str, Any] = {"metadata": {}}

@@ -12,7 +12,7 @@ from typing import Any, TypeAlias
 
 import orjson
 
-from labkit.kubeapi.schema_types import ANY, SchemaField, SchemaType
+from labkit.base.kubeapi.schema_types import ANY, SchemaField, SchemaType
 
 FieldSet: TypeAlias = dict[str, Any]
 _UNMANAGED = frozenset(

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple, TypeAlias
 
 import orjson
 
+from labkit.base.kubeapi.schema_types import SchemaType
 from labkit.cluster.kube.apiserver.field_manager.field_sets import (
     FieldSet,
     changed_fields,
@@ -14,7 +15,6 @@ from labkit.cluster.kube.apiserver.field_manager.field_sets import (
     union,
     without,
 )
-from labkit.kubeapi.schema_types import SchemaType
 
 Entry: TypeAlias = Mapping[str, Any]
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+from labkit.base.kubeapi.duration import human_duration
+from labkit.base.kubeapi.metadata import annotations_of
+from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json
-from labkit.kubeapi.duration import human_duration
-from labkit.kubeapi.metadata import annotations_of
-from labkit.kubeapi.timestamps import seconds_of
 
 NONE, UNSET, UNKNOWN = "<none>", "<unset>", "<unknown>"
 

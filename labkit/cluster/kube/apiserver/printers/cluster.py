@@ -5,6 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from labkit.base.kubeapi.conditions import condition, is_condition_true
+from labkit.base.kubeapi.duration import human_duration
+from labkit.base.kubeapi.metadata import labels_of
+from labkit.base.kubeapi.quantity import amount, millis
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.printers.cells import (
     NONE,
@@ -15,10 +19,6 @@ from labkit.cluster.kube.apiserver.printers.cells import (
     spec_of,
     status_of,
 )
-from labkit.kubeapi.conditions import condition, is_condition_true
-from labkit.kubeapi.duration import human_duration
-from labkit.kubeapi.metadata import labels_of
-from labkit.kubeapi.quantity import amount, millis
 
 
 def _node(node: Json) -> list[Any]:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from labkit.base.kubeapi.conditions import condition, is_condition_true
+from labkit.base.kubeapi.pods import has_ended, is_ready
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.printers.cells import NONE, age, since
-from labkit.kubeapi.conditions import condition, is_condition_true
-from labkit.kubeapi.pods import has_ended, is_ready
 
 
 def _restarts_always(container: Json | None) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+from labkit.base.kubeapi.metadata import annotations_of
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.printers.cells import (
     NONE,
@@ -15,7 +16,6 @@ from labkit.cluster.kube.apiserver.printers.cells import (
     spec_of,
     status_of,
 )
-from labkit.kubeapi.metadata import annotations_of
 
 _MODES = {
     "ReadWriteOnce": "RWO",

@@ -12,13 +12,13 @@ from typing import Any, NamedTuple, TypeAlias
 
 import orjson
 
+from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json
 from labkit.cluster.control import Object
 from labkit.cluster.kube.apiserver.printers import cluster, network, storage, workloads
 from labkit.cluster.kube.apiserver.printers.cells import AgeCell, age
 from labkit.cluster.kube.apiserver.printers.pods import pod
 from labkit.cluster.kube.apiserver.resources import Resource
-from labkit.kubeapi.timestamps import seconds_of
 
 Cells: TypeAlias = Callable[[Json], list[Any]]
 

@@ -4,6 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from labkit.base.kubeapi.conditions import is_condition_true
+from labkit.base.kubeapi.duration import human_duration
+from labkit.base.kubeapi.metadata import controller_of
+from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.printers.cells import (
     NONE,
@@ -16,10 +20,6 @@ from labkit.cluster.kube.apiserver.printers.cells import (
     shortened,
     since,
 )
-from labkit.kubeapi.conditions import is_condition_true
-from labkit.kubeapi.duration import human_duration
-from labkit.kubeapi.metadata import controller_of
-from labkit.kubeapi.timestamps import seconds_of
 
 
 def _name_spec_status(obj: Json) -> tuple[str, Json, Json]:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from labkit.base.kubeapi.errors import StatusError, forbidden
 from labkit.base.types import Json
 from labkit.cluster.control import View
 from labkit.cluster.kube.apiserver.rbac.users import MASTERS, User
-from labkit.kubeapi.errors import StatusError, forbidden
 
 _GROUP = "rbac.authorization.k8s.io"
 _EVERYTHING: tuple[Json, ...] = (

@@ -10,6 +10,7 @@ from itertools import product
 
 import orjson
 
+from labkit.base.kubeapi.errors import forbidden, not_found
 from labkit.base.types import Json
 from labkit.cluster.control import View
 from labkit.cluster.kube.apiserver.rbac.authorizer import (
@@ -21,7 +22,6 @@ from labkit.cluster.kube.apiserver.rbac.authorizer import (
 )
 from labkit.cluster.kube.apiserver.rbac.users import MASTERS, User
 from labkit.cluster.kube.apiserver.resources import Resource
-from labkit.kubeapi.errors import forbidden, not_found
 
 _GROUP = "rbac.authorization.k8s.io"
 _GRANTING_FIELDS = ("rules", "aggregationRule", "roleRef", "subjects")

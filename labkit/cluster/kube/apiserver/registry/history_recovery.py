@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 
+from labkit.base.kubeapi.conditions import conditions_of
+from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Update
 from labkit.cluster.kube.apiserver.registry.watch_history import ChangeOrigin, HistoryEntry
 from labkit.cluster.store.interface import Change, Stored
-from labkit.kubeapi.conditions import conditions_of
-from labkit.kubeapi.timestamps import seconds_of
 
 
 def recover_entries(

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from labkit.base.environment.interfaces import Rng
+from labkit.base.kubeapi.errors import forbidden
+from labkit.base.kubeapi.timestamps import seconds_of, stamp
 from labkit.cluster.kube.apiserver.bootstrap import NAMESPACES, PRIORITY_CLASSES
 from labkit.cluster.kube.apiserver.crd import with_cleanup_finalizer
 from labkit.cluster.kube.apiserver.name_generator import new_uid
 from labkit.cluster.kube.apiserver.resources import Resource
-from labkit.kubeapi.errors import forbidden
-from labkit.kubeapi.timestamps import seconds_of, stamp
-from labkit.world.interfaces import Rng
 
 _GRACE_S = 30
 

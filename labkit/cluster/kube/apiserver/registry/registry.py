@@ -16,6 +16,9 @@ from typing import Any
 
 import orjson
 
+from labkit.base.environment.interfaces import Rng
+from labkit.base.kubeapi import errors
+from labkit.base.kubeapi.metadata import owners_of
 from labkit.cluster.control import Object, Update, View, Write, merged
 from labkit.cluster.control.view import kind_of
 from labkit.cluster.kube.apiserver.admission import AdmissionContext, admit
@@ -30,9 +33,6 @@ from labkit.cluster.kube.apiserver.resources import BUILT_IN_NAMES, Catalog, Res
 from labkit.cluster.kube.apiserver.schema.objects import with_defaults
 from labkit.cluster.kube.apiserver.validation import validate
 from labkit.cluster.store.interface import Batch, Change, Op, Page, Stored
-from labkit.kubeapi import errors
-from labkit.kubeapi.metadata import owners_of
-from labkit.world.interfaces import Rng
 
 STORE_PREFIX = "kube/"
 """The prefix of the objects' keys in the store. Keys in the cache omit it."""

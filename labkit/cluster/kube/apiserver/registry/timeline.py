@@ -9,6 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from labkit.base.kubeapi.conditions import condition, is_condition_true
+from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.metadata import annotations_of, controller_uid_of, owners_of
+from labkit.base.kubeapi.pods import is_ready, is_terminating, node_of, phase
+from labkit.base.kubeapi.workloads import WORKLOADS
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Object, View
 from labkit.cluster.control.view import kind_of
@@ -30,11 +35,6 @@ from labkit.cluster.kube.apiserver.registry.watch_history import (
 )
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.manual_control import LEASE
-from labkit.kubeapi.conditions import condition, is_condition_true
-from labkit.kubeapi.label_selector import matches
-from labkit.kubeapi.metadata import annotations_of, controller_uid_of, owners_of
-from labkit.kubeapi.pods import is_ready, is_terminating, node_of, phase
-from labkit.kubeapi.workloads import WORKLOADS
 
 _CHANGES_MAX = 3_000
 _NODES_MAX = 4

@@ -10,6 +10,8 @@ import contextlib
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, TypeAlias
 
+from labkit.base.kubeapi import errors, json_patch, strategic_merge
+from labkit.base.kubeapi.conditions import conditions_of, with_condition
 from labkit.base.types import JsonDict
 from labkit.cluster.control import merged
 from labkit.cluster.kube.apiserver.admission import admit, drop_stale_node_ports
@@ -30,8 +32,6 @@ from labkit.cluster.kube.apiserver.validation import validate
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.apiserver.validation.resize import resize_errors, resized_spec
 from labkit.cluster.kube.apiserver.validation.warnings import warnings_for
-from labkit.kubeapi import errors, json_patch, strategic_merge
-from labkit.kubeapi.conditions import conditions_of, with_condition
 
 Admit: TypeAlias = Callable[[JsonDict, JsonDict | None], JsonDict]
 """Takes a valid object and its stored state; returns what to store, or raises StatusError."""

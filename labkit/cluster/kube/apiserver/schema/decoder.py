@@ -12,8 +12,8 @@ from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import Any, TypeAlias
 
-from labkit.kubeapi.quantity import InvalidQuantity, canonical
-from labkit.kubeapi.schema_types import SchemaType
+from labkit.base.kubeapi.quantity import InvalidQuantity, canonical
+from labkit.base.kubeapi.schema_types import SchemaType
 
 Defaulter: TypeAlias = Callable[[dict[str, Any]], None]
 """A function that sets the missing fields of a struct."""

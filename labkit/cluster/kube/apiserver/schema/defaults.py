@@ -12,9 +12,9 @@ from collections.abc import Mapping
 from copy import deepcopy
 from typing import Any
 
+from labkit.base.kubeapi.pod_resources import container_totals, format_amount
 from labkit.base.types import JsonDict
 from labkit.cluster.kube.apiserver.schema.decoder import Defaulter
-from labkit.kubeapi.pod_resources import container_totals, format_amount
 
 
 def _static_defaults(values: Mapping[str, Any]) -> Defaulter:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from labkit.base.kubeapi.schema_types import ANY, SchemaType, type_of
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.apiserver.schema.decoder import ObjectDecoder
 from labkit.cluster.kube.apiserver.schema.defaults import DEFAULTS
-from labkit.kubeapi.schema_types import ANY, SchemaType, type_of
 
 _PACKAGES = {
     "": "core",

@@ -16,10 +16,10 @@ from typing import Any, TypeAlias
 
 import orjson
 
+from labkit.base.kubeapi.errors import bad_request
+from labkit.base.kubeapi.schema_types import SchemaField, SchemaType, type_of
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
-from labkit.kubeapi.errors import bad_request
-from labkit.kubeapi.schema_types import SchemaField, SchemaType, type_of
 
 MEDIA_TYPE = "application/vnd.kubernetes.protobuf"
 _MAGIC = b"k8s\0"

@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TypeAlias
 
+from labkit.base.kubeapi.errors import Cause
+from labkit.base.kubeapi.gateway_api import HTTP_ROUTES
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
@@ -36,8 +38,6 @@ from labkit.cluster.kube.apiserver.validation.pods import (
     check_pod_status,
     check_pod_update,
 )
-from labkit.kubeapi.errors import Cause
-from labkit.kubeapi.gateway_api import HTTP_ROUTES
 
 Validator: TypeAlias = Callable[[FieldErrors, Json, Json | None], None]
 

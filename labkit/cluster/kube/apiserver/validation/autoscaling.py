@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
-from labkit.kubeapi.quantity import exact
 
 _METRIC_TYPES = ("ContainerResource", "External", "Object", "Pods", "Resource")
 

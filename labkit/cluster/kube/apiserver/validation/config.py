@@ -7,10 +7,10 @@ from collections.abc import Mapping
 
 import orjson
 
+from labkit.base.kubeapi.metadata import annotations_of
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
-from labkit.kubeapi.metadata import annotations_of
 
 _DATA_MAX = 1 << 20
 _BASIC_AUTH_KEYS = ("username", "password")

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from labkit.base.kubeapi.quantity import InvalidQuantity, exact
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
-from labkit.kubeapi.quantity import InvalidQuantity, exact
 
 PROTOCOLS = ("SCTP", "TCP", "UDP")
 _PORT = "must be between 1 and 65535, inclusive"

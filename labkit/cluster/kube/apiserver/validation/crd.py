@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from functools import partial
 
+from labkit.base.kubeapi.schema_types import type_of
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.custom_schema import SCHEMA_TYPES, SchemaValidator
 from labkit.cluster.kube.apiserver.resources import BUILT_IN_NAMES
 from labkit.cluster.kube.apiserver.schema.decoder import DecodeError, ObjectDecoder
 from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
-from labkit.kubeapi.schema_types import type_of
 
 _UNSUPPORTED_KEYWORDS = (
     "$ref",

@@ -13,8 +13,8 @@ from typing import Any
 
 import orjson
 
+from labkit.base.kubeapi.errors import Cause
 from labkit.cluster.kube.apiserver.validation.names import FormatCheck
-from labkit.kubeapi.errors import Cause
 
 
 class GoLiteral(str):

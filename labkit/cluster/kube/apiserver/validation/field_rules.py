@@ -7,11 +7,11 @@ from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any, TypeAlias
 
+from labkit.base.kubeapi.schema_types import SchemaType
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.apiserver.validation.metadata import check_selector
-from labkit.kubeapi.schema_types import SchemaType
 
 Rule: TypeAlias = Callable[[FieldErrors, Json], None]
 _UNCHECKED_FIELDS = ("metadata", "status")

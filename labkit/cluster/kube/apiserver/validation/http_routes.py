@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from labkit.base.kubeapi.gateway_api import NEEDS_PORT, REDIRECT_WITH_BACKEND
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
-from labkit.kubeapi.gateway_api import NEEDS_PORT, REDIRECT_WITH_BACKEND
 
 
 def check_http_route(errors: FieldErrors, route: Json) -> None:

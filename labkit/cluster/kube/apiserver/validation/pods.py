@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from labkit.base.kubeapi.pod_resources import amounts_of, container_totals, format_amount
+from labkit.base.kubeapi.schema_types import type_of
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.containers import check_containers, check_resources
@@ -13,8 +15,6 @@ from labkit.cluster.kube.apiserver.validation.field_rules import check_field_rul
 from labkit.cluster.kube.apiserver.validation.metadata import check_labels
 from labkit.cluster.kube.apiserver.validation.scheduling import TAINT_EFFECTS, check_placement
 from labkit.cluster.kube.apiserver.validation.storage import check_claim
-from labkit.kubeapi.pod_resources import amounts_of, container_totals, format_amount
-from labkit.kubeapi.schema_types import type_of
 
 _REQUIRED_VOLUME_FIELDS: Mapping[str, tuple[str, ...]] = {
     "secret": ("secretName",),

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 
+from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.containers import check_resource_name
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
-from labkit.kubeapi.quantity import exact
 
 _STANDARD_RESOURCE = re.compile(
     r"((requests|limits)\.)?(cpu|memory|ephemeral-storage)|(requests\.)?hugepages-.+"

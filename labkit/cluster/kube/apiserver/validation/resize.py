@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from labkit.base.kubeapi.errors import Cause
 from labkit.base.types import Json, JsonDict
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.kubelet.qos import qos_class
-from labkit.kubeapi.errors import Cause
 
 _LISTS = ("initContainers", "containers")
 _RESIZABLE = ("cpu", "memory")

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from labkit.base.kubeapi.quantity import amount
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.apiserver.validation.metadata import check_selector
 from labkit.cluster.kube.apiserver.validation.scheduling import check_node_selector
-from labkit.kubeapi.quantity import amount
 
 _MODES = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
 

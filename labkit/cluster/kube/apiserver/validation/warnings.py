@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.resources import Resource
-from labkit.kubeapi.quantity import exact
 
 API_DEPRECATIONS = {
     ("componentstatuses", "v1"): "v1 ComponentStatus is deprecated in v1.19+",

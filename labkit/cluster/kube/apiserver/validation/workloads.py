@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from labkit.base.kubeapi.label_selector import matches
 from labkit.base.types import Json
 from labkit.cluster.kube import cron
 from labkit.cluster.kube.apiserver.validation import names
@@ -16,7 +17,6 @@ from labkit.cluster.kube.apiserver.validation.job_policies import check_job_poli
 from labkit.cluster.kube.apiserver.validation.metadata import check_labels, check_selector
 from labkit.cluster.kube.apiserver.validation.pods import check_pod_spec
 from labkit.cluster.kube.apiserver.validation.storage import check_claim
-from labkit.kubeapi.label_selector import matches
 
 _IMMUTABLE = "field is immutable"
 _JOB_NAME_LABEL = "batch.kubernetes.io/job-name"

@@ -12,10 +12,10 @@ from typing import Any
 
 from aiohttp import web
 
+from labkit.base.kubeapi.errors import bad_request
 from labkit.cluster.control.executor import Logs, Stream
 from labkit.daemon.kube.apiserver.request_info import is_set, seconds_of
 from labkit.daemon.kube.apiserver.streams.connector import PodConnector
-from labkit.kubeapi.errors import bad_request
 
 _FIELDS = ("initContainers", "containers", "ephemeralContainers")
 _BINARY, _BASE64 = "binary.k8s.io", "base64.binary.k8s.io"

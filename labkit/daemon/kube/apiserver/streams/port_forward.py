@@ -10,10 +10,10 @@ from collections.abc import Awaitable, Callable
 from aiohttp import WSMsgType, web
 
 from labkit.base.errors import LabkitError
+from labkit.base.kubeapi.errors import bad_request
 from labkit.cluster.control.executor import Stream
 from labkit.daemon.kube.apiserver.streams.spdy import SpdyConnection, SpdyStream
 from labkit.daemon.kube.apiserver.streams.spdy_transport import over_socket, over_websocket
-from labkit.kubeapi.errors import bad_request
 
 _TUNNEL = "SPDY/3.1+portforward.k8s.io"
 _CHANNELS = ("v4.channel.k8s.io", "portforward.k8s.io")

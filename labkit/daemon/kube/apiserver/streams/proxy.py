@@ -12,17 +12,17 @@ from urllib.parse import urlsplit
 from aiohttp import web
 
 from labkit.base.errors import LabkitError
+from labkit.base.kubeapi.endpoint_slices import endpoints_at_port
+from labkit.base.kubeapi.errors import StatusError, not_found
 from labkit.base.types import Json
 from labkit.cluster.control import View
 from labkit.cluster.control.executor import Request, Stream
 from labkit.cluster.kube.service_pods import slices_of
 from labkit.daemon.kube.apiserver.streams.connector import PodConnector
 from labkit.daemon.kube.apiserver.streams.tls_stream import wrap_tls
-from labkit.kubeapi.endpoint_slices import endpoints_at_port
-from labkit.kubeapi.errors import StatusError, not_found
 
 if TYPE_CHECKING:
-    from labkit.base.http_exchange import HttpExchange
+    from labkit.base.network.http_exchange import HttpExchange
 
 _PAGE_BYTES_MAX = 4 << 20
 """Links are rewritten in this much of a page. The rest passes unchanged."""
@@ -167,7 +167,7 @@ def _rewrite_links(page: bytes, rewrite: Callable[[str], str]) -> bytes:
 async def _forward(
     request: web.Request, body: bytes, stream: Stream, port: int
 ) -> web.StreamResponse:
-    from labkit.base.http_exchange import HttpExchange
+    from labkit.base.network.http_exchange import HttpExchange
 
     async def receive() -> bytes:
         chunk = await stream.read()

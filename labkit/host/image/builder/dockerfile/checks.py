@@ -14,9 +14,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import islice
 
+from labkit.base.dockerapi.dockerignore import IgnoreRules
+from labkit.base.dockerapi.image_reference import parse as parse_reference
 from labkit.base.errors import InvalidParameter
-from labkit.base.image_reference import parse as parse_reference
-from labkit.dockerapi.dockerignore import IgnoreRules
 from labkit.host.image.builder.dockerfile import instructions as ins
 from labkit.host.image.builder.dockerfile.expand import expand, variable_names
 

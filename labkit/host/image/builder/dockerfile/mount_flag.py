@@ -6,8 +6,8 @@ import csv
 import re
 from collections.abc import Callable
 
+from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import InvalidParameter
-from labkit.base.quantities import parse_bytes
 from labkit.host.image.builder.dockerfile.instructions import RunMount
 
 _KINDS = ("bind", "cache", "tmpfs", "secret", "ssh")

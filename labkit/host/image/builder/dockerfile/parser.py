@@ -12,8 +12,8 @@ import re
 import unicodedata
 from collections.abc import Callable, Mapping
 
+from labkit.base.dockerapi.quantities import parse_duration_ns
 from labkit.base.errors import InvalidParameter
-from labkit.base.quantities import parse_duration_ns
 from labkit.host.image.builder.dockerfile.chmod import check_mode
 from labkit.host.image.builder.dockerfile.instruction_line import (
     InstructionLine,

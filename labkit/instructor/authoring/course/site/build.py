@@ -10,24 +10,24 @@ from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from labkit.authoring.course.publish import write_preview
-from labkit.authoring.course.site.course_pages import CoursePages
-from labkit.authoring.course.site.home import home_page
-from labkit.authoring.course.site.images import fetch_with_login, link_downloads
-from labkit.authoring.course.site.pages import HOME, Menu, Pages
-from labkit.authoring.course.site.recorder import record_notebook
-from labkit.authoring.course.site.run import Run, keep_run
 from labkit.base.errors import CommandError, Conflict, LabkitError
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
-from labkit.base.text_files import read_settings
-from labkit.base.written_files import WrittenFiles, content_hash
-from labkit.coursefiles.course_config import Course, load_course
-from labkit.coursefiles.course_directory import SOURCE
-from labkit.coursefiles.notebook_file import read_document
-from labkit.kubeapi.programs import installed_programs
-from labkit.outline.index import ChapterInfo, chapters_of, lesson_of
-from labkit.sandbox.temporary_lab import TemporaryLab
+from labkit.base.files.stored_file import replace_file
+from labkit.base.files.text_files import read_settings
+from labkit.base.files.written_files import WrittenFiles, content_hash
+from labkit.base.kubeapi.programs import installed_programs
+from labkit.base.lab.paths import LabPaths
+from labkit.grading.sandbox.temporary_lab import TemporaryLab
+from labkit.instructor.authoring.course.publish import write_preview
+from labkit.instructor.authoring.course.site.course_pages import CoursePages
+from labkit.instructor.authoring.course.site.home import home_page
+from labkit.instructor.authoring.course.site.images import fetch_with_login, link_downloads
+from labkit.instructor.authoring.course.site.pages import HOME, Menu, Pages
+from labkit.instructor.authoring.course.site.recorder import record_notebook
+from labkit.instructor.authoring.course.site.run import Run, keep_run
+from labkit.lessons.outline.index import ChapterInfo, chapters_of, lesson_of
+from labkit.records.course.course_config import Course, load_course
+from labkit.records.course.course_directory import SOURCE
+from labkit.records.course.notebook_file import read_document
 
 _RECORD = ".labkit-site.json"
 """In the site's directory: the hash of each file that a build wrote, and may therefore replace."""

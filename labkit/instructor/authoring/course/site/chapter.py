@@ -8,17 +8,17 @@ from collections.abc import Mapping, Sequence
 from html import escape
 from typing import Any
 
-from labkit.authoring.course.site.figures import Figures
-from labkit.authoring.course.site.outputs import output_html
-from labkit.authoring.course.site.pages import Pages
-from labkit.authoring.course.site.recorder import WIDGET
-from labkit.authoring.course.site.run import Run
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.pictures import source_with_pictures
-from labkit.outline.lesson import Lesson, Step
-from labkit.outline.question import question_before
-from labkit.tutor.predictions import Outcome
-from labkit.tutor.why_question import why_html
+from labkit.instructor.authoring.course.site.figures import Figures
+from labkit.instructor.authoring.course.site.outputs import output_html
+from labkit.instructor.authoring.course.site.pages import Pages
+from labkit.instructor.authoring.course.site.recorder import WIDGET
+from labkit.instructor.authoring.course.site.run import Run
+from labkit.lessons.outline.lesson import Lesson, Step
+from labkit.lessons.outline.question import question_before
+from labkit.lessons.tutor.predictions import Outcome
+from labkit.lessons.tutor.why_question import why_html
+from labkit.records.course.markup import source_of
+from labkit.records.course.pictures import source_with_pictures
 from labkit.views.common.output import NEEDS_TERMINAL
 from labkit.views.common.style import as_code
 

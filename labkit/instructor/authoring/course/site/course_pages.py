@@ -8,20 +8,20 @@ from html import escape
 from pathlib import Path
 from urllib.parse import quote
 
-from labkit.authoring.course.site.chapter import RUN_IT, Cell, ChapterText, code_block
-from labkit.authoring.course.site.figures import OpeningScene
-from labkit.authoring.course.site.pages import Menu, Pages
-from labkit.authoring.course.site.route import cells_of_parts
-from labkit.authoring.course.site.run import Run, kept_run
-from labkit.base.text_files import read_text
-from labkit.coursefiles.course_config import Course, Section
-from labkit.coursefiles.links import AGENTS, links_in, supporting_files
-from labkit.coursefiles.markup import is_on_route, read_marks, source_of
-from labkit.coursefiles.notebook_file import read_document
-from labkit.coursefiles.pictures import source_with_pictures
-from labkit.coursefiles.schedule import week_dates
-from labkit.outline.index import ChapterInfo, exercise_title, lesson_of
-from labkit.outline.navigation import Navigation
+from labkit.base.files.text_files import read_text
+from labkit.instructor.authoring.course.site.chapter import RUN_IT, Cell, ChapterText, code_block
+from labkit.instructor.authoring.course.site.figures import OpeningScene
+from labkit.instructor.authoring.course.site.pages import Menu, Pages
+from labkit.instructor.authoring.course.site.route import cells_of_parts
+from labkit.instructor.authoring.course.site.run import Run, kept_run
+from labkit.lessons.outline.index import ChapterInfo, exercise_title, lesson_of
+from labkit.lessons.outline.navigation import Navigation
+from labkit.records.course.course_config import Course, Section
+from labkit.records.course.links import AGENTS, links_in, supporting_files
+from labkit.records.course.markup import is_on_route, read_marks, source_of
+from labkit.records.course.notebook_file import read_document
+from labkit.records.course.pictures import source_with_pictures
+from labkit.records.course.schedule import week_dates
 
 _RECORDED = (
     "**This page is a recording** of a real run, on {date}. You can answer its questions, and step "

@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from html import escape
 from itertools import pairwise
 
-from labkit.authoring.course.site.pages import Pages
-from labkit.authoring.course.site.run import Moment, Run, has_changed
 from labkit.base.types import JsonDict
-from labkit.coursefiles.action_marks import matches
-from labkit.outline.lesson import Step
+from labkit.instructor.authoring.course.site.pages import Pages
+from labkit.instructor.authoring.course.site.run import Moment, Run, has_changed
+from labkit.lessons.outline.lesson import Step
+from labkit.records.course.action_marks import matches
 from labkit.views.common.page import Scene, recording_page
 
 _MAX_DELAY_MS = 1000

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from html import escape
 
-from labkit.authoring.course.site.course_pages import CoursePages
-from labkit.base.text_files import read_text
-from labkit.coursefiles.course_config import Course
+from labkit.base.files.text_files import read_text
+from labkit.instructor.authoring.course.site.course_pages import CoursePages
+from labkit.records.course.course_config import Course
 
 _PAGE = """\
 ---

@@ -14,13 +14,13 @@ from contextlib import closing
 from pathlib import Path
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.paths import LabPaths
+from labkit.base.lab.paths import LabPaths
 from labkit.client import Client, ensure_daemon, lesson_labs
 from labkit.client.endpoint import docker_config_dir
 from labkit.commands.lab.locked_images import fetch_image
 from labkit.commands.surface import BufferSurface
-from labkit.lesson_labs.disk_usage import pulled_names
-from labkit.sandbox.temporary_lab import lab_environment
+from labkit.grading.sandbox.temporary_lab import lab_environment
+from labkit.records.labs.disk_usage import pulled_names
 
 
 def link_downloads(source: Path, target: Path) -> None:

@@ -6,8 +6,8 @@ import base64
 import re
 from html import escape
 
-from labkit.authoring.course.site.recorder import without_colours
 from labkit.base.types import JsonDict
+from labkit.instructor.authoring.course.site.recorder import without_colours
 from labkit.views.common.style import CSS
 
 _PHONE_COLUMNS, _MAX_LINES = 35, 18

@@ -12,8 +12,8 @@ from typing import Any
 
 import yaml
 
-from labkit.authoring.course.site.recorder import without_colours
 from labkit.base.errors import CommandError
+from labkit.instructor.authoring.course.site.recorder import without_colours
 from labkit.views.common.linker import link
 from labkit.views.common.style import CSS
 

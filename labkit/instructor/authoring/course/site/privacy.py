@@ -18,8 +18,8 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 import labkit
-from labkit.authoring.course.site.run import Moment, Run
 from labkit.commands.lab.anonymize import DIRECTORY, HOST, USER, identifying_names
+from labkit.instructor.authoring.course.site.run import Moment, Run
 
 _MOUNTS = Path("/proc/self/mounts")
 _HOME, _FIRST_USER_ID = "/home/student", 1000

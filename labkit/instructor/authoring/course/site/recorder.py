@@ -13,14 +13,14 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-from labkit.authoring.course.kernel import Kernel
-from labkit.authoring.course.site.privacy import MachineMask
-from labkit.authoring.course.site.run import Moment, Run, has_changed
-from labkit.base.cell_phase import DISPLAY_PREFIX
 from labkit.base.errors import CommandError
+from labkit.base.output.cell_phase import DISPLAY_PREFIX
 from labkit.base.types import JsonDict
-from labkit.coursefiles.markup import source_of
-from labkit.sandbox.temporary_lab import TemporaryLab
+from labkit.grading.sandbox.temporary_lab import TemporaryLab
+from labkit.instructor.authoring.course.kernel import Kernel
+from labkit.instructor.authoring.course.site.privacy import MachineMask
+from labkit.instructor.authoring.course.site.run import Moment, Run, has_changed
+from labkit.records.course.markup import source_of
 
 WIDGET = "application/vnd.jupyter.widget-view+json"
 _TIMEOUT_S = 400

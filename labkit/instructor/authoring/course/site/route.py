@@ -6,9 +6,9 @@ import re
 from collections.abc import Container, Sequence
 from itertools import pairwise
 
-from labkit.authoring.course.site.chapter import Cell
-from labkit.coursefiles.markup import source_of
-from labkit.outline.lesson import Lesson
+from labkit.instructor.authoring.course.site.chapter import Cell
+from labkit.lessons.outline.lesson import Lesson
+from labkit.records.course.markup import source_of
 
 _BEFORE_SECTION = re.compile(r"^(?=## )", re.MULTILINE)
 

@@ -8,11 +8,11 @@ import json
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from labkit.base.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file
 from labkit.base.types import JsonDict
 from labkit.base.version import __version__
-from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import read_document
+from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import read_document
 
 _FORMAT = "3"
 """Runs of the first format have the names of the machine that made them."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.permissions import Permission, permissions_of
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.permissions import Permission, permissions_of
 from labkit.practice.drills.catalog.incidents.kube_app import (
     KUBECTL,
     ONE_TIER,

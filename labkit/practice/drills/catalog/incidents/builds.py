@@ -8,8 +8,8 @@ from __future__ import annotations
 import secrets
 from collections.abc import Iterator
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.commands import recording
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.commands import recording
 from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.one_host import (
     draw_numbers,

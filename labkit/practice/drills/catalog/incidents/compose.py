@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping
 from pathlib import PurePosixPath
 from random import Random
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.expectations import dig
-from labkit.judging.state.engine_view import Container
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.expectations import dig
+from labkit.lessons.checks.state.engine_view import Container
 from labkit.practice.drills.catalog.docker import expect_published
 from labkit.practice.drills.catalog.incidents.losses import loss_of_program
 from labkit.practice.drills.catalog.incidents.probes import (

@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator
 from functools import partial
 
-from labkit.judging.checks import Verdict, expect
+from labkit.lessons.checks.checks import Verdict, expect
 from labkit.practice.drills.catalog.incidents.one_host import (
     draw_numbers,
     expect_status,

@@ -7,7 +7,7 @@ from functools import partial
 from random import Random
 
 from labkit.cluster.raft_simulation.lost_write import play_lost_write
-from labkit.judging.checks import Verdict, expect
+from labkit.lessons.checks.checks import Verdict, expect
 from labkit.practice.drills.model import App, Goal
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from random import Random
 
-from labkit.judging.checks import Verdict, expect
+from labkit.lessons.checks.checks import Verdict, expect
 from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.probes import succeeds
 from labkit.practice.drills.catalog.incidents.small_apps import (

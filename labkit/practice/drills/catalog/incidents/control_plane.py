@@ -7,10 +7,10 @@ from collections.abc import Iterator, Mapping
 from random import Random
 from typing import Any
 
+from labkit.base.kubeapi.label_selector import matches
 from labkit.base.types import Json
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.expectations import dig
-from labkit.kubeapi.label_selector import matches
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.expectations import dig
 from labkit.practice.drills.catalog.incidents.kube_app import once_met
 from labkit.practice.drills.catalog.incidents.kube_damage import (
     deleted_deployment,

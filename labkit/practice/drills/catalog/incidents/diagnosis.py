@@ -7,12 +7,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from random import Random
 
+from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import Json
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.expectations import dig
-from labkit.judging.state.leaks import leaks_in_namespace
-from labkit.kubeapi.label_selector import matches
-from labkit.kubeapi.quantity import exact
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.expectations import dig
+from labkit.lessons.checks.state.leaks import leaks_in_namespace
 from labkit.practice.drills.catalog.incidents.kube_app import (
     KUBECTL,
     ONE_TIER,

@@ -8,10 +8,10 @@ from collections.abc import Iterator, Mapping
 from random import Random
 
 from labkit.base.polling import wait_until
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.expectations import dig
-from labkit.judging.state.commands import recording
-from labkit.judging.state.leaks import leaks_in_namespace
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.expectations import dig
+from labkit.lessons.checks.state.commands import recording
+from labkit.lessons.checks.state.leaks import leaks_in_namespace
 from labkit.practice.drills.catalog import kube_requirements
 from labkit.practice.drills.catalog.incidents.kube_app import once_met
 from labkit.practice.drills.catalog.incidents.kube_damage import (

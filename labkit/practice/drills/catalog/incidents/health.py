@@ -7,9 +7,9 @@ import shlex
 from collections.abc import Iterator, Mapping
 from random import Random
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.expectations import dig
-from labkit.judging.state.commands import recording
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.expectations import dig
+from labkit.lessons.checks.state.commands import recording
 from labkit.practice.drills.catalog.docker import expect_healthy
 from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.probes import (

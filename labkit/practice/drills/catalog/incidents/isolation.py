@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from functools import partial
 from random import Random
 
-from labkit.judging.checks import Verdict, expect
+from labkit.lessons.checks.checks import Verdict, expect
 from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.one_host import expect_own_program
 from labkit.practice.drills.catalog.incidents.probes import succeeds

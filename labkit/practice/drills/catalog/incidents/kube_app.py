@@ -17,14 +17,14 @@ from itertools import product
 from random import Random
 from typing import Any
 
+from labkit.base.kubeapi.label_selector import matches
 from labkit.base.polling import wait_until
 from labkit.base.types import Json
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.commands import recording
-from labkit.judging.state.engine_view import ExecResult
-from labkit.judging.state.errors import Missing
-from labkit.judging.state.leaks import leaks_in_namespace
-from labkit.kubeapi.label_selector import matches
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.commands import recording
+from labkit.lessons.checks.state.engine_view import ExecResult
+from labkit.lessons.checks.state.errors import Missing
+from labkit.lessons.checks.state.leaks import leaks_in_namespace
 from labkit.practice.drills.catalog import kube_requirements as must
 from labkit.practice.drills.catalog.incidents.kube_damage import (
     Loss,

@@ -15,11 +15,11 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 
 from labkit.base.types import Json
-from labkit.judging.expectations import dig
-from labkit.judging.state.commands import recording
-from labkit.judging.state.engine_view import Container
-from labkit.judging.state.errors import Missing
-from labkit.judging.state.world import World
+from labkit.lessons.checks.expectations import dig
+from labkit.lessons.checks.state.commands import recording
+from labkit.lessons.checks.state.engine_view import Container
+from labkit.lessons.checks.state.errors import Missing
+from labkit.lessons.checks.state.world import World
 from labkit.practice.drills.model import App, fill
 
 Loss = Callable[[App], str]

@@ -6,8 +6,8 @@ import re
 from collections.abc import Sequence
 
 from labkit.base.types import Json
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.commands import recording
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.commands import recording
 from labkit.practice.drills.model import App
 
 _CLOSED_PORT = "1"

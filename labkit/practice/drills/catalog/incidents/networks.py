@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from random import Random
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.engine_view import Container
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.engine_view import Container
 from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.probes import (
     expect_relayed,

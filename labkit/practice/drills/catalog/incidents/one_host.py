@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from random import Random
 
-from labkit.judging.checks import Verdict, expect
+from labkit.lessons.checks.checks import Verdict, expect
 from labkit.practice.drills.model import App
 
 

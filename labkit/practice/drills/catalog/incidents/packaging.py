@@ -7,13 +7,13 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from random import Random
 
+from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import Json
-from labkit.judging.availability import expect_available
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.expectations import dig
-from labkit.judging.state.commands import recording
-from labkit.kubeapi.label_selector import matches
-from labkit.kubeapi.quantity import exact
+from labkit.lessons.checks.availability import expect_available
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.expectations import dig
+from labkit.lessons.checks.state.commands import recording
 from labkit.practice.drills.catalog import kube_requirements
 from labkit.practice.drills.catalog.incidents.kube_app import once_met
 from labkit.practice.drills.catalog.incidents.kube_damage import (

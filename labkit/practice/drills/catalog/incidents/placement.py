@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from random import Random
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.expectations import dig, expect_output
-from labkit.judging.state.swarm import Node
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.expectations import dig, expect_output
+from labkit.lessons.checks.state.swarm import Node
 from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.probes import expect_unchanged
 from labkit.practice.drills.catalog.incidents.swarm_services import (

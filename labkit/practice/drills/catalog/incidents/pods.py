@@ -10,8 +10,8 @@ from collections.abc import Iterator, Mapping
 from random import Random
 from typing import Any
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.commands import recording
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.commands import recording
 from labkit.practice.drills.catalog import kube_requirements
 from labkit.practice.drills.catalog.incidents.kube_app import KUBECTL, once_met
 from labkit.practice.drills.catalog.incidents.kube_damage import containers_of, restore_cluster

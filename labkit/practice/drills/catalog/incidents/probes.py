@@ -9,9 +9,9 @@ import secrets
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.commands import recording
-from labkit.judging.state.engine_view import Container
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.commands import recording
+from labkit.lessons.checks.state.engine_view import Container
 from labkit.practice.drills.model import App, fill
 
 

@@ -6,8 +6,8 @@ import json
 from collections.abc import Iterator, Mapping
 from random import Random
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.commands import recording
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.commands import recording
 from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.one_host import draw_numbers
 from labkit.practice.drills.model import App, Goal, fill

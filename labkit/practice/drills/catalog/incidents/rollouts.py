@@ -8,10 +8,10 @@ from dataclasses import replace
 from functools import partial
 from random import Random
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.expectations import dig
-from labkit.judging.state.errors import Missing
-from labkit.judging.state.leaks import leaks_in_swarm
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.expectations import dig
+from labkit.lessons.checks.state.errors import Missing
+from labkit.lessons.checks.state.leaks import leaks_in_swarm
 from labkit.practice.drills.catalog.incidents.losses import OWN_COPY
 from labkit.practice.drills.catalog.incidents.probes import expect_unchanged, succeeds
 from labkit.practice.drills.catalog.incidents.swarm_services import (

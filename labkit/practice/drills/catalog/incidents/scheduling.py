@@ -7,11 +7,11 @@ from dataclasses import replace
 from fractions import Fraction
 from random import Random
 
+from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import Json
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.expectations import dig
-from labkit.kubeapi.label_selector import matches
-from labkit.kubeapi.quantity import exact
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.expectations import dig
 from labkit.practice.drills.catalog import kube_requirements
 from labkit.practice.drills.catalog.incidents.kube_app import once_met
 from labkit.practice.drills.catalog.incidents.kube_damage import (

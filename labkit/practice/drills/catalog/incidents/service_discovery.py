@@ -7,9 +7,9 @@ import secrets
 from collections.abc import Iterator, Mapping
 from random import Random
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.expectations import dig, expect_output
-from labkit.judging.state.commands import recording
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.expectations import dig, expect_output
+from labkit.lessons.checks.state.commands import recording
 from labkit.practice.drills.catalog.incidents.swarm_services import UPDATE, manager
 from labkit.practice.drills.catalog.shop import CATALOG, GENUINE, SERVER
 from labkit.practice.drills.model import App, Goal

@@ -11,10 +11,10 @@ from collections.abc import Iterator, Mapping
 from random import Random
 from typing import Any
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.expectations import dig
-from labkit.judging.state.commands import recording
-from labkit.judging.state.engine_view import Container
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.expectations import dig
+from labkit.lessons.checks.state.commands import recording
+from labkit.lessons.checks.state.engine_view import Container
 from labkit.practice.drills.instances import compose_container
 from labkit.practice.drills.model import App, Goal, fill
 

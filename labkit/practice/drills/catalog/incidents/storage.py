@@ -8,8 +8,8 @@ from dataclasses import replace
 from functools import partial
 from random import Random
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.commands import recording
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.commands import recording
 from labkit.practice.drills.catalog import kube_requirements as must
 from labkit.practice.drills.catalog.incidents.kube_app import (
     API_READY,

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from labkit.judging.state.engine_view import Container
-from labkit.judging.state.swarm import Task
-from labkit.judging.state.world import World
+from labkit.lessons.checks.state.engine_view import Container
+from labkit.lessons.checks.state.swarm import Task
+from labkit.lessons.checks.state.world import World
 from labkit.practice.drills.instances import FIRST_MANAGER, container_id
 from labkit.practice.drills.model import App
 

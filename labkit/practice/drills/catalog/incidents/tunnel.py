@@ -7,8 +7,8 @@ from functools import partial
 from random import Random
 from typing import Any
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.commands import recording
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.commands import recording
 from labkit.practice.drills.instances import Shell
 from labkit.practice.drills.model import App, Goal, Relapse
 from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant

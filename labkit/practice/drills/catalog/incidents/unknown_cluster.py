@@ -6,10 +6,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from random import Random
 
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.commands import recording
-from labkit.judging.state.reachability import other_destinations, other_sources
-from labkit.kubeapi.label_selector import matches
+from labkit.base.kubeapi.label_selector import matches
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.commands import recording
+from labkit.lessons.checks.state.reachability import other_destinations, other_sources
 from labkit.practice.drills.catalog.incidents.kube_app import (
     API,
     API_READY,

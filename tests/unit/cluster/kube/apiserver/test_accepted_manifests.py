@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from labkit.base.kubeapi.errors import StatusError
 from labkit.cluster.control import WorkQueue, Write
 from labkit.cluster.kube.apiserver import discovery
 from labkit.cluster.kube.apiserver.printers.table import cells_of
@@ -25,7 +26,6 @@ from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.upgrade import FORMAT_KEY
 from labkit.daemon.kube.controlplane.node_updates import NodeSet
 from labkit.daemon.kube.proxy.services import host_ports, published_ports, services_of
-from labkit.kubeapi.errors import StatusError
 from tests.support.memory_store import MemoryStore
 
 MANIFESTS = yaml.safe_load(Path(__file__).with_name("accepted_manifests.yaml").read_text())

@@ -4,12 +4,12 @@ import random
 
 import pytest
 
+from labkit.base.kubeapi.errors import StatusError
 from labkit.cluster.kube.apiserver.rbac.authorizer import AccessAttributes, allows, check
 from labkit.cluster.kube.apiserver.rbac.users import ADMINISTRATOR, User, account_user
 from labkit.daemon.http.certificates import new_key
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.tokens import Tokens
-from labkit.kubeapi.errors import StatusError
 from tests.support.memory_store import MemoryStore
 
 RBAC = "rbac.authorization.k8s.io"

@@ -9,7 +9,7 @@ import ast
 from functools import cache
 from pathlib import Path
 
-import labkit.kubeapi
+import labkit.base.kubeapi
 from labkit.cluster.kube.apiserver.resources import BUILT_IN
 from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
 from labkit.cluster.kube.apiserver.unimplemented import UNIMPLEMENTED_FIELDS, UNIMPLEMENTED_KINDS
@@ -93,7 +93,7 @@ def strings_in(paths):
     strings = set()
     for pattern in paths.split():
         roots = [Path(labkit.__file__).with_name(name) / "kube" for name in ("cluster", "daemon")]
-        roots.append(Path(labkit.kubeapi.__file__).parent)
+        roots.append(Path(labkit.base.kubeapi.__file__).parent)
         files = [file for root in roots for file in root.glob(pattern) if file.suffix == ".py"]
         assert files, pattern
         nodes = (node for file in files for node in ast.walk(ast.parse(file.read_text())))

@@ -2,11 +2,11 @@
 
 import pytest
 
+from labkit.base.kubeapi import json_patch, strategic_merge
+from labkit.base.kubeapi.errors import StatusError
+from labkit.base.kubeapi.schema_types import type_of
 from labkit.cluster.kube.apiserver.field_manager import apply
 from labkit.cluster.kube.apiserver.field_manager.managed_fields import FieldManager, track_update
-from labkit.kubeapi import json_patch, strategic_merge
-from labkit.kubeapi.errors import StatusError
-from labkit.kubeapi.schema_types import type_of
 
 POD = type_of("core.v1.Pod")
 

@@ -4,10 +4,10 @@ import struct
 
 import pytest
 
+from labkit.base.kubeapi.errors import StatusError
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
 from labkit.cluster.kube.apiserver.schema.protobuf import _field_numbers, decode_protobuf
-from labkit.kubeapi.errors import StatusError
 
 
 def part(number, content):

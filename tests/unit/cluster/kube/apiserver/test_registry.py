@@ -5,12 +5,12 @@ import random
 import pytest
 
 from labkit.base.errors import Unavailable
+from labkit.base.kubeapi.errors import StatusError
 from labkit.cluster.control import Write
 from labkit.cluster.control.controller import Event
 from labkit.cluster.kube.controllers.event_ttl import EventTtlController
 from labkit.cluster.kube.controllers.namespace import NamespaceController
 from labkit.daemon.kube.apiserver.cluster import Cluster
-from labkit.kubeapi.errors import StatusError
 from tests.support.memory_store import MemoryStore
 
 POD = "pods/default/web"

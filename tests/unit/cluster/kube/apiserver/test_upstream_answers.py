@@ -9,11 +9,11 @@ import pytest
 import yaml
 from aiohttp.test_utils import TestClient, TestServer
 
+from labkit.base.kubeapi.schema_types import type_of
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.apiserver.unimplemented import UNIMPLEMENTED_FIELDS, UNIMPLEMENTED_KINDS
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
-from labkit.kubeapi.schema_types import type_of
 from tests.support.memory_store import MemoryStore
 from tests.unit.cluster.kube.apiserver.test_validation import put
 

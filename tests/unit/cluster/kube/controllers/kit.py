@@ -8,12 +8,12 @@ import random
 
 import yaml
 
+from labkit.base.kubeapi.pods import is_terminating, node_of, phase
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.cluster.control import View, WorkQueue, Write, merged
 from labkit.cluster.kube.apiserver.registry import metadata
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.apiserver.schema.objects import read
-from labkit.kubeapi.pods import is_terminating, node_of, phase
-from labkit.kubeapi.timestamps import stamp
 
 START = 1_700_002_800.0
 """2023-11-14T23:00:00Z"""

@@ -2,10 +2,10 @@
 
 import pytest
 
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.cluster.control import View, merged
 from labkit.cluster.kube.apiserver.metrics import Usage, metrics_objects
 from labkit.cluster.kube.controllers.autoscaler import HorizontalPodAutoscalerController
-from labkit.kubeapi.timestamps import stamp
 
 KEY = "horizontalpodautoscalers.autoscaling/default/web"
 WEB = "deployments.apps/default/web"

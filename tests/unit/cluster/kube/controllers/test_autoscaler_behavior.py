@@ -6,9 +6,9 @@ messages are those of pkg/controller/podautoscaler.
 
 import pytest
 
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.cluster.kube.apiserver.metrics import Usage
 from labkit.cluster.kube.controllers.autoscaler import HorizontalPodAutoscalerController
-from labkit.kubeapi.timestamps import stamp
 from tests.unit.cluster.kube.controllers.kit import SELECTOR, START, Store, template
 
 SCALER, WEB = "horizontalpodautoscalers.autoscaling/default/web", "deployments.apps/default/web"

@@ -5,8 +5,8 @@ Names and events are those of pkg/controller/cronjob. The clock starts at 23:00 
 
 import pytest
 
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.cluster.kube.controllers.cronjob import CronJobController
-from labkit.kubeapi.timestamps import stamp
 from tests.unit.cluster.kube.controllers.kit import START, Store, name_of, template
 
 BACKUP = "cronjobs.batch/default/backup"

@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from labkit.base.kubeapi.endpoint_slices import SLICES, endpoints_in
 from labkit.cluster.control import View, Write
 from labkit.cluster.kube.controllers.endpoint_slices import EndpointSliceController
 from labkit.cluster.kube.controllers.owners import controller_reference
@@ -12,7 +13,6 @@ from labkit.cluster.kube.simulation import admitted
 from labkit.cluster.kube.upgrade import upgrade_objects
 from labkit.daemon.kube.controlplane.node_updates import NodeSet
 from labkit.daemon.kube.proxy.services import services_of
-from labkit.kubeapi.endpoint_slices import SLICES, endpoints_in
 from tests.support.simulation import simulate
 from tests.unit.cluster.kube.slices import slice_of
 

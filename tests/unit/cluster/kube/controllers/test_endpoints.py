@@ -5,12 +5,12 @@ It follows kubernetes.io/docs/concepts/services-networking/endpoint-slices and t
 
 import pytest
 
+from labkit.base.kubeapi.endpoint_slices import SLICES
 from labkit.cluster.kube.controllers.endpoint_slices import (
     EndpointSliceController,
     EndpointSliceMirroringController,
 )
 from labkit.cluster.kube.controllers.endpoints import EndpointsController
-from labkit.kubeapi.endpoint_slices import SLICES
 from tests.unit.cluster.kube.controllers.kit import Store, pod_spec
 
 WEB, ENDPOINTS, POD = "services/default/web", "endpoints/default/web", "pods/default/p"

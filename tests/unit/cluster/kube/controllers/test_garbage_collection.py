@@ -6,11 +6,11 @@ in the pod lifecycle, and kube-apiserver's --event-ttl.
 
 import pytest
 
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.cluster.control import View
 from labkit.cluster.kube.controllers.event_ttl import EventTtlController
 from labkit.cluster.kube.controllers.garbage_collector import GarbageCollector
 from labkit.cluster.kube.controllers.pod_gc import PodGcController
-from labkit.kubeapi.timestamps import stamp
 from tests.unit.cluster.kube.controllers.kit import CATALOG, START, Store, name_of, pod_spec
 
 OWNER, OTHER, CHILD, GRANDCHILD = (

@@ -5,9 +5,9 @@ Reasons and messages are those of pkg/controller/job.
 
 import pytest
 
+from labkit.base.kubeapi.pods import is_active
+from labkit.base.kubeapi.timestamps import stamp
 from labkit.cluster.kube.controllers.job import JobController
-from labkit.kubeapi.pods import is_active
-from labkit.kubeapi.timestamps import stamp
 from tests.unit.cluster.kube.controllers.kit import START, Store, name_of, pod_spec
 
 JOB = "jobs.batch/default/pi"

@@ -1,7 +1,7 @@
 """Jobs with failure, success and replacement policies."""
 
+from labkit.base.kubeapi.pods import is_active
 from labkit.cluster.kube.index_set import IndexSet
-from labkit.kubeapi.pods import is_active
 from tests.unit.cluster.kube.control_plane import template
 
 JOB = "jobs.batch/default/a"

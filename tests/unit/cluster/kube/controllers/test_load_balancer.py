@@ -6,13 +6,13 @@ events and the layer 2 mode of MetalLB.
 
 import pytest
 
+from labkit.base.kubeapi.endpoint_slices import SLICES
 from labkit.cluster.kube.controllers.load_balancer import (
     LoadBalancerController,
     announcing_nodes,
     load_balancer_ip,
 )
 from labkit.cluster.kube.kubelet.hollow import HOLLOW_LABEL
-from labkit.kubeapi.endpoint_slices import SLICES
 from tests.unit.cluster.kube.controllers.kit import Store
 
 WEB, API = "services/default/web", "services/default/api"

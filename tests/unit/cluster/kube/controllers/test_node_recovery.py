@@ -5,11 +5,11 @@ import random
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
+from labkit.base.kubeapi.conditions import is_condition_true
 from labkit.cluster.kube.controllers.node_lifecycle import GRACE_S, NodeLifecycleController
 from labkit.daemon.http.routing import build_app
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.controlplane.kubelet_endpoints import KubeletEndpoints
-from labkit.kubeapi.conditions import is_condition_true
 from tests.support.memory_store import MemoryStore
 
 

@@ -2,7 +2,7 @@
 
 import json
 
-from labkit.kubeapi.timestamps import stamp
+from labkit.base.kubeapi.timestamps import stamp
 from tests.unit.cluster.kube.control_plane import CONTAINERS, template
 
 SELECTOR = "selector: {matchLabels: {app: a}}"

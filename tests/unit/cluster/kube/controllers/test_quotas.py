@@ -4,11 +4,11 @@ import random
 
 import pytest
 
+from labkit.base.kubeapi.errors import StatusError
 from labkit.cluster.control import Write
 from labkit.cluster.kube.controllers.replicaset import ReplicaSetController
 from labkit.cluster.kube.controllers.resource_quota import ResourceQuotaController
 from labkit.daemon.kube.apiserver.cluster import Cluster
-from labkit.kubeapi.errors import StatusError
 from tests.support.memory_store import MemoryStore
 
 

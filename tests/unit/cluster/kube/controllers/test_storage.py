@@ -4,12 +4,12 @@ import random
 
 import pytest
 
+from labkit.base.kubeapi.errors import StatusError
 from labkit.cluster.control import Outcome, Write
 from labkit.cluster.kube.apiserver.registry.verbs import RequestOptions, Requests
 from labkit.cluster.kube.controllers.persistent_volume import PersistentVolumeController
 from labkit.cluster.kube.scheduler.controller import Scheduler
 from labkit.daemon.kube.apiserver.cluster import Cluster
-from labkit.kubeapi.errors import StatusError
 from tests.support.memory_store import MemoryStore
 
 CLAIM = "persistentvolumeclaims/default/data"

@@ -5,9 +5,9 @@ Statuses follow "Pod Lifecycle" at kubernetes.io.
 
 import pytest
 
+from labkit.base.kubeapi.conditions import condition
 from labkit.cluster.control import View
 from labkit.cluster.kube.kubelet.hollow import WORK_S, HollowKubelets, hollow_node, on_node
-from labkit.kubeapi.conditions import condition
 from tests.unit.cluster.kube.kubelet.test_pod_lifecycle import conditions, pod
 
 SCHEDULED = {"type": "PodScheduled", "status": "True"}

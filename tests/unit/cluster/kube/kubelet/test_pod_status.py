@@ -6,11 +6,11 @@ pkg/kubelet/status/generate.go.
 
 import pytest
 
+from labkit.base.kubeapi.conditions import condition
 from labkit.cluster.control.executor import Assigned, RuntimeEvent
 from labkit.cluster.kube.kubelet.actions import ContainerExit
 from labkit.cluster.kube.kubelet.qos import qos_class
 from labkit.cluster.kube.kubelet.status import with_times
-from labkit.kubeapi.conditions import condition
 from tests.unit.cluster.kube.kubelet.test_pod_lifecycle import Node, conditions, pod
 
 SIDECAR = {"name": "side", "restartPolicy": "Always"}

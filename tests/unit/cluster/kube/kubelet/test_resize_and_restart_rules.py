@@ -1,9 +1,9 @@
 """In-place resize and container restart rules, in the kubelet's state machine."""
 
+from labkit.base.kubeapi.conditions import condition
 from labkit.cluster.control.executor import Assigned
 from labkit.cluster.kube.kubelet.actions import ActionFailure, ResizePod
 from labkit.cluster.kube.kubelet.allocation import lack_of_room, reported_allocation
-from labkit.kubeapi.conditions import condition
 from tests.unit.cluster.kube.kubelet.test_pod_lifecycle import Node, pod
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from types import SimpleNamespace
 
 from labkit.base.errors import Conflict, NotFound
-from labkit.kubeapi.timestamps import stamp
+from labkit.base.kubeapi.timestamps import stamp
 
 NEVER = "0001-01-01T00:00:00Z"
 INFO = {

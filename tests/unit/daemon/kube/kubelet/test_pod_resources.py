@@ -6,7 +6,7 @@ to Containers" at kubernetes.io.
 
 import pytest
 
-from labkit.kubeapi.conditions import condition
+from labkit.base.kubeapi.conditions import condition
 from tests.unit.daemon.kube.kubelet.fake_node import pod
 
 MIB = 1 << 20

@@ -7,10 +7,10 @@ those of the dockershim.
 import pytest
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.kubeapi.conditions import condition
 from labkit.cluster.kube.kubelet.actions import RunProbe
 from labkit.daemon.kube.kubelet.action_log import ActionLog
 from labkit.daemon.workloads.memory_reserve import InsufficientMemory
-from labkit.kubeapi.conditions import condition
 from tests.unit.daemon.kube.kubelet.fake_node import IMAGE, NODE_ADDRESS, pod
 
 ALL_CPU = {"resources": {"requests": {"cpu": "2"}}}

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.dockerapi.dockerignore import IgnoreRules
 from labkit.base.errors import InvalidParameter, NotFound
-from labkit.dockerapi.dockerignore import IgnoreRules
 from labkit.host.image.builder.copy_layer import CopyOptions, LayerPlan, fingerprint
 from labkit.host.image.builder.copy_sources import (
     apply_excludes,

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from labkit.base.dockerapi.dockerignore import IgnoreRules, pattern_to_regex
 from labkit.base.errors import InvalidParameter
-from labkit.dockerapi.dockerignore import IgnoreRules, pattern_to_regex
 from labkit.host.image.builder import image_config as words
 from labkit.host.image.builder.dockerfile.expand import expand, expand_words
 from labkit.host.image.builder.dockerfile.instructions import CommandLine, Healthcheck

@@ -2,8 +2,8 @@
 
 import pytest
 
-from labkit.gradebook.lms.roster import fold
-from tests.unit.gradebook.test_grade_sheets import roster
+from labkit.instructor.gradebook.lms.roster import fold
+from tests.unit.instructor.gradebook.test_grade_sheets import roster
 
 FRENCH = """\
 Identifiant,Nom complet,Adresse de courriel,Statut,Note,Note maximale,La note peut être modifiée

@@ -6,13 +6,13 @@ from xml.etree import ElementTree
 
 import pytest
 
-from labkit.gradebook.pages.class_report import render_class_report
-from labkit.gradebook.term import GradedExercise, term_table
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.written import WrittenAnswer
-from tests.unit.gradebook.pages.pages import parse, table, text
-from tests.unit.gradebook.test_gradebook import result
+from labkit.instructor.gradebook.pages.class_report import render_class_report
+from labkit.instructor.gradebook.term import GradedExercise, term_table
+from tests.unit.instructor.gradebook.pages.pages import parse, table, text
+from tests.unit.instructor.gradebook.test_gradebook import result
 
 LONG_TITLE = "the data survives the removal of the container that wrote it"
 TITLES = ("端口", LONG_TITLE, "easy")

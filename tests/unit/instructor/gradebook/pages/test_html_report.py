@@ -2,10 +2,10 @@
 
 import pytest
 
-from labkit.gradebook.pages.html_report import render
 from labkit.grading.reports.student_view import student_view
-from tests.unit.gradebook.pages.pages import parse, text, texts
-from tests.unit.gradebook.test_gradebook import result
+from labkit.instructor.gradebook.pages.html_report import render
+from tests.unit.instructor.gradebook.pages.pages import parse, text, texts
+from tests.unit.instructor.gradebook.test_gradebook import result
 
 
 def page(**changes):

@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from labkit.gradebook.pages import page
+from labkit.instructor.gradebook.pages import page
 
 from .pages import parse, texts
 

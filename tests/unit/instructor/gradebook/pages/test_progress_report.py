@@ -3,18 +3,18 @@
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.gradebook.pages.class_report import render_class_report
-from labkit.gradebook.term import GradedExercise
-from labkit.progress.export_file import (
+from labkit.instructor.gradebook.pages.class_report import render_class_report
+from labkit.instructor.gradebook.term import GradedExercise
+from labkit.lessons.progress.export_file import (
     ChapterProgress,
     Prediction,
     Progress,
     Requirement,
     parse_progress,
 )
-from tests.unit.gradebook.pages.pages import parse, table, text
-from tests.unit.gradebook.pages.test_class_report import labels
-from tests.unit.gradebook.test_gradebook import result
+from tests.unit.instructor.gradebook.pages.pages import parse, table, text
+from tests.unit.instructor.gradebook.pages.test_class_report import labels
+from tests.unit.instructor.gradebook.test_gradebook import result
 
 
 def progress(finished=0, chosen=1, failures=2, question="Which PID?", repeats=1):

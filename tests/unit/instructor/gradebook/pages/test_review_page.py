@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from labkit.gradebook.merging import ABSENT
-from labkit.gradebook.pages.review_page import render_review
-from labkit.gradebook.resemblance import Pair
 from labkit.grading.reports.result import MARKED
 from labkit.grading.review_reason import ReasonKind, ReviewReason
-from tests.unit.gradebook.pages.pages import parse, table, text, texts
-from tests.unit.gradebook.test_gradebook import result
+from labkit.instructor.gradebook.merging import ABSENT
+from labkit.instructor.gradebook.pages.review_page import render_review
+from labkit.instructor.gradebook.resemblance import Pair
+from tests.unit.instructor.gradebook.pages.pages import parse, table, text, texts
+from tests.unit.instructor.gradebook.test_gradebook import result
 
 
 def case(**changes):

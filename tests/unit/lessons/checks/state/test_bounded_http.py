@@ -8,7 +8,7 @@ from functools import partial
 import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, SystemFailure, Unavailable
-from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
 
 UPGRADED = b"HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n"
 

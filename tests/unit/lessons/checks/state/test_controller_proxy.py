@@ -5,11 +5,11 @@ import json
 import pytest
 
 from labkit.controller import NEW, Outcome, View, Write
-from labkit.judging.state.controller_proxy import (
+from labkit.lessons.checks.state.controller_proxy import (
     handle_controller_request,
     remote_controller,
 )
-from labkit.judging.state.errors import Missing
+from labkit.lessons.checks.state.errors import Missing
 
 WRITE = Write("pods/default/a", {"spec": {}}, NEW)
 

@@ -6,13 +6,13 @@ from pathlib import Path
 import pytest
 
 from labkit.controller import judge
-from labkit.coursefiles.editions import Editions
 from labkit.grading.papermill_engine import _plain_session
-from labkit.judging.checks import evaluate, load_checks
-from labkit.judging.state.controller_proxy import remote_controller
-from labkit.judging.state.world import World
+from labkit.lessons.checks.checks import evaluate, load_checks
+from labkit.lessons.checks.state.controller_proxy import remote_controller
+from labkit.lessons.checks.state.world import World
+from labkit.records.course.editions import Editions
 
-EXERCISE = Editions(Path(__file__).parents[4] / "exercises/16-deployments").folder("0.4")
+EXERCISE = Editions(Path(__file__).parents[5] / "exercises/16-deployments").folder("0.4")
 
 
 @pytest.fixture

@@ -3,8 +3,8 @@
 import pytest
 
 from labkit.base.errors import SystemFailure
-from labkit.judging.state.world import World
-from tests.unit.judging.fake_api import FakeApi
+from labkit.lessons.checks.state.world import World
+from tests.unit.lessons.checks.fake_api import FakeApi
 
 SERVICE = {"Version": {"Index": 12}, "Spec": {"Name": "web", "TaskTemplate": {"ForceUpdate": 1}}}
 UPDATE = "POST /services/web/update"

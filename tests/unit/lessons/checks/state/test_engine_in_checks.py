@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from labkit.judging.state.errors import Missing
-from labkit.judging.state.images import image_ids
-from labkit.judging.state.world import World
+from labkit.lessons.checks.state.errors import Missing
+from labkit.lessons.checks.state.images import image_ids
+from labkit.lessons.checks.state.world import World
 from tests.unit.commands.fake_daemon import frame
-from tests.unit.judging.fake_api import FakeApi
+from tests.unit.lessons.checks.fake_api import FakeApi
 
 WEB = {
     "Id": "a1",

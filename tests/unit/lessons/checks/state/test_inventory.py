@@ -5,8 +5,8 @@ place by age" (docs/grading.md). Responses follow the Docker Engine API and the 
 import pytest
 
 from labkit.base.errors import Unavailable
-from labkit.judging.state.inventory import LAB_HOST, take_inventory
-from tests.unit.judging.fake_api import FakeApi
+from labkit.lessons.checks.state.inventory import LAB_HOST, take_inventory
+from tests.unit.lessons.checks.fake_api import FakeApi
 
 ANONYMOUS = "0" * 64
 RESOURCES = ("pods", "deployments.apps", "statefulsets.apps", "services", "configmaps")

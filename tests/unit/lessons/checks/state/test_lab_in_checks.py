@@ -3,10 +3,10 @@
 import pytest
 
 from labkit.base.errors import Conflict
-from labkit.judging.state.errors import UNANSWERED, Missing, NotGradableHere
-from labkit.judging.state.world import World
+from labkit.lessons.checks.state.errors import UNANSWERED, Missing, NotGradableHere
+from labkit.lessons.checks.state.world import World
 from tests.unit.commands.fake_daemon import frame
-from tests.unit.judging.fake_api import FakeApi
+from tests.unit.lessons.checks.fake_api import FakeApi
 
 BOX = {"id": "x1", "name": "cell", "cgroup": {"pids_limit": 5}}
 WEB = {

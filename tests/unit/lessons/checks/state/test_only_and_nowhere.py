@@ -3,8 +3,8 @@
 import pytest
 import yaml
 
-from labkit.judging.state.leaks import fields_with, leaks_in_namespace
-from labkit.judging.state.reachability import other_destinations, other_sources
+from labkit.lessons.checks.state.leaks import fields_with, leaks_in_namespace
+from labkit.lessons.checks.state.reachability import other_destinations, other_sources
 
 
 def pod(name, **labels):

@@ -3,8 +3,8 @@
 import pytest
 
 from labkit.base.errors import NotFound
-from labkit.judging.state.errors import Missing
-from labkit.judging.state.world import World
+from labkit.lessons.checks.state.errors import Missing
+from labkit.lessons.checks.state.world import World
 
 
 class Lab:

@@ -7,7 +7,7 @@ import io
 import json
 import tarfile
 
-from labkit.judging.state.image_archive import files_in_layers, layers_holding
+from labkit.lessons.checks.state.image_archive import files_in_layers, layers_holding
 
 
 def _tar(files: dict[str, bytes]) -> bytes:

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from labkit.base.errors import Unavailable
-from labkit.judging.checks import Check, evaluate, expect
-from labkit.judging.state.errors import Missing
-from labkit.judging.state.world import World
+from labkit.lessons.checks.checks import Check, evaluate, expect
+from labkit.lessons.checks.state.errors import Missing
+from labkit.lessons.checks.state.world import World
 
 NODES = [
     {

@@ -1,0 +1,1 @@
+"""Reading and writing files: text, YAML, archives, locks and replacement that loses nothing."""

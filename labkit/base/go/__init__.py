@@ -1,0 +1,1 @@
+"""Go's formats, which Docker and Kubernetes expose: templates, regular expressions, quoting."""

@@ -1,0 +1,1 @@
+"""What a lab's daemon and its clients agree on: paths, files, settings and ports."""

@@ -1,0 +1,1 @@
+"""What this process can find out about its machine and kernel, and the system calls."""

@@ -1,0 +1,1 @@
+"""Addresses, sockets, TLS and HTTP, as both clients and daemons use them."""

@@ -1,0 +1,1 @@
+"""Running a learner's own controller against a cluster. Its API is `labkit.controller`."""
