@@ -1,8 +1,8 @@
 // Draws a multiple-choice question, as JupyterLab's extension does without a kernel. Python holds the state.
 
-import { questionBox, showFeedback } from "../../notebook/jupyter/labextension/modules/question_box.js";
-import CARDS from "../../notebook/jupyter/labextension/style/cards.css" with { type: "text" };
-import QUESTION from "../../notebook/jupyter/labextension/style/question.css" with { type: "text" };
+import { questionBox, showFeedback } from "../../jupyter/labextension/modules/question_box.js";
+import CARDS from "../../jupyter/labextension/style/cards.css" with { type: "text" };
+import QUESTION from "../../jupyter/labextension/style/question.css" with { type: "text" };
 import { h, restoreMessageHandler, styleElement } from "../common/base.js";
 
 const NOTES = { open: "Choose before you run the next cell.", chosen: "Saved. Now try it, and compare." };

@@ -27,8 +27,8 @@ READERS = {
     "CustomResourceSubresourceScale": "apiserver/subresources.py",
     "DaemonSet": "controllers/daemonset.py controllers/controller_revision.py selectors.py",
     "Deployment": "controllers/deployment.py",
-    "Endpoints": "controllers/endpoint_slices.py ../../kubeapi/endpoint_slices.py",
-    "EndpointSlice": "../../kubeapi/endpoint_slices.py proxy/*",
+    "Endpoints": "controllers/endpoint_slices.py ../../base/kubeapi/endpoint_slices.py",
+    "EndpointSlice": "../../base/kubeapi/endpoint_slices.py proxy/*",
     "HorizontalPodAutoscaler": "controllers/autoscaler.py",
     "Ingress IngressClass": "ingress/routes.py",
     "Job JobSpec": "controllers/job*.py selectors.py apiserver/admission/__init__.py",
@@ -36,7 +36,7 @@ READERS = {
     "Namespace": "controllers/namespace.py",
     "NetworkPolicy": "network_policy.py",
     "Node": "scheduler/* taints.py controllers/node_lifecycle.py controlplane/kubelet_endpoints.py "
-    "../../kubeapi/temporary_node.py",
+    "../../base/kubeapi/temporary_node.py",
     "PersistentVolume PersistentVolumeClaimSpec StorageClass": "volumes.py "
     "controllers/persistent_volume.py kubelet/node_context.py apiserver/admission/volumes.py",
     "PersistentVolumeClaim PodTemplate PodTemplateSpec": "",
@@ -44,7 +44,7 @@ READERS = {
     "Container EphemeralContainer PodSecurityContext": KUBELET,
     "ContainerPort": "proxy/services.py",
     "Affinity TopologySpreadConstraint": "scheduler/*",
-    "NodeSelector NodeSelectorTerm": "selectors.py volumes.py ../../kubeapi/label_selector.py",
+    "NodeSelector NodeSelectorTerm": "selectors.py volumes.py ../../base/kubeapi/label_selector.py",
     "Toleration": "taints.py controllers/node_lifecycle.py",
     "Volume": "kubelet/volume*.py kubelet/mounts.py volumes.py controllers/ephemeral_volume.py",
     "HostPathVolumeSource LocalVolumeSource": "kubelet/volumes.py",
