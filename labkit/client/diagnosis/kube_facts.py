@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from difflib import get_close_matches
 from functools import cached_property
 
+from labkit.base.kubeapi.conditions import conditions_of
 from labkit.base.kubeapi.endpoint_slices import SLICES
 from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL
 from labkit.base.kubeapi.label_selector import matches
@@ -234,7 +235,7 @@ def why_unready(pod: Json) -> str:
     if has_ended(pod):
         return f"has ended ({status['phase']})"
     if not node_of(pod):
-        messages = [entry.get("message") for entry in status.get("conditions") or ()]
+        messages = [entry.get("message") for entry in conditions_of(status)]
         return f"is Pending, without a node: {listed(filter(None, messages), 'not scheduled yet')}"
     for container in status.get("initContainerStatuses") or ():
         if not container.get("ready"):
@@ -254,7 +255,7 @@ def why_unready(pod: Json) -> str:
             check = probes[name].get("httpGet") or probes[name].get("tcpSocket")
             detail = f" (port {check['port']} {check.get('path', 'TCP')})" if check else ""
             return f"does not pass its readiness probe{detail}"
-    met = {entry["type"] for entry in status.get("conditions") or () if entry["status"] == "True"}
+    met = {entry["type"] for entry in conditions_of(status) if entry["status"] == "True"}
     gates = [gate["conditionType"] for gate in pod["spec"].get("readinessGates") or ()]
     if "ContainersReady" in met and (unmet := [gate for gate in gates if gate not in met]):
         return (

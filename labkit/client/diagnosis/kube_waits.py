@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Sequence
 
+from labkit.base.kubeapi.conditions import condition
 from labkit.base.kubeapi.pods import has_ended, is_built_in, is_ready, is_terminating, node_of
 from labkit.base.kubeapi.quantity import millis
 from labkit.base.types import Json
@@ -26,12 +27,12 @@ from labkit.cluster.kube.scheduler.node_info import pod_requests
 _GRACE_S = 5
 
 
-def condition(obj: Json, kind: str, status: str) -> str:
+def condition_message(obj: Json, kind: str, status: str) -> str:
     """Return the message of a condition that has this status, or ""."""
-    for entry in obj.get("status", {}).get("conditions") or ():
-        if (entry["type"], entry["status"]) == (kind, status):
-            return str(entry.get("message") or entry.get("reason") or kind)
-    return ""
+    current = condition(obj.get("status"), kind)
+    if current is None or current.get("status") != status:
+        return ""
+    return current.get("message") or current.get("reason") or kind
 
 
 def last_warning(cluster: Cluster, obj: Json, *reasons: str) -> str:
@@ -46,7 +47,7 @@ def unscheduled(cluster: Cluster, pod: Json) -> Iterator[Finding]:
     """Yield why the scheduler has given a Pod no node."""
     name, spec, nodes = name_of(pod), pod["spec"], cluster.all("nodes")
     describe = f"{kubectl(pod)} describe pod {name}"
-    message = condition(pod, "PodScheduled", "False").partition(" preemption:")[0]
+    message = condition_message(pod, "PodScheduled", "False").partition(" preemption:")[0]
     if not message:
         scheduler = spec.get("schedulerName", "default-scheduler")
         text = f"Pod {name} is Pending, and its scheduler, {scheduler}, has not looked at it"
@@ -153,7 +154,7 @@ def stuck_deletion(cluster: Cluster, resource: str, obj: Json, title: str) -> It
     elif finalizers := metadata.get("finalizers"):
         text = f"{title} is Terminating until its finalizers are removed: {listed(finalizers)}"
         yield Finding(text, command, is_overdue, not is_overdue)
-    elif message := condition(obj, "NamespaceFinalizersRemaining", "True"):
+    elif message := condition_message(obj, "NamespaceFinalizersRemaining", "True"):
         yield Finding(
             f"{title} is Terminating: {quoted(message)}", command, is_overdue, not is_overdue
         )
@@ -173,7 +174,7 @@ def stuck_workload(cluster: Cluster, workload: Json, kind: str) -> Iterator[Find
     old = 0
     if kind not in ("ReplicaSet", "ReplicationController"):
         old = status.get("replicas", status.get("currentNumberScheduled", 0)) - updated
-    refusal = condition(workload, "ReplicaFailure", "True")
+    refusal = condition_message(workload, "ReplicaFailure", "True")
     if not refusal and len(pods) < desired and all(map(is_ready, pods)):
         refusal = last_warning(cluster, workload, "FailedCreate")
     service = spec.get("serviceName")

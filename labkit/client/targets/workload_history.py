@@ -10,6 +10,7 @@ import time
 from itertools import zip_longest
 
 from labkit.base.errors import NotFound
+from labkit.base.kubeapi.conditions import conditions_of
 from labkit.base.kubeapi.gateway_api import GATEWAY_RESOURCES
 from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.kubeapi.workloads import WORKLOADS
@@ -223,7 +224,7 @@ def _author(resource: str, event: WatchEvent, before: JsonDict | None) -> str:
 
 def _latest_timestamp(value: JsonDict) -> float:
     metadata = value["metadata"]
-    conditions = (value.get("status") or {}).get("conditions") or ()
+    conditions = conditions_of(value.get("status"))
     stamps = [metadata.get("creationTimestamp")]
     stamps += [entry.get("time") for entry in metadata.get("managedFields") or ()]
     stamps += [condition.get("lastTransitionTime") for condition in conditions]

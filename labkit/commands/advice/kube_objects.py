@@ -14,6 +14,8 @@ from datetime import UTC, datetime
 from shlex import quote
 from typing import Protocol
 
+from labkit.base.kubeapi.conditions import condition
+from labkit.base.kubeapi.pods import is_ready, phase
 from labkit.base.types import Json
 from labkit.client.diagnosis.practice import is_diagnosis_withheld
 from labkit.client.kube import KubeClient
@@ -135,8 +137,7 @@ def deletion_blocker(plural: str, value: Json) -> str | None:
     metadata = value["metadata"]
     name, finalizers = metadata["name"], metadata.get("finalizers") or ()
     if plural == "namespaces":
-        conditions = (value.get("status") or {}).get("conditions") or ()
-        if any(condition["type"] == "NamespaceFinalizersRemaining" for condition in conditions):
+        if condition(value.get("status"), "NamespaceFinalizersRemaining"):
             return _format_hint(
                 "`kubectl describe namespace {name}`: objects in it still have finalizers",
                 name=name,
@@ -301,12 +302,7 @@ def hint_after_describe(call: Call, kind: Kind, value: Json, text: str) -> bool:
 
 
 def _is_healthy(pod: Json) -> bool:
-    status = pod.get("status") or {}
-    ready = any(
-        condition["type"] == "Ready" and condition["status"] == "True"
-        for condition in status.get("conditions") or ()
-    )
-    return ready or status.get("phase") == "Succeeded"
+    return is_ready(pod) or phase(pod) == "Succeeded"
 
 
 def _service_hint(call: Call, service: Json) -> str | None:

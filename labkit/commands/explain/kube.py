@@ -34,7 +34,7 @@ from labkit.client.diagnosis.kube_kinds import resource_of
 from labkit.client.diagnosis.kube_routes import ingress_requests
 from labkit.client.diagnosis.kube_slips import empty_selection, ingress_rewrites, route_rewrites
 from labkit.client.diagnosis.kube_waits import (
-    condition,
+    condition_message,
     last_warning,
     refused_drain,
     stuck_deletion,
@@ -224,10 +224,11 @@ def _autoscaler(cluster: Cluster, autoscaler: Json, section: Section) -> Iterato
 
 
 def _node(node: Json, describe: str) -> Iterator[Finding]:
-    if message := condition(node, "Ready", "False") or condition(node, "Ready", "Unknown"):
-        yield Finding(f"node {name_of(node)} is NotReady: {quoted(message)}", describe)
+    for status in ("False", "Unknown"):
+        if message := condition_message(node, "Ready", status):
+            yield Finding(f"node {name_of(node)} is NotReady: {quoted(message)}", describe)
     for kind in ("MemoryPressure", "DiskPressure"):
-        if condition(node, kind, "True"):
+        if condition_message(node, kind, "True"):
             yield Finding(f"node {name_of(node)} has {kind}", describe)
     if node.get("spec", {}).get("unschedulable"):
         yield note(f"node {name_of(node)} is cordoned, so it gets no new Pods", describe)
@@ -243,11 +244,11 @@ def _job(cluster: Cluster, job: Json, section: Section, describe: str) -> Iterat
         if not job.get("status", {}).get("lastScheduleTime"):
             schedule = job["spec"]["schedule"]
             yield note(f"{section.title} has not run yet; its schedule is `{schedule}`", describe)
-    elif not condition(job, "Complete", "True"):
+    elif not condition_message(job, "Complete", "True"):
         pods = cluster.owned_pods(job)
         section.needs = _sample(cluster, pods)
         refusal = "" if pods else last_warning(cluster, job, "FailedCreate")
-        if message := condition(job, "Failed", "True") or refusal:
+        if message := condition_message(job, "Failed", "True") or refusal:
             yield Finding(f"{section.title} does not complete: {quoted(message)}", describe)
         restarts = job["spec"]["template"]["spec"].get("restartPolicy") == "OnFailure"
         if "backoff limit" in message and restarts and not pods:

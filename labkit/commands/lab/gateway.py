@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.conditions import is_condition_true
 from labkit.base.kubeapi.gateway_api import CONTROLLER_NAME, GATEWAY_GROUP, GATEWAY_RESOURCES
 from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
@@ -99,8 +100,7 @@ def _ensure_class(api: KubeApi) -> None:
                 f'GatewayClass "{GATEWAY_CLASS}" belongs to {current["spec"]["controllerName"]}',
                 hint=f"create a GatewayClass of another name with controllerName {CONTROLLER_NAME}",
             )
-        conditions = (current.get("status") or {}).get("conditions") or ()
-        if any((item["type"], item["status"]) == ("Accepted", "True") for item in conditions):
+        if is_condition_true(current.get("status"), "Accepted"):
             return
         time.sleep(_POLL_S)
     raise CommandError(

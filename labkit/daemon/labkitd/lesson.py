@@ -281,16 +281,11 @@ class Lesson:
 
     async def _wait_for_services(self) -> None:
         """Wait for the nodes' rules, which follow a pod's readiness with a delay."""
-        from labkit.base.kubeapi.conditions import is_condition_true
+        from labkit.base.kubeapi.pods import is_ready_for_traffic
 
         cluster = await self._lab.kubernetes()
         while True:
-            ready = [
-                pod
-                for pod in await self._pods()
-                if is_condition_true(pod.get("status"), "Ready")
-                and not pod["metadata"].get("deletionTimestamp")
-            ]
+            ready = [pod for pod in await self._pods() if is_ready_for_traffic(pod)]
             if not ready or cluster.routes_to(ready):
                 return
             await asyncio.sleep(_POLL_S)

@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from labkit.base.errors import LabkitError
+from labkit.base.kubeapi.conditions import conditions_of
 from labkit.base.types import JsonDict
 from labkit.client.diagnosis.practice import names_drill
 from labkit.lessons.checks.card import Remark
@@ -42,7 +43,7 @@ def describe_rollout(deployment: JsonDict) -> Remark | None:
     status, metadata = deployment.get("status", {}), deployment["metadata"]
     if status.get("replicas", 0) <= status.get("updatedReplicas", 0):
         return None
-    conditions = status.get("conditions", ())
+    conditions = conditions_of(status)
     reasons = [c.get("message", "") for c in conditions if (c["type"], c["status"]) in _STUCK]
     if dig(deployment, "spec", "paused"):
         reasons.append("The Deployment is paused.")

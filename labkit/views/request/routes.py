@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from labkit.base.kubeapi.conditions import is_condition_true
 from labkit.base.kubeapi.endpoint_slices import endpoints_in
 from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL
 from labkit.base.types import Json
@@ -33,7 +34,7 @@ def routes_between(
         namespace = route["metadata"]["namespace"]
         if not any(
             _full_name(parent["parentRef"], namespace) == gateway
-            and any((c["type"], c["status"]) == ("Accepted", "True") for c in parent["conditions"])
+            and is_condition_true(parent, "Accepted")
             for parent in (route.get("status") or {}).get("parents") or ()
         ):
             continue

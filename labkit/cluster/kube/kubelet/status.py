@@ -94,7 +94,6 @@ def status_of(run: PodState) -> dict[str, Any]:
 
 def with_times(status: Json, known: Json | None, now: float) -> dict[str, Any]:
     """Add timestamps to the status's conditions, and keep those that other components own."""
-    before = (known or {}).get("conditions") or ()
     conditions = []
     for entry in conditions_of(status):
         old = condition(known, entry["type"])
@@ -103,7 +102,9 @@ def with_times(status: Json, known: Json | None, now: float) -> dict[str, Any]:
         conditions.append(
             {**entry, "lastProbeTime": None, "lastTransitionTime": transition_time or stamp(now)}
         )
-    others = [entry for entry in before if entry.get("type") not in _KUBELET_CONDITIONS]
+    others = [
+        entry for entry in conditions_of(known) if entry.get("type") not in _KUBELET_CONDITIONS
+    ]
     return {**status, "conditions": [*conditions, *others]}
 
 

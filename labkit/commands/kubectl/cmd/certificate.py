@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from labkit.base.kubeapi.conditions import conditions_of, without_condition
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.options import AT_LEAST_ONE
@@ -33,9 +34,7 @@ def _csr_condition_handler(type_: str, reason: str, verb: str) -> Callable[[Call
             name = arg.rpartition("/")[2]
             csr = call.client.get(kind.path("", name))
             status = csr.get("status") or {}
-            others = [
-                existing for existing in status.get("conditions") or () if existing["type"] != type_
-            ]
+            others = without_condition(conditions_of(status), type_)
             message = f"This CSR was {verb} by kubectl certificate {call.name.split()[-1]}."
             condition = {"type": type_, "status": "True", "reason": reason, "message": message}
             value = {**csr, "status": {**status, "conditions": [*others, condition]}}

@@ -6,6 +6,7 @@ import time
 from datetime import datetime
 
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.conditions import condition
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
@@ -143,12 +144,9 @@ def progress(value: JsonDict) -> tuple[str, bool]:
 
 
 def _deployment_progress(name: str, spec: JsonDict, observed: JsonDict) -> tuple[str, bool]:
-    for condition in observed.get("conditions") or ():
-        if (
-            condition["type"] == "Progressing"
-            and condition.get("reason") == "ProgressDeadlineExceeded"
-        ):
-            raise CommandError(f'error: deployment "{name}" exceeded its progress deadline')
+    progressing = condition(observed, "Progressing") or {}
+    if progressing.get("reason") == "ProgressDeadlineExceeded":
+        raise CommandError(f'error: deployment "{name}" exceeded its progress deadline')
     prefix = f'Waiting for deployment "{name}" rollout to finish: '
     desired, updated = spec.get("replicas", 1), observed.get("updatedReplicas", 0)
     if updated < desired:

@@ -6,6 +6,7 @@ import time
 from typing import Any
 
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.conditions import conditions_of
 from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
@@ -48,11 +49,11 @@ def _is_condition_met(condition: str, value: Any) -> bool:
         return True
     if mode == "condition":
         name, _, state = rest.partition("=")
-        candidates = (value.get("status") or {}).get("conditions") or ()
+        conditions = conditions_of(value.get("status"))
         return any(
             candidate["type"].lower() == name.lower()
             and candidate["status"].lower() == (state or "true").lower()
-            for candidate in candidates
+            for candidate in conditions
         )
     if mode == "jsonpath":
         path, closing, text = rest.partition("}=")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from labkit.base.errors import Conflict, NotFound, Unsupported
+from labkit.base.kubeapi.pods import is_ready_for_traffic
 from labkit.client.obstacle import Obstacle, read_obstacle
 from labkit.lessons.checks.state.bounded_http import BoundedHttpClient
 from labkit.lessons.checks.state.commands import note_read, record_command
@@ -256,11 +257,7 @@ class LabView(EngineView):
             for pod in self.objects("pods", namespace)
             if pod["metadata"].get("labels", {}).get("app") == app
             and pod["metadata"].get("ownerReferences")
-            and "deletionTimestamp" not in pod["metadata"]
-            and any(
-                condition["type"] == "Ready" and condition["status"] == "True"
-                for condition in pod["status"].get("conditions", ())
-            )
+            and is_ready_for_traffic(pod)
         ]
 
     def object(self, resource: str, name: str, namespace: str = "default") -> dict[str, Any]:

@@ -8,6 +8,8 @@ from random import Random
 from typing import Any
 
 from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.metadata import annotations_of
+from labkit.base.kubeapi.pods import is_ready
 from labkit.base.types import Json
 from labkit.lessons.checks.checks import Verdict, expect
 from labkit.lessons.checks.expectations import dig
@@ -86,9 +88,8 @@ def _judge_workload(app: App) -> Verdict:
 
 
 def _is_ready_mirror(pod: dict[str, Any]) -> bool:
-    conditions = {entry["type"]: entry["status"] for entry in pod["status"].get("conditions", ())}
-    is_mirror = "kubernetes.io/config.mirror" in pod["metadata"].get("annotations", {})
-    return is_mirror and conditions.get("Ready") == "True"
+    is_mirror = "kubernetes.io/config.mirror" in annotations_of(pod)
+    return is_mirror and is_ready(pod)
 
 
 def _judge_cluster(app: App) -> Iterator[Verdict]:
