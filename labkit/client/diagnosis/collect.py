@@ -7,9 +7,11 @@ import os
 import socket
 from collections.abc import Mapping, Sequence
 from functools import cache, cached_property, partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
 from labkit.base.errors import LabkitError, NotFound
+from labkit.base.files.text_files import read_text
 from labkit.base.network.socket_probe import (
     Attempt,
     Listener,
@@ -20,8 +22,13 @@ from labkit.base.network.socket_probe import (
 from labkit.base.types import Json
 from labkit.client import Client, ConnectFailed, LabClient
 from labkit.client.diagnosis.browser_walk import Machine
-from labkit.client.diagnosis.compose_files import read_definitions
-from labkit.client.diagnosis.docker_facts import Container, Engines, Service, services_of
+from labkit.client.diagnosis.docker_facts import (
+    Container,
+    Definition,
+    Engines,
+    Service,
+    services_of,
+)
 from labkit.client.diagnosis.file_facts import Files, parse_files
 from labkit.client.diagnosis.hops import Nodes
 from labkit.client.diagnosis.model import Destination, Sockets
@@ -46,6 +53,8 @@ APPLICATION_RESOURCES = (
     "horizontalpodautoscalers.autoscaling", "poddisruptionbudgets.policy",
 )  # fmt: skip
 """The resources that the rules read, dependencies first. Any other is listed when it is needed."""
+_COMPOSE_FILES_MAX = 8
+_COMPOSE_FILE_BYTES_MAX = 256 * 1024
 
 
 class Facts:
@@ -185,7 +194,7 @@ class Facts:
             is_unseen,
             lambda: self.machine.sockets,
             manager,
-            cache(read_definitions),
+            cache(_read_definitions),
             self.outbound,
             cache(self._tunnels),
         )
@@ -374,3 +383,29 @@ def _read_services(manager: Client, timeout_s: float) -> list[Service] | None:
     for task in tasks:
         task["NodeName"] = names.get(task.get("NodeID"), "")
     return services_of(services, tasks, networks)
+
+
+def _read_definitions(container: Container) -> dict[str, Definition]:
+    """Return the services in the files that a container's label names, or none if uncertain."""
+    import yaml
+
+    from labkit.base.files.yaml_loader import load_document
+
+    definitions: dict[str, Definition] = {}
+    label = container.label("com.docker.compose.project.config_files")
+    for path in map(Path, label.split(",", _COMPOSE_FILES_MAX)):
+        try:
+            # An image can set the label too, so it may name a pipe or a huge file.
+            if not path.is_file() or not 0 < path.stat().st_size <= _COMPOSE_FILE_BYTES_MAX:
+                return {}
+            document = load_document(read_text(path))
+        except (OSError, ValueError, LabkitError, yaml.YAMLError):
+            return {}
+        services = document.get("services", {}) if isinstance(document, dict) else None
+        if not isinstance(services, dict) or "include" in document:
+            return {}
+        for name, service in services.items():
+            has_profile = isinstance(service, dict) and bool(service.get("profiles"))
+            if has_profile or str(name).lower() not in definitions:
+                definitions[str(name).lower()] = Definition(str(name), path.name, has_profile)
+    return definitions

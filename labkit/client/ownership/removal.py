@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from labkit.base.errors import Conflict, Forbidden, LabkitError, NotFound, Unavailable
+from labkit.base.lab.lab_state import DISK
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.listing import abbreviate
 from labkit.base.polling import wait_until
 from labkit.client.engine_api import EngineApi
 from labkit.client.ownership import data, files, record
-from labkit.client.ownership.bind_mounts import mounts_in
 from labkit.client.ownership.engine_objects import (
     SERVICE_LABEL,
     VOLUME_LABEL,
@@ -312,7 +313,7 @@ class _Remover:
         for entry in self._of_kind("directory"):
             with self._reporting(entry):
                 directory = Path(entry.name)
-                mounts = mounts_in(directory)
+                mounts = _mounts_in(directory)
                 files.clear_directory(entry, remove=remove, keep=mounts)
                 for path, container in sorted(mounts.items()):
                     name = path.relative_to(directory.parent)
@@ -469,3 +470,34 @@ class _Remover:
                 for entry, reason in kept:
                     self.remaining.append(entry)
                     self.result.kept.append(f"kept {entry.name}: {reason}")
+
+
+def _mounts_in(directory: Path) -> dict[Path, str]:
+    """Return the mounted paths at or below `directory`, each with the name of a container.
+
+    Stopped containers count too. Those of an engine that does not answer cannot.
+    """
+    mounts, real = {}, directory.resolve()
+    for engine in _all_engines():
+        with closing(engine.client), suppress(LabkitError):
+            for container in engine.list_all("container"):
+                for mount in container.get("Mounts") or ():
+                    if mount.get("Type") != "bind":
+                        continue
+                    source = Path(os.path.realpath(mount["Source"]))
+                    if source.is_relative_to(real) and os.path.exists(source):
+                        name = container["Names"][0].lstrip("/")
+                        mounts[directory / source.relative_to(real)] = name
+    return mounts
+
+
+def _all_engines() -> Iterator[Engine]:
+    paths = LabPaths.from_environment()
+    if paths.host_data().exists() or (paths.home / DISK).exists():  # else the lab has never run
+        with suppress(LabkitError):
+            ensure_daemon(paths)
+            yield from map(node_engine, {"default", *Lab().inventory()["running"]})
+    with suppress(LabkitError):
+        selected = Engine(EngineApi.from_environment())
+        if "://" in selected.place:
+            yield selected

@@ -10,6 +10,7 @@ Source: the Compose Specification, compose-spec.io.
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 from labkit.base.types import JsonDict
@@ -19,13 +20,12 @@ from labkit.commands.compose_file.consistency import check_services
 from labkit.commands.compose_file.interpolate import variables
 from labkit.commands.compose_file.locate import ProjectLocation, locate
 from labkit.commands.compose_file.model import Project, ProjectOptions
-from labkit.commands.compose_file.nodes import ComposeFileError, Node, plain
+from labkit.commands.compose_file.nodes import ComposeFileError, Mark, Node, plain
 from labkit.commands.compose_file.normalize import (
     normalize_objects,
     normalize_service,
     without_resets,
 )
-from labkit.commands.compose_file.project_name import checked_name, name_from_directory
 from labkit.commands.compose_file.render import (
     Form,
     image_of,
@@ -53,6 +53,7 @@ __all__ = [
     "variables",
     "without_unused",
 ]
+_PROJECT_NAME = re.compile(r"[a-z0-9][a-z0-9_-]*\Z")
 
 
 def load(request: ProjectOptions) -> Project:
@@ -77,7 +78,7 @@ def load_uninterpolated(request: ProjectOptions) -> JsonDict:
     loader = ProjectLoader(location, stdin=request.stdin, cwd=request.cwd, raw=True)
     model: JsonDict = plain(without_resets(loader.project()))
     output: JsonDict = {
-        "name": request.project_name or model.get("name") or name_from_directory(location.folder)
+        "name": request.project_name or model.get("name") or _name_from_directory(location.folder)
     }
     for section, kind in SECTIONS.items():
         if section in model:
@@ -89,11 +90,11 @@ def _project_name(request: ProjectOptions, location: ProjectLocation, loader: Pr
     """Return the project name: from `-p`, COMPOSE_PROJECT_NAME, `name:` or the directory."""
     explicit = request.project_name or location.environment.get("COMPOSE_PROJECT_NAME")
     if explicit:
-        return checked_name(explicit)
+        return _checked_name(explicit)
     name_node = loader.name()
     if name_node is not None and isinstance(name_node.value, str) and name_node.value:
-        return checked_name(name_node.value, name_node.mark)
-    return name_from_directory(location.folder)
+        return _checked_name(name_node.value, name_node.mark)
+    return _name_from_directory(location.folder)
 
 
 def _build_project(
@@ -129,3 +130,31 @@ def _build_project(
         extensions={key: plain(node) for key, node in tree.items() if key.startswith("x-")},
         **objects,
     )
+
+
+def _normalize_name(text: str) -> str:
+    return re.sub(r"[^-_a-z0-9]", "", text.lower()).lstrip("_-")
+
+
+def _checked_name(name: str, mark: Mark | None = None) -> str:
+    """Return `name` if it is valid, else raise. An explicit name is never changed silently."""
+    if _PROJECT_NAME.match(name):
+        return name
+    suggestion = _normalize_name(name)
+    raise ComposeFileError(
+        f'invalid project name "{name}": must consist only of lowercase alphanumeric characters, '
+        "hyphens, and underscores as well as start with a letter or number",
+        mark,
+        f"for example '{suggestion}'" if suggestion else "",
+    )
+
+
+def _name_from_directory(folder: Path) -> str:
+    """Return the default project name: the directory's name without invalid characters."""
+    name = _normalize_name(folder.name)
+    if not name:
+        raise ComposeFileError(
+            "project name must not be empty",
+            advice=f"'{folder}' gives no usable name: add 'name: …' to the file, or use -p NAME",
+        )
+    return name

@@ -9,10 +9,15 @@ that machine. In the container image, a relay leads from a port of the user's co
 
 from __future__ import annotations
 
+import atexit
 import importlib.util
 import os
 import re
 import socket
+import subprocess
+import sys
+import tempfile
+from collections.abc import Sequence
 from contextlib import closing
 from html import escape
 from shlex import quote
@@ -27,7 +32,6 @@ from labkit.client.diagnosis.model import BROWSER
 from labkit.client.lesson_labs import spare_ports
 from labkit.client.targets.selection import ClusterTarget, current_namespace, other_cluster
 from labkit.jupyter.magics.exited import exit_error
-from labkit.jupyter.magics.kube_forward import forward_port
 from labkit.jupyter.magics.line import NotebookKernel
 from labkit.views.common.output import show
 from labkit.views.common.style import as_code, with_style
@@ -39,6 +43,8 @@ if TYPE_CHECKING:
 _LOOPBACKS = ("127.0.0.1", "localhost", "::1")
 _ALL_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104 - compared, not bound
 _PROBE_TIMEOUT_S = 2.0
+_FORWARD_START_S = 30.0
+_forwards: dict[tuple[str, ...], subprocess.Popen[bytes]] = {}
 
 
 def open_port(notebook: NotebookKernel, words: list[str]) -> int:
@@ -95,7 +101,7 @@ def open_port(notebook: NotebookKernel, words: list[str]) -> int:
 def _open_forward(resource: str, port: str, options: list[str]) -> int:
     """Show the URL of a `kubectl port-forward` to TYPE/NAME. Raises CommandError."""
     note = "the link leads to one Pod: if it stops working, run this line again"
-    local_port = forward_port(resource, port, options)
+    local_port = _forward_port(resource, port, options)
     return _show_port(local_port, host_name(resource), f"{resource}:{port}", [note])
 
 
@@ -303,3 +309,37 @@ def _html(url: str, name: str, notes: list[str], state: str) -> str:
         f"<div data-page='{state}'><b>{escape(name)}</b> &nbsp; "
         f"<a href='{link}' target='_blank' rel='noopener'>{label}</a></div>{text}"
     )
+
+
+def _forward_port(resource: str, port: str, options: Sequence[str]) -> int:
+    """Return a loopback port that leads to `port` of TYPE/NAME. Raises CommandError."""
+    args = ("port-forward", *options, resource, f":{port}")
+    # A forward stays with one pod, which may have been replaced since.
+    if earlier := _forwards.pop(args, None):
+        _stop_forward(earlier)
+    with tempfile.TemporaryFile() as log:
+        argv = [sys.executable, "-P", "-u", "-m", "labkit.cli", "kubectl", *args]
+        process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        atexit.register(_stop_forward, process)
+
+        def output() -> str:
+            return os.pread(log.fileno(), 4096, 0).decode(errors="replace")
+
+        wait_until(
+            lambda: process.poll() is not None or " -> " in output(), _FORWARD_START_S, every_s=0.05
+        )
+        match = re.search(r"Forwarding from \S+:(\d+) -> ", output())
+        if match is None:
+            _stop_forward(process)
+            raise CommandError(
+                f"cannot open {resource}: {output().strip() or 'the cluster does not answer'}",
+                hint="`%kubectl get services,pods` lists the names and ports; for a swarm's "
+                "service, open its published port: `%lab open localhost:8080`",
+            )
+    _forwards[args] = process
+    return int(match[1])
+
+
+def _stop_forward(process: subprocess.Popen[bytes]) -> None:
+    process.kill()
+    process.wait()

@@ -8,10 +8,11 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, NotFound
+from labkit.base.kubeapi.conditions import is_condition_true
 from labkit.base.kubeapi.endpoint_slices import SLICES, endpoints_in, group_by_service
-from labkit.base.kubeapi.gateway_api import HTTP_ROUTES
+from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL, HTTP_ROUTES
 from labkit.base.network.port_argument import port_in
-from labkit.base.types import JsonDict
+from labkit.base.types import Json, JsonDict
 from labkit.client.diagnosis.collect import Facts
 from labkit.client.diagnosis.diagnose import failure_of
 from labkit.client.diagnosis.findings import unix_time
@@ -24,7 +25,6 @@ from labkit.views.common.packet_ends import ends
 from labkit.views.common.svg import Shapes, fit, fit_name
 from labkit.views.objects.picture import parse_workload_args
 from labkit.views.request.drawing import WIDTH, path_frames
-from labkit.views.request.routes import gateways_at, routes_between
 from labkit.views.request.sending import plan_request, service_of
 from labkit.views.request.state import (
     Endpoint,
@@ -122,7 +122,7 @@ def _of_capture(client: LabClient, identifier: str, addresses: set[str]) -> Json
         client.json("GET", f"/v1/kube/objects/{kind}") for kind in ("services", "pods", SLICES)
     )
     by_service, by_address = group_by_service(endpoints), services_at(services)
-    gateways = gateways_at(services, by_service)
+    gateways = _gateways_at(services, by_service)
     response = client.json("GET", f"/v1/captures/{identifier}/flows")
     flows, sent = response["flows"], response.get("request") or {}
     legs = own_legs(flows, sent) if sent else legs_of(flows, addresses, gateways)
@@ -131,7 +131,7 @@ def _of_capture(client: LabClient, identifier: str, addresses: set[str]) -> Json
     gateway = gateways.get(receiver_of(legs[-2]), "") if len(legs) > 1 else ""
     listed = client.json("GET", f"/v1/kube/objects/{HTTP_ROUTES}") if gateway else ()
     address = receiver_of(legs[-1]).rpartition(":")[0]
-    routes = routes_between(gateway, address, listed, by_service)
+    routes = _routes_between(gateway, address, listed, by_service)
     if routes:
         endpoints = by_service[routes[0][1]]
     elif len(legs) == 1:
@@ -328,3 +328,44 @@ def _broken(name: str, namespace: str, missing: Mapping[str, Any]) -> JsonDict:
     caption = f"{missing['said']} Check with: {hint} -n {namespace}"
     frame = Frame("missing", "", caption, 110, [Placed("link", pool.add(shapes), 0, 0)])
     return _story(f"No endpoints for Service {name}", [f"namespace {namespace}"], pool, [frame])
+
+
+def _gateways_at(services: Sequence[Json], slices: Mapping[str, Sequence[Json]]) -> dict[str, str]:
+    """Return the `namespace/name` of each Gateway, by the `address:port` of its proxy."""
+    gateways = {}
+    for metadata in (service["metadata"] for service in services):
+        if name := (metadata.get("labels") or {}).get(GATEWAY_NAME_LABEL):
+            namespace = metadata["namespace"]
+            for endpoint in endpoints_in(slices.get(f"{namespace}/{metadata['name']}", ())):
+                for port in endpoint.ports:
+                    gateways[f"{endpoint.address}:{port.get('port')}"] = f"{namespace}/{name}"
+    return gateways
+
+
+def _routes_between(
+    gateway: str, address: str, routes: Sequence[Json], slices: Mapping[str, Sequence[Json]]
+) -> list[tuple[str, str]]:
+    """Return each accepted HTTPRoute that leads from a Gateway to an address, with its Service.
+
+    A capture keeps no headers, so it cannot tell which of several routes matched.
+    """
+    pairs = []
+    for route in routes:
+        namespace = route["metadata"]["namespace"]
+        if not any(
+            _full_name(parent["parentRef"], namespace) == gateway
+            and is_condition_true(parent, "Accepted")
+            for parent in (route.get("status") or {}).get("parents") or ()
+        ):
+            continue
+        for rule in route["spec"].get("rules") or ():
+            for backend in rule.get("backendRefs") or ():
+                service = _full_name(backend, namespace)
+                endpoints = endpoints_in(slices.get(service, ()))
+                if any(endpoint.address == address for endpoint in endpoints):
+                    pairs.append((route["metadata"]["name"], service))
+    return list(dict.fromkeys(pairs))
+
+
+def _full_name(reference: Json, namespace: str) -> str:
+    return f"{reference.get('namespace') or namespace}/{reference['name']}"

@@ -2,18 +2,37 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError
 from labkit.client.diagnosis.load_results import as_shown
 from labkit.client.targets.source import PublicApiSource
 from labkit.views.common.drawing import DrawingView
-from labkit.views.rollout.code import ROLLOUT_STEPS, rollout_code
 from labkit.views.rollout.picture import describe, draw, newest
 from labkit.views.source.panel import panel_listings
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
+
+_SWARM_PHASES = {
+    "updating": ["swarm-update", "parallelism", "replace-task"],
+    "paused": ["update-failure"],
+    "completed": ["parallelism"],
+    "rollback_started": ["rollback", "replace-task"],
+    "rollback_paused": ["update-failure"],
+    "rollback_completed": ["parallelism"],
+}
+_DEPLOYMENT = {
+    "RollingUpdate": ["rolling-update", "surge"],
+    "Recreate": ["recreate"],
+    "Pods": ["replicaset", "scale-down"],
+    "requests": ["ready-endpoint", "backends"],
+}
+ROLLOUT_STEPS = {
+    kind: [name for names in table.values() for name in names]
+    for kind, table in (("service", _SWARM_PHASES), ("deployment", _DEPLOYMENT))
+}
 
 
 class RolloutView(DrawingView):
@@ -57,3 +76,16 @@ def _own_steps(client: LabClient, identifier: str) -> list[str]:
 def make(client: LabClient, words: list[str]) -> RolloutView:
     """Return the live widget of the newest load run of a service, or of any service."""
     return RolloutView(client, newest(client, words[0] if words else ""))
+
+
+def rollout_code(load: Mapping[str, Any]) -> list[tuple[str, list[str]]]:
+    """Return the panel's labelled groups for the phases that a load run has seen."""
+    groups: dict[str, list[str]] = {}
+    for sample in load["phases"]:
+        phase = sample["phase"]
+        if phase in ("rolling out", "replicas unavailable"):
+            groups |= _DEPLOYMENT
+        elif phase in _SWARM_PHASES:
+            groups[phase.replace("_", " ")] = _SWARM_PHASES[phase]
+    labelled = [(f"{label}:", names) for label, names in groups.items()]
+    return [("Code for", []), *labelled] if labelled else []

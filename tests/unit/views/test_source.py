@@ -29,8 +29,7 @@ from labkit.views.overlay.state import overlay_state
 from labkit.views.raft.code import RAFT_STEPS, RECEIVERS, SENDERS, TOUR_CODE
 from labkit.views.raft.trace import TraceNarrator
 from labkit.views.raft.view import with_narration
-from labkit.views.rollout.code import ROLLOUT_STEPS, rollout_code
-from labkit.views.rollout.view import RolloutView
+from labkit.views.rollout.view import ROLLOUT_STEPS, RolloutView, rollout_code
 from labkit.views.scheduler.code import FILTER_CODE, SCORE_CODE
 from labkit.views.source.command import TOPICS, run
 from labkit.views.source.listing import as_ansi, as_html, read_listing

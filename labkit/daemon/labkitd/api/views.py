@@ -1,4 +1,4 @@
-"""Data for the notebook's views: namespaces, lifecycles and timelines."""
+"""Data for the notebook's views: namespaces, lifecycles, mounts, Compose projects and timelines."""
 
 from __future__ import annotations
 
@@ -151,6 +151,28 @@ async def changes(call: Call[Lab]) -> web.Response:
     return json_response(await CHANGES.wait(-1 if seen is None else seen, _CHANGE_WAIT_S))
 
 
+async def mounts(call: Call[Lab]) -> web.Response:
+    """GET /v1/views/mounts?container=X…: return the mounts of these containers, or of all."""
+    from labkit.host.engine.reports.mount_view import mount_view
+
+    containers = call.request.query.getall("container", [])
+    engine = engine_with(call.state, containers[0] if containers else "")
+    return json_response(await mount_view(engine.table, engine.volumes, containers))
+
+
+async def compose(call: Call[Lab]) -> web.Response:
+    """GET /v1/views/compose?project=X…: return the resources of these projects, or of all."""
+    from labkit.host.engine.reports.compose_view import compose_view
+
+    engine = call.state.engine
+    projects = call.request.query.getall("project", [])
+    return json_response(
+        await compose_view(
+            engine.table, engine.network_table, engine.volumes, engine.connections, projects
+        )
+    )
+
+
 async def container_timeline(call: Call[Lab]) -> web.Response:
     """GET /v1/containers/X/timeline: return the kernel steps of the container's last start."""
     return _with_clock(call.state.engine.views.timeline(call.params["id"]))
@@ -170,6 +192,8 @@ ROUTES: tuple[Route, ...] = (
     get("/v1/views/namespaces", namespaces),
     get("/v1/views/lifecycle", lifecycle),
     get("/v1/views/disk", disk),
+    get("/v1/views/mounts", mounts),
+    get("/v1/views/compose", compose),
     get("/v1/views/changes", changes),
     get("/v1/containers/{id}/timeline", container_timeline),
     get("/v1/execs/{id}/timeline", exec_timeline),

@@ -19,7 +19,6 @@ from labkit.base.errors import LabkitError, Unavailable, Unsupported
 from labkit.base.types import JsonDict
 from labkit.daemon.api.docker.swarm import no_manager
 from labkit.daemon.controlplane.directory import CONTROL
-from labkit.daemon.swarm.agent import errors
 from labkit.daemon.swarm.agent.node_description import describe, swarm_info
 from labkit.daemon.swarm.ca.addresses import (
     explain_foreign_address,
@@ -51,6 +50,24 @@ SERVE = "labkit.daemon.swarm.manager.process:serve"
 # dockerd's swarmConnectTimeout.
 _JOIN_TIMEOUT_S = 20.0
 _UNLOCK_TIMEOUT_S = 5.0
+_IN_A_SWARM = (
+    'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join '
+    "another one."
+)
+_WORKER = (
+    "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. "
+    "Please run this command on a manager node or promote the current node to a manager."
+)
+_JOIN_TIMEOUT = (
+    "Timeout was reached before node joined. The attempt to join the swarm will continue in the "
+    'background. Use the "docker info" command to see the current swarm status of your node.'
+)
+_LEAVING = "You are attempting to leave the swarm on a node that is participating as a manager. "
+_FORCED = (
+    "The only way to restore a swarm that has lost consensus is to reinitialize it with "
+    "`--force-new-cluster`. Use `--force` to suppress this message."
+)
+_MANAGER_LEAVES = _LEAVING + _FORCED
 
 
 class Membership:
@@ -155,7 +172,7 @@ class Membership:
             if self._record:
                 if body.get("ForceNewCluster") and self._is_manager:
                     return await self._force_new_cluster()
-                raise Unavailable(errors.IN_A_SWARM)
+                raise Unavailable(_IN_A_SWARM)
             init_settings = validate_init_request(body)
             record = self._addresses(body)
             node_id, cluster_id = _new_id(), _new_id()
@@ -214,7 +231,7 @@ class Membership:
             async with asyncio.timeout(_JOIN_TIMEOUT_S):
                 await session.is_known.wait()
         except TimeoutError:
-            raise Unavailable(errors.JOIN_TIMEOUT) from None
+            raise Unavailable(_JOIN_TIMEOUT) from None
 
     async def _join(self, body: JsonDict) -> Session:
         from labkit.cluster.swarm.join_tokens import read_token
@@ -223,7 +240,7 @@ class Membership:
 
         async with self._lock:
             if self._record:
-                raise Unavailable(errors.IN_A_SWARM)
+                raise Unavailable(_IN_A_SWARM)
             token = str(body.get("JoinToken") or "")
             read_token(token)
             if self._host.namespaces is None:
@@ -306,10 +323,10 @@ class Membership:
         try:
             nodes = await self.ask("GET", "/nodes")
         except LabkitError:
-            return errors.MANAGER_LEAVES
+            return _MANAGER_LEAVES
         statuses = [node["ManagerStatus"] for node in nodes if "ManagerStatus" in node]
         reachable = sum(status["Reachability"] == "reachable" for status in statuses)
-        return errors.manager_leave_warning(reachable - 1, len(statuses) - 1)
+        return _manager_leave_warning(reachable - 1, len(statuses) - 1)
 
     # -- Docker API --------------------------------------------------
 
@@ -383,7 +400,7 @@ class Membership:
         if not self._record:
             raise no_manager()
         if not self._is_manager:
-            raise Unavailable(errors.WORKER)
+            raise Unavailable(_WORKER)
         session = self._control.session(self._host.node)
         response = await forward(request, session, self._host.node)
         if request.path.endswith("/swarm/unlock") and response.status == 200:
@@ -412,3 +429,19 @@ def _new_id() -> str:
     from labkit.cluster.swarm.tasks import object_id
 
     return object_id(secrets.token_hex(16))
+
+
+def _manager_leave_warning(up: int, others: int) -> str:
+    """Return the error for a manager that leaves without --force while `up` of `others` run."""
+    if not others:
+        return (
+            f"{_LEAVING}Removing the last manager erases all current state of the swarm. "
+            "Use `--force` to ignore this message."
+        )
+    # A manager that leaves stays a Raft member, so it still counts towards the quorum's size.
+    if up <= (others + 1) // 2:
+        return (
+            f"{_LEAVING}Removing this node leaves {up} managers out of {others + 1}. Without a "
+            f"Raft quorum your swarm will be inaccessible. {_FORCED}"
+        )
+    return _MANAGER_LEAVES

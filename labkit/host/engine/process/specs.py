@@ -12,20 +12,20 @@ import functools
 import os
 import platform
 import shutil
+import stat
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.dockerapi.ids import short_id
-from labkit.base.errors import LabkitError
+from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.host.engine.core.container_table import network_owner_of
 from labkit.host.engine.core.log_drivers import log_file, log_limits
 from labkit.host.engine.model.container import Container, Definition
 from labkit.host.engine.model.host_config import HostConfig
 from labkit.host.engine.networks import host_files
 from labkit.host.engine.networks.links import with_link_variables
-from labkit.host.engine.process.devices import devices_of
 from labkit.host.engine.process.limits import limits_of, pod_cgroup_of
 from labkit.host.engine.process.namespaces import NamespaceSelection, with_shared_hostname
 from labkit.host.engine.process.users import Identity, is_user_cached, resolve_user
@@ -37,6 +37,7 @@ from labkit.host.isolation.seccomp.profile import Profile, compile_profile, load
 from labkit.host.isolation.single_id import shares_single_id, with_single_id
 from labkit.host.isolation.spec import (
     ContainerSpec,
+    Device,
     IoSpec,
     Mount,
     NamespaceChoice,
@@ -61,6 +62,10 @@ if TYPE_CHECKING:
 _SHM, _MQUEUE = "/dev/shm", "/dev/mqueue"  # noqa: S108 - paths inside the container
 # The length of the initial user namespace's only mapping (user_namespaces(7)).
 _WHOLE_ID_RANGE = 4_294_967_295
+# The names with a dot are private directories of LXC, LXD and udev, which Docker skips too.
+_EXCLUDED_DEVICES = frozenset(
+    {"pts", "shm", "fd", "mqueue", "console", "ptmx", ".lxc", ".lxd-mounts", ".udev"}
+)
 
 
 class ExecRequest:
@@ -326,7 +331,7 @@ class SpecBuilder:
                 volatile=host.auto_remove and root.upper is not None,
             ),
             mounts=self._all_mounts(definition, joined),
-            devices=DEVICES + devices_of(host),
+            devices=DEVICES + _devices_of(host),
             masked_paths=host.masked_paths or (),
             readonly_paths=host.readonly_paths or (),
             hostname=config.hostname if own_uts else "",
@@ -440,3 +445,36 @@ def _maps_all_groups() -> bool:
 def default_hostname(identifier: str, host: HostConfig, node: str) -> str:
     """Return the hostname of a container that was created without `--hostname`."""
     return host_name(node) if "host" in (host.uts_mode, host.network_mode) else short_id(identifier)
+
+
+def _devices_of(host: HostConfig) -> tuple[Device, ...]:
+    """Return the requested devices, plus all others if privileged. Raises InvalidParameter."""
+    devices = []
+    for device in host.devices or ():
+        path = device.path_in_container or device.path_on_host
+        if not os.path.exists(device.path_on_host):
+            raise InvalidParameter(
+                f'error gathering device information while adding custom device "'
+                f'{device.path_on_host}": no such file or directory'
+            )
+        devices.append(Device(path, device.path_on_host, device.permissions or "rwm"))
+    if host.privileged:
+        present = {device.path for device in (*devices, *DEVICES)}
+        devices += [Device(path, path) for path in _machine_devices() if path not in present]
+    return tuple(devices)
+
+
+def _machine_devices(top: str = "/dev") -> list[str]:
+    """Return the machine's device nodes, except terminals and those that each container creates."""
+    paths: list[str] = []
+    for entry in sorted(os.scandir(top), key=lambda item: item.name):
+        if entry.name in _EXCLUDED_DEVICES:
+            continue
+        with contextlib.suppress(OSError):  # it may be unplugged meanwhile
+            if entry.is_dir(follow_symlinks=False):
+                paths += _machine_devices(entry.path)
+            elif not entry.is_symlink():
+                mode = entry.stat(follow_symlinks=False).st_mode
+                if stat.S_ISCHR(mode) or stat.S_ISBLK(mode):
+                    paths.append(entry.path)
+    return paths

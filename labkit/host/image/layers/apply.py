@@ -16,19 +16,92 @@ import contextlib
 import errno
 import os
 import stat
-from collections.abc import Iterable, Iterator
-from typing import Literal, Self
+from collections.abc import Container, Iterable, Iterator
+from dataclasses import dataclass, field
+from typing import Any, Literal, Self
 
 from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.base.files.directories import open_directory
-from labkit.host.image.confined_fs import open_in_root, remove_tree
-from labkit.host.image.layers.metadata import ApplyResult, MetadataWriter, clear_xattrs
+from labkit.host.image.confined_fs import open_in_root, proc_path, remove_tree
+from labkit.host.image.layers.walk import is_layer_xattr
 from labkit.host.image.layers.whiteouts import is_whiteout, make_whiteout, set_opaque
 from labkit.host.image.tar.entry import OPAQUE_MARK, WHITEOUT_PREFIX, TarEntry, clean_name
 from labkit.host.image.tar.reader import TarReader
 
 _CACHED_PARENTS = 32
 _NEW_FILE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
+
+
+@dataclass(slots=True)
+class ApplyResult:
+    """The result of applying one layer."""
+
+    size: int = 0
+    """Bytes of file content, which is what Docker calls a layer's size."""
+    entries: int = 0
+    refused: dict[str, dict[str, Any]] = field(default_factory=dict)
+    """For each path, the metadata that could not be set (uid, gid, device, xattrs)."""
+
+
+def _clear_xattrs(fd: int, kept: Container[str]) -> None:
+    """Remove a directory's extended attributes that are not in `kept`."""
+    for key in os.listxattr(fd):
+        if is_layer_xattr(key) and key not in kept:
+            os.removexattr(fd, key)
+
+
+class _MetadataWriter:
+    """A writer of file metadata. With `require_ids`, a failure to set the owner is an error."""
+
+    def __init__(self, result: ApplyResult, *, require_ids: bool) -> None:
+        self._result = result
+        self.require_ids = require_ids
+
+    def record_refused(self, path: str, **what: Any) -> None:
+        self._result.refused.setdefault(path, {}).update(what)
+
+    def apply_to_fd(self, fd: int, entry: TarEntry, path: str) -> None:
+        # chown first: it drops the set-user-id bits and file capabilities.
+        try:
+            os.chown(fd, entry.uid, entry.gid)
+        except OSError as error:
+            self._handle_chown_error(error, path, entry)
+        os.fchmod(fd, entry.mode & 0o7777)
+        for key, value in entry.xattrs.items():
+            self._set_xattr(fd, key, value, path)
+
+    def apply_to_name(self, parent: int, name: str, path: str, entry: TarEntry) -> None:
+        try:
+            os.chown(name, entry.uid, entry.gid, dir_fd=parent, follow_symlinks=False)
+        except OSError as error:
+            self._handle_chown_error(error, path, entry)
+        if entry.kind != "symlink":
+            # The file was just created in a private directory, so it cannot be a symbolic link.
+            os.chmod(name, entry.mode & 0o7777, dir_fd=parent)
+        for key, value in entry.xattrs.items():
+            self._set_xattr(proc_path(parent, name), key, value, path)
+        times = (entry.mtime_ns, entry.mtime_ns)
+        os.utime(name, ns=times, dir_fd=parent, follow_symlinks=False)
+
+    def _handle_chown_error(self, error: OSError, path: str, entry: TarEntry) -> None:
+        # EINVAL: the ID is not mapped in this user namespace (chown(2)).
+        if self.require_ids or error.errno not in (errno.EPERM, errno.EINVAL):
+            raise error
+        self.record_refused(path, uid=entry.uid, gid=entry.gid)
+
+    def _set_xattr(self, target: int | str, key: str, value: bytes, path: str) -> None:
+        if key.startswith(("trusted.", "user.overlay.", "user.labkit.")):
+            return  # an archive must not set overlay markers
+        try:
+            if isinstance(target, int):
+                os.setxattr(target, key, value)
+            else:
+                os.setxattr(target, key, value, follow_symlinks=False)
+        except OSError as error:
+            if error.errno not in (errno.EPERM, errno.ENOTSUP, errno.EINVAL, errno.ERANGE):
+                raise
+            refused_xattrs = self._result.refused.setdefault(path, {}).setdefault("xattrs", {})
+            refused_xattrs[key] = value.hex()
 
 
 class LayerApplier:
@@ -48,7 +121,7 @@ class LayerApplier:
         self._dir_mtimes: list[tuple[list[str], int]] = []  # times are set last
         self._seen: set[str] = set()
         self.result = ApplyResult()
-        self._metadata = MetadataWriter(self.result, require_ids=ids == "require")
+        self._metadata = _MetadataWriter(self.result, require_ids=ids == "require")
 
     def __enter__(self) -> Self:
         return self
@@ -268,7 +341,7 @@ class LayerApplier:
             if opaque:
                 set_opaque(fd)
             if exists:
-                clear_xattrs(fd, entry.xattrs)
+                _clear_xattrs(fd, entry.xattrs)
             self._metadata.apply_to_fd(fd, entry, "/".join(parts))
         self._dir_mtimes.append((parts, entry.mtime_ns))
 

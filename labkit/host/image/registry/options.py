@@ -1,11 +1,68 @@
-"""The options for connecting to registries. Empty values mean Docker's defaults."""
+"""The options for connecting to registries. Empty values mean Docker's defaults.
+
+The settings come from `LABKIT_HOME/etc/daemon.json` and two environment variables.
+The file has Docker's format (dockerd's reference, "Daemon configuration file"). These keys are
+read: `insecure-registries`, `registry-mirrors`, `max-concurrent-downloads`,
+`max-concurrent-uploads`, `max-download-attempts`. Certificates use Docker's layout,
+`certs.d/HOST:PORT/` (`*.crt` for authorities, `NAME.cert` with `NAME.key` for a client), first
+below `LABKIT_HOME/etc` and then below `/etc/docker`.
+"""
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from labkit.host.image.registry.settings import certificate_dirs, read_settings
+from labkit.base.lab.daemon_config import DaemonFile
+from labkit.base.lab.paths import LabPaths
+
+_SYSTEM_CERTS = Path("/etc/docker/certs.d")
+
+
+@dataclass(frozen=True, slots=True)
+class RegistrySettings:
+    """The registry settings of daemon.json, with Docker's defaults."""
+
+    insecure: tuple[str, ...] = ()
+    mirrors: tuple[str, ...] = ()
+    downloads: int = 3
+    uploads: int = 5
+    attempts: int = 5
+
+
+def _etc_dir() -> Path:
+    return LabPaths.from_environment().own.home / "etc"
+
+
+def certificate_dirs() -> tuple[Path, ...]:
+    """Return the `certs.d` directories, in order of precedence."""
+    return (_etc_dir() / "certs.d", _SYSTEM_CERTS)
+
+
+def _env_list(variable: str) -> tuple[str, ...]:
+    return tuple(os.environ.get(variable, "").replace(",", " ").split())
+
+
+def read_settings(file: Path | None = None) -> RegistrySettings:
+    """Return the current settings; entries from the environment precede those from the file.
+
+    Raises InvalidParameter naming the file and the invalid key.
+    """
+    daemon_file, defaults = DaemonFile(file), RegistrySettings()
+    return RegistrySettings(
+        insecure=(
+            *_env_list("LABKIT_INSECURE_REGISTRIES"),
+            *daemon_file.get_strings("insecure-registries"),
+        ),
+        mirrors=(
+            *_env_list("LABKIT_REGISTRY_MIRRORS"),
+            *daemon_file.get_strings("registry-mirrors"),
+        ),
+        downloads=daemon_file.get_positive_int("max-concurrent-downloads", defaults.downloads),
+        uploads=daemon_file.get_positive_int("max-concurrent-uploads", defaults.uploads),
+        attempts=daemon_file.get_positive_int("max-download-attempts", defaults.attempts),
+    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,16 +11,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final, Protocol
 
+from labkit.base.errors import InvalidParameter
 from labkit.host.image.tar.entry import Kind, TarEntry
-from labkit.host.image.tar.fields import (
-    checked_size,
-    corrupt_archive_error,
-    decimal,
-    number_field,
-    parse_pax,
-    pax_time_ns,
-    text_field,
-)
 
 BLOCK: Final = 512
 _MAX_SECONDS: Final = 1 << 34  # what ext4 can store
@@ -36,6 +28,7 @@ _KINDS: Mapping[bytes, Kind] = {
     b"5": "dir",
     b"6": "fifo",
 }
+_MAX_INT: Final = (1 << 63) - 1
 
 
 class ByteSource(Protocol):
@@ -82,7 +75,7 @@ class TarReader:
             while length:
                 data = self._source.read(min(chunk, length))
                 if not data:
-                    raise corrupt_archive_error("it ends in the middle of a file")
+                    raise _corrupt_archive_error("it ends in the middle of a file")
                 self._unread -= len(data)
                 yield offset, data
                 offset += len(data)
@@ -99,18 +92,18 @@ class TarReader:
             header = self._read_header()
             if header is None:
                 if pax or long_name is not None or long_link is not None:
-                    raise corrupt_archive_error("it ends after an extended header")
+                    raise _corrupt_archive_error("it ends after an extended header")
                 return None
             flag = header[156:157]
-            size = checked_size(number_field(header[124:136], "a size"), "a size")
+            size = _checked_size(_number_field(header[124:136], "a size"), "a size")
             if flag == b"x":
-                pax.update(parse_pax(self._read_extended(size)))
+                pax.update(_parse_pax(self._read_extended(size)))
             elif flag == b"g":
                 self._read_extended(size)  # global defaults: Docker ignores them as well
             elif flag == b"L":
-                long_name = text_field(self._read_extended(size))
+                long_name = _text_field(self._read_extended(size))
             elif flag == b"K":
-                long_link = text_field(self._read_extended(size))
+                long_link = _text_field(self._read_extended(size))
             else:
                 return self._entry(header, flag, size, pax, long_name, long_link)
 
@@ -125,25 +118,25 @@ class TarReader:
     ) -> TarEntry:
         kind = _KINDS.get(flag)
         if kind is None:
-            raise corrupt_archive_error(f"unknown kind of member {flag!r}")
-        name = text_field(header[0:100])
+            raise _corrupt_archive_error(f"unknown kind of member {flag!r}")
+        name = _text_field(header[0:100])
         # Only POSIX headers have a name prefix; GNU's ("ustar ") keep other fields there.
         if header[257:263] == b"ustar\0" and header[345:346] != b"\0":
-            name = f"{text_field(header[345:500])}/{name}"
+            name = f"{_text_field(header[345:500])}/{name}"
         name = long_name if long_name is not None else name
         entry = TarEntry(
             name=name,
             kind=kind,
-            mode=number_field(header[100:108], "a mode") & 0o7777,
-            uid=number_field(header[108:116], "an owner"),
-            gid=number_field(header[116:124], "a group"),
-            mtime_ns=number_field(header[136:148], "a time") * 1_000_000_000,
-            link=long_link if long_link is not None else text_field(header[157:257]),
+            mode=_number_field(header[100:108], "a mode") & 0o7777,
+            uid=_number_field(header[108:116], "an owner"),
+            gid=_number_field(header[116:124], "a group"),
+            mtime_ns=_number_field(header[136:148], "a time") * 1_000_000_000,
+            link=long_link if long_link is not None else _text_field(header[157:257]),
             size=size,
         )
         if kind in ("char", "block"):
-            entry.major = number_field(header[329:337], "a device number")
-            entry.minor = number_field(header[337:345], "a device number")
+            entry.major = _number_field(header[329:337], "a device number")
+            entry.minor = _number_field(header[337:345], "a device number")
         sparse = self._apply_pax(entry, pax)
         if kind == "file" and flag in (b"0", b"\0") and entry.name.endswith("/"):
             entry.kind = kind = "dir"  # how pre-POSIX tools wrote a directory
@@ -170,13 +163,13 @@ class TarReader:
             elif key == "linkpath":
                 entry.link = text
             elif key == "size":
-                entry.size = decimal(text, "a size")
+                entry.size = _decimal(text, "a size")
             elif key == "uid":
-                entry.uid = decimal(text, "an owner")
+                entry.uid = _decimal(text, "an owner")
             elif key == "gid":
-                entry.gid = decimal(text, "a group")
+                entry.gid = _decimal(text, "a group")
             elif key == "mtime":
-                entry.mtime_ns = pax_time_ns(text)
+                entry.mtime_ns = _pax_time_ns(text)
             elif key.startswith("SCHILY.xattr."):
                 xattrs[key.removeprefix("SCHILY.xattr.")] = value
             elif key.startswith("GNU.sparse."):
@@ -187,23 +180,23 @@ class TarReader:
     def _check(self, entry: TarEntry) -> None:
         self._count += 1
         if self._count > self._limits.entries:
-            raise corrupt_archive_error(f"more than {self._limits.entries} members")
+            raise _corrupt_archive_error(f"more than {self._limits.entries} members")
         self._total += self._unread
         if self._total > self._limits.content_bytes:
-            raise corrupt_archive_error(f"more than {self._limits.content_bytes} bytes of content")
+            raise _corrupt_archive_error(f"more than {self._limits.content_bytes} bytes of content")
         if "\0" in entry.name or "\0" in entry.link:
-            raise corrupt_archive_error("a name contains a NUL byte")
+            raise _corrupt_archive_error("a name contains a NUL byte")
         if entry.xattrs and any("\0" in key for key in entry.xattrs):
-            raise corrupt_archive_error("an attribute's name contains a NUL byte")
+            raise _corrupt_archive_error("an attribute's name contains a NUL byte")
         if not entry.name:
-            raise corrupt_archive_error("a member has no name")
+            raise _corrupt_archive_error("a member has no name")
         for field, value in (("an owner", entry.uid), ("a group", entry.gid)):
             # To chown(2), an ID of all ones means "leave unchanged".
             if not 0 <= value < 0xFFFFFFFF:
-                raise corrupt_archive_error(f"{entry.name!r}: {field} is {value}")
+                raise _corrupt_archive_error(f"{entry.name!r}: {field} is {value}")
         # The kernel's device numbers have 12 major and 20 minor bits (linux/kdev_t.h).
         if not (0 <= entry.major < 1 << 12 and 0 <= entry.minor < 1 << 20):
-            raise corrupt_archive_error(
+            raise _corrupt_archive_error(
                 f"{entry.name!r}: no such device number {entry.major}:{entry.minor}"
             )
         bound = _MAX_SECONDS * 1_000_000_000
@@ -218,19 +211,19 @@ class TarReader:
         extents: list[tuple[int, int]] = []
         # GNU's old header has four entries of 24 bytes (offset, length); each further block has 21.
         table, is_extended = header[386:482], header[482]
-        real_size = checked_size(number_field(header[483:495], "a sparse size"), "a sparse size")
+        real_size = _checked_size(_number_field(header[483:495], "a sparse size"), "a sparse size")
         while True:
             for offset in range(0, len(table) - len(table) % 24, 24):
                 if not table[offset : offset + 24].strip(b"\0 "):
                     continue
                 extents.append(
                     (
-                        number_field(table[offset : offset + 12], "a sparse offset"),
-                        number_field(table[offset + 12 : offset + 24], "a sparse length"),
+                        _number_field(table[offset : offset + 12], "a sparse offset"),
+                        _number_field(table[offset + 12 : offset + 24], "a sparse length"),
                     )
                 )
             if len(extents) > self._limits.sparse_extents:
-                raise corrupt_archive_error("a sparse file has too many pieces")
+                raise _corrupt_archive_error("a sparse file has too many pieces")
             if not is_extended:
                 break
             block = self._read_exactly(BLOCK)
@@ -244,15 +237,15 @@ class TarReader:
         name = pax.get("GNU.sparse.name")
         if name is not None:
             entry.name = name.decode("utf-8", "surrogateescape")
-        real_size = decimal(text("realsize") or text("size") or str(entry.size), "a sparse size")
+        real_size = _decimal(text("realsize") or text("size") or str(entry.size), "a sparse size")
         if text("major") == "1":
             numbers = self._sparse_map()
         elif text("map"):
-            numbers = [decimal(number, "a sparse piece") for number in text("map").split(",")]
+            numbers = [_decimal(number, "a sparse piece") for number in text("map").split(",")]
         else:
             return  # pax 0.0 repeats its keys, which no tool has written since 2004
         if len(numbers) % 2 or len(numbers) // 2 > self._limits.sparse_extents:
-            raise corrupt_archive_error("a sparse file's table is broken")
+            raise _corrupt_archive_error("a sparse file's table is broken")
         self._set_extents(entry, list(zip(numbers[::2], numbers[1::2], strict=True)), real_size)
 
     def _sparse_map(self) -> list[int]:
@@ -264,16 +257,16 @@ class TarReader:
             block = self._read_exactly(BLOCK)
             self._unread -= BLOCK
             if self._unread < 0:
-                raise corrupt_archive_error("a sparse file's table is broken")
+                raise _corrupt_archive_error("a sparse file's table is broken")
             *complete, rest = (rest + block).split(b"\n")
             lines += complete
             if expected_lines == 1 and lines:
-                count = decimal(lines[0].decode("ascii", "replace"), "a sparse table")
+                count = _decimal(lines[0].decode("ascii", "replace"), "a sparse table")
                 if count > self._limits.sparse_extents:
-                    raise corrupt_archive_error("a sparse file has too many pieces")
+                    raise _corrupt_archive_error("a sparse file has too many pieces")
                 expected_lines = 1 + 2 * count
         return [
-            decimal(line.decode("ascii", "replace"), "a sparse piece")
+            _decimal(line.decode("ascii", "replace"), "a sparse piece")
             for line in lines[1:expected_lines]
         ]
 
@@ -281,13 +274,13 @@ class TarReader:
         position = total = 0
         for offset, length in extents:
             if offset < position or length < 0 or offset + length > real_size:
-                raise corrupt_archive_error(
+                raise _corrupt_archive_error(
                     f"{entry.name!r}: the pieces of a sparse file overlap or overrun"
                 )
             position = offset + length
             total += length
         if total != self._unread:
-            raise corrupt_archive_error(
+            raise _corrupt_archive_error(
                 f"{entry.name!r}: a sparse file's pieces do not match its data"
             )
         self._extents = [extent for extent in extents if extent[1]]
@@ -303,22 +296,22 @@ class TarReader:
         if not header.strip(b"\0"):
             second = self._read_block()
             if second is not None and second.strip(b"\0"):
-                raise corrupt_archive_error("data follows a zero block")
+                raise _corrupt_archive_error("data follows a zero block")
             self._drain()
             return None
-        stated = number_field(header[148:156], "a checksum")
+        stated = _number_field(header[148:156], "a checksum")
         # The checksum counts its own field as eight spaces. Some old tools summed signed bytes.
         unsigned = sum(header) - sum(header[148:156]) + 8 * 32
         if stated != unsigned:
             blanked = header[:148] + header[156:]
             signed = unsigned - 256 * sum(1 for byte in blanked if byte > 127)
             if stated != signed:
-                raise corrupt_archive_error("a header's checksum is wrong")
+                raise _corrupt_archive_error("a header's checksum is wrong")
         return header
 
     def _read_extended(self, size: int) -> bytes:
         if size > self._limits.extended_header_bytes:
-            raise corrupt_archive_error(f"an extended header of {size} bytes")
+            raise _corrupt_archive_error(f"an extended header of {size} bytes")
         data = self._read_exactly(size + -size % BLOCK)
         return data[:size]
 
@@ -329,7 +322,7 @@ class TarReader:
         while len(data) < BLOCK:
             more = self._source.read(BLOCK - len(data))
             if not more:
-                raise corrupt_archive_error("it ends in the middle of a header")
+                raise _corrupt_archive_error("it ends in the middle of a header")
             data += more
         return data
 
@@ -338,7 +331,7 @@ class TarReader:
         while size:
             chunk = self._source.read(min(size, 1 << 18))
             if not chunk:
-                raise corrupt_archive_error("it ends too early")
+                raise _corrupt_archive_error("it ends too early")
             chunks.append(chunk)
             size -= len(chunk)
         return b"".join(chunks)
@@ -355,7 +348,7 @@ class TarReader:
             chunk = self._source.read(min(rest, 1 << 18))
             if not chunk:
                 if rest > padding:
-                    raise corrupt_archive_error("it ends in the middle of a file")
+                    raise _corrupt_archive_error("it ends in the middle of a file")
                 return
             rest -= len(chunk)
 
@@ -367,6 +360,78 @@ class TarReader:
         while chunk := self._source.read(1 << 18):
             drained += len(chunk)
             if drained > self._limits.trailing_bytes:
-                raise corrupt_archive_error("too much data after its end")
+                raise _corrupt_archive_error("too much data after its end")
 
     _extents: list[tuple[int, int]] = []  # noqa: RUF012 - replaced per member, never changed
+
+
+def _corrupt_archive_error(reason: str) -> InvalidParameter:
+    return InvalidParameter(f"cannot read the layer archive: {reason}")
+
+
+def _text_field(field: bytes) -> str:
+    return field.split(b"\0", 1)[0].decode("utf-8", "surrogateescape")
+
+
+def _number_field(field: bytes, what: str) -> int:
+    """Parse an octal number, or GNU's base-256 form if the first bit is set."""
+    if field[:1] >= b"\x80":
+        value = int.from_bytes(bytes([field[0] & 0x7F]) + field[1:], "big")
+        # The remaining bits are in two's complement, so the next one is the sign.
+        if field[0] & 0x40:
+            value -= 1 << (8 * len(field) - 1)
+        return value
+    digits = field.strip(b" \0")
+    if not digits:
+        return 0
+    digits = digits.split(b"\0", 1)[0].rstrip(b" ")
+    if not digits.isdigit():  # int() would take signs, blanks and underscores as well
+        raise _corrupt_archive_error(f"{what} is not a number")
+    try:
+        return int(digits, 8)
+    except ValueError:
+        raise _corrupt_archive_error(f"{what} is not a number") from None
+
+
+def _checked_size(value: int, what: str) -> int:
+    if not 0 <= value <= _MAX_INT:
+        raise _corrupt_archive_error(f"{what} is {value}")
+    return value
+
+
+def _decimal(text: str, what: str) -> int:
+    if not text.isascii() or not text.isdecimal() or len(text) > 19:
+        raise _corrupt_archive_error(f"{what} is not a number")
+    return _checked_size(int(text), what)
+
+
+def _pax_time_ns(text: str) -> int:
+    """Parse a pax time such as `1700000000.25` or `-1.5` into exact nanoseconds."""
+    sign = -1 if text.startswith("-") else 1
+    seconds, _, fraction = text.lstrip("-").partition(".")
+    if not (seconds or fraction) or not (seconds + fraction).isascii():
+        raise _corrupt_archive_error("a time is not a number")
+    if not (seconds + fraction).isdecimal() or len(seconds) > 20:
+        raise _corrupt_archive_error("a time is not a number")
+    return sign * (int(seconds or "0") * 1_000_000_000 + int((fraction + "0" * 9)[:9]))
+
+
+def _parse_pax(data: bytes) -> dict[str, bytes]:
+    """Parse the `LENGTH KEY=VALUE` lines of a pax extended header; later records win."""
+    records: dict[str, bytes] = {}
+    position = 0
+    while position < len(data):
+        space = data.find(b" ", position, position + 20)
+        digits = data[position:space] if space > 0 else b""
+        if not digits.isdigit():
+            raise _corrupt_archive_error("a pax record has no length")
+        end = position + int(digits)
+        record = data[space + 1 : end]
+        if end > len(data) or end <= space or record[-1:] != b"\n":
+            raise _corrupt_archive_error("a pax record has the wrong length")
+        key, equals, value = record[:-1].partition(b"=")
+        if not equals or not key:
+            raise _corrupt_archive_error("a pax record has no key")
+        records[key.decode("utf-8", "surrogateescape")] = value
+        position = end
+    return records

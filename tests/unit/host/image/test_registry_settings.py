@@ -28,10 +28,9 @@ from labkit.host.image.registry import tls
 from labkit.host.image.registry.auth import Authorizer, parse_challenges
 from labkit.host.image.registry.client import RegistryClient
 from labkit.host.image.registry.endpoints import Endpoint, endpoints
-from labkit.host.image.registry.options import RegistryOptions
+from labkit.host.image.registry.options import RegistryOptions, read_settings
 from labkit.host.image.registry.pull_options import PullOptions
 from labkit.host.image.registry.push import push
-from labkit.host.image.registry.settings import read_settings
 from labkit.host.image.store.blobs import BlobWriter
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.offline.pull import pull

@@ -12,8 +12,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from labkit.base.files.directories import open_directory
-from labkit.host.image.layers.apply import LayerApplier
-from labkit.host.image.layers.metadata import ApplyResult
+from labkit.host.image.layers.apply import ApplyResult, LayerApplier
 from labkit.host.image.tar.entry import TarEntry
 from labkit.host.image.tar.reader import TarReader
 from labkit.host.image.tar.writer import TarWriter, header_bytes

@@ -11,8 +11,8 @@ import pytest
 from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import LabkitError
 from labkit.commands.lab.images import catalog_page
+from labkit.host.image.registry.options import certificate_dirs
 from labkit.host.image.registry.pull_options import PullOptions
-from labkit.host.image.registry.settings import certificate_dirs
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.offline import bundles
 from labkit.host.offline.course import course_images, default_bundle_images

@@ -14,9 +14,9 @@ from labkit.instructor.authoring.exercise.incident_mistakes import incident_mist
 from labkit.instructor.authoring.exercise.undefined_names import undefined_names
 from labkit.instructor.authoring.toml_text import toml_lines
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
-from labkit.instructor.gradebook.levels import answered_levels
 from labkit.instructor.gradebook.pages.page import render_page
 from labkit.instructor.gradebook.pages.review_page import case_key
+from labkit.instructor.gradebook.result_details import answered_levels
 from labkit.instructor.gradebook.review_server import ReviewServer
 from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.variants import find_offer

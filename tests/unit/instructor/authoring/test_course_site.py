@@ -13,12 +13,11 @@ import pytest
 from labkit.base.errors import CommandError, Conflict, LabkitError
 from labkit.instructor.authoring.course.cli import main
 from labkit.instructor.authoring.course.site import privacy
-from labkit.instructor.authoring.course.site.chapter import ChapterText
-from labkit.instructor.authoring.course.site.outputs import output_html
+from labkit.instructor.authoring.course.site.chapter import ChapterText, output_html
+from labkit.instructor.authoring.course.site.course_pages import cells_of_parts
 from labkit.instructor.authoring.course.site.pages import Pages
 from labkit.instructor.authoring.course.site.privacy import MachineMask
 from labkit.instructor.authoring.course.site.recorder import _Recorder
-from labkit.instructor.authoring.course.site.route import cells_of_parts
 from labkit.instructor.authoring.course.site.run import Moment, Run, keep_run, kept_run
 from labkit.lessons.outline.lesson import read_lesson
 from labkit.records.course.course_config import load_course

@@ -8,18 +8,18 @@ import tempfile
 import time
 from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import closing, contextmanager
+from html import escape
 from pathlib import Path
 
 from labkit.base.errors import CommandError, Conflict, LabkitError
 from labkit.base.files.stored_file import replace_file
-from labkit.base.files.text_files import read_settings
+from labkit.base.files.text_files import read_settings, read_text
 from labkit.base.files.written_files import WrittenFiles, content_hash
 from labkit.base.kubeapi.programs import installed_programs
 from labkit.base.lab.paths import LabPaths
 from labkit.grading.sandbox.temporary_lab import TemporaryLab
 from labkit.instructor.authoring.course.publish import write_preview
 from labkit.instructor.authoring.course.site.course_pages import CoursePages
-from labkit.instructor.authoring.course.site.home import home_page
 from labkit.instructor.authoring.course.site.images import fetch_with_login, link_downloads
 from labkit.instructor.authoring.course.site.pages import HOME, Menu, Pages
 from labkit.instructor.authoring.course.site.recorder import record_notebook
@@ -31,6 +31,42 @@ from labkit.records.course.notebook_file import read_document
 
 _RECORD = ".labkit-site.json"
 """In the site's directory: the hash of each file that a build wrote, and may therefore replace."""
+_HOME_PAGE = """\
+---
+title: Home
+hide: [navigation, toc]
+---
+
+<div class="{layout}" markdown>
+<div markdown>
+
+# {title}
+
+{welcome}
+
+[Read the first chapter]({first_page}){{ .md-button .md-button--primary }}
+[How to begin](#how-to-begin){{ .md-button }}
+
+</div>
+<div markdown>
+
+{view}
+
+</div>
+</div>
+
+## How to begin
+
+You can read each chapter here, as a recording. To run it on real containers, you need the lab.
+
+{setup}
+
+JupyterLab opens with the course. The same command later fetches new weeks and corrections.
+
+## Schedule
+
+{schedule}
+"""
 
 
 class SiteBuild:
@@ -135,8 +171,22 @@ def build_course_site(
         setup += f"\n\n```sh\nlabkit lab {shlex.quote(url or 'URL')}\n```"
         pages = CoursePages(build.pages, build.course, build.runs, setup)
         menu = pages.add()
-        build.pages.add_page(HOME, home_page(build.course, pages, setup))
+        build.pages.add_page(HOME, _home_page(build.course, pages, setup))
         if not pages.has_view:
             say("The first page has no picture, because no chapter that was run opens a view.")
         build.write(course.title, [{"Home": HOME}, *menu], out)
     return build.problems
+
+
+def _home_page(course: Course, pages: CoursePages, setup: str) -> str:
+    """Return the page: a view that plays, how to begin, and the weeks with their dates."""
+    view = pages.opening_view()
+    return _HOME_PAGE.format(
+        layout="hero" if view else "hero without-view",
+        title=escape(course.title),
+        welcome=read_text(course.page) if course.page else "",
+        first_page=pages.first_page(),
+        view=view,
+        setup=setup,
+        schedule=pages.schedule(),
+    )

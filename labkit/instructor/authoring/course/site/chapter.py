@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import re
 from collections.abc import Mapping, Sequence
 from html import escape
 from typing import Any
 
+from labkit.base.types import JsonDict
 from labkit.instructor.authoring.course.site.figures import Figures
-from labkit.instructor.authoring.course.site.outputs import output_html
 from labkit.instructor.authoring.course.site.pages import Pages
-from labkit.instructor.authoring.course.site.recorder import WIDGET
+from labkit.instructor.authoring.course.site.recorder import WIDGET, without_colours
 from labkit.instructor.authoring.course.site.run import Run
 from labkit.lessons.outline.lesson import Lesson, Step
 from labkit.lessons.outline.question import question_before
@@ -20,7 +21,7 @@ from labkit.lessons.tutor.why_question import why_html
 from labkit.records.course.markup import source_of
 from labkit.records.course.pictures import source_with_pictures
 from labkit.views.common.output import NEEDS_TERMINAL
-from labkit.views.common.style import as_code
+from labkit.views.common.style import CSS, as_code
 
 Cell = Mapping[str, Any]
 RUN_IT = "run-it-for-real"
@@ -40,6 +41,13 @@ _PREDICTION_NOTES = {
     "open": "Predict first, and then see what happened.",
     "chosen": "Now see what happened, below.",
 }
+_PHONE_COLUMNS, _MAX_LINES = 35, 18
+_LAB_LINK = re.compile(r"<a href='[^']*'[^>]*>(.*?)</a>")
+# The page came from a container. It may load nothing, and the sandbox stops its scripts and links.
+_PAGE_HEAD = (
+    '<meta http-equiv="Content-Security-Policy" '
+    """content="default-src 'none'; style-src 'unsafe-inline'"><base target="_blank">"""
+)
 
 
 def code_block(source: str) -> str:
@@ -191,3 +199,35 @@ class ChapterText:
 def _outcome_in(output: Mapping[str, Any]) -> str:
     """Return the choice that came true, if this output is the tutor's verdict on a prediction."""
     return str(output.get("metadata", {}).get("labkit", {}).get("outcome", ""))
+
+
+def output_html(output: JsonDict) -> str:
+    """Return an output's richest form, or "" if it is empty."""
+    data = output.get("data", {})
+    text = escape(without_colours(output.get("text") or data.get("text/plain", "")).rstrip())
+    description = " ".join(text.split())
+    if "image/svg+xml" in data:
+        # In an <img>, the drawing's style sheet cannot affect the page.
+        image = base64.b64encode(data["image/svg+xml"].encode()).decode()
+        html = f'<img src="data:image/svg+xml;base64,{image}" alt="{description}">'
+    elif "image/png" in data:
+        html = f'<img src="data:image/png;base64,{data["image/png"].strip()}" alt="{description}">'
+    elif "text/html" in data:
+        html = data["text/html"].replace(f"<style>{CSS}</style>", "")  # the site has it once
+    else:
+        may_scroll = text.count("\n") + len(text) // _PHONE_COLUMNS > _MAX_LINES
+        focus = ' tabindex="0"' if may_scroll else ""  # so that the keyboard can scroll it
+        html = f"<pre{focus}>{text}</pre>" if text else ""
+    if "page" in output:
+        html = _LAB_LINK.sub(r"\1", html) + _opened_page(output["page"])
+    return html and f'<div class="output" data-search-exclude>{html}</div>'
+
+
+def _opened_page(page: str) -> str:
+    if not page:
+        return '<p class="aside">This address existed only in the lab.</p>'
+    return (
+        '<p class="aside">This address existed only in the lab. Its page was:</p>'
+        '<iframe class="opened" sandbox title="The recorded page" '
+        f'srcdoc="{escape(_PAGE_HEAD + page)}"></iframe>'
+    )

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import posixpath
+import re
+from collections.abc import Container, Sequence
 from dataclasses import replace
 from html import escape
+from itertools import pairwise
 from pathlib import Path
 from urllib.parse import quote
 
@@ -12,9 +15,9 @@ from labkit.base.files.text_files import read_text
 from labkit.instructor.authoring.course.site.chapter import RUN_IT, Cell, ChapterText, code_block
 from labkit.instructor.authoring.course.site.figures import OpeningScene
 from labkit.instructor.authoring.course.site.pages import Menu, Pages
-from labkit.instructor.authoring.course.site.route import cells_of_parts
 from labkit.instructor.authoring.course.site.run import Run, kept_run
 from labkit.lessons.outline.index import ChapterInfo, exercise_title, lesson_of
+from labkit.lessons.outline.lesson import Lesson
 from labkit.lessons.outline.navigation import Navigation
 from labkit.records.course.course_config import Course, Section
 from labkit.records.course.links import AGENTS, links_in, supporting_files
@@ -37,6 +40,7 @@ _EXERCISE = (
     "[run it for real](#{anchor})."
 )
 _NOT_SEARCHED = "---\nsearch: {exclude: true}\n---"
+_BEFORE_SECTION = re.compile(r"^(?=## )", re.MULTILINE)
 
 
 class CoursePages:
@@ -212,3 +216,41 @@ def _notice(run: Run | None) -> str:
 def _with_notice(markdown: str, notice: str) -> str:
     title, _, rest = markdown.lstrip().partition("\n")
     return f"{title}\n\n{notice}\n{{ .notice }}\n\n{rest}"
+
+
+def cells_of_parts(cells: Sequence[Cell], lesson: Lesson, numbers: Container[int]) -> list[Cell]:
+    """Return the cells of these parts, without the chapter's opening and its summary.
+
+    A part begins at the last `##` heading above its first cell, or else at that cell.
+    """
+    pieces = _split_at_headings(cells)
+    ids = [cell.get("id") for cell in pieces]
+    headings = [index for index, cell in enumerate(pieces) if _is_heading(cell)]
+    bounds = []
+    previous = -1
+    for part in lesson.parts:
+        first = ids.index(part.id)
+        bounds.append(max((index for index in headings if previous < index < first), default=first))
+        previous = first
+    last_code = max(index for index, cell in enumerate(pieces) if cell["cell_type"] == "code")
+    bounds.append(min((index for index in headings if index > last_code), default=len(pieces)))
+    selected = []
+    for part, (start, end) in zip(lesson.parts, pairwise(bounds), strict=True):
+        if part.number in numbers:
+            selected += pieces[start:end]
+    return selected
+
+
+def _is_heading(cell: Cell) -> bool:
+    return cell["cell_type"] == "markdown" and source_of(cell).startswith("## ")
+
+
+def _split_at_headings(cells: Sequence[Cell]) -> list[Cell]:
+    pieces: list[Cell] = []
+    for cell in cells:
+        if cell["cell_type"] == "markdown":
+            texts = _BEFORE_SECTION.split(source_of(cell))
+            pieces += [{**cell, "source": text} for text in texts if text]
+        else:
+            pieces.append(cell)
+    return pieces
