@@ -60,15 +60,6 @@ if(LABKIT_WERROR)
 endif()
 target_compile_definitions(labkit_warnings INTERFACE _GNU_SOURCE)
 
-# System-call names become numbers of the machine we compile for, from the kernel's own header.
-set(SYSCALL_TABLE ${CMAKE_CURRENT_BINARY_DIR}/syscalls.inc)
-add_custom_command(
-  OUTPUT ${SYSCALL_TABLE}
-  COMMAND ${Python_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/make_syscall_table.py
-          ${CMAKE_C_COMPILER} ${SYSCALL_TABLE}
-  DEPENDS make_syscall_table.py
-  VERBATIM)
-
 # The constants of the messages between Python and C are generated from one Python file.
 set(NUMBERS ${CMAKE_CURRENT_BINARY_DIR}/numbers.h)
 set(NUMBERS_SOURCE ${CMAKE_CURRENT_SOURCE_DIR}/../labkit/host/isolation/wirenumbers.py)
@@ -81,8 +72,8 @@ add_custom_command(
 add_custom_target(numbers DEPENDS ${NUMBERS})
 
 file(GLOB SHIM_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
-list(FILTER SHIM_SOURCES EXCLUDE REGEX "/(spawn|names|frames|hello|pause|userns)\\.c$")
-set(CORE_SOURCES spawn.c names.c frames.c ${SYSCALL_TABLE})
+list(FILTER SHIM_SOURCES EXCLUDE REGEX "/(spawn|frames|hello|pause|userns)\\.c$")
+set(CORE_SOURCES spawn.c frames.c)
 
 if(LABKIT_FUZZ)
   add_subdirectory(${CMAKE_CURRENT_SOURCE_DIR}/../tests/native/fuzz ${CMAKE_CURRENT_BINARY_DIR}/fuzz)

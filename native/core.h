@@ -9,15 +9,6 @@
  * in the first column, no inline functions.)
  */
 
-/* Returns a system call's number on this machine, or -1 if the kernel headers lack it. */
-int64_t lk_syscall_number(const char *name);
-
-/* Returns the name of a system call, or NULL. */
-const char *lk_syscall_name(int64_t number);
-
-/* Returns the AUDIT_ARCH_ value that seccomp filters must check on this machine. */
-uint32_t lk_audit_arch(void);
-
 /*
  * Starts the program open at descriptor `program` in a session of its own, without copying the
  * caller's page tables (CLONE_VM|CLONE_VFORK), so that it costs the same in a large process.

@@ -268,10 +268,6 @@ class BufferSurface(Surface):
     def stderr(self) -> str:
         return self._err.decode(errors="replace")
 
-    @property
-    def stdout_bytes(self) -> bytes:
-        return bytes(self._out)
-
     def out(self, text: str) -> None:
         self._out += text.encode(errors="surrogateescape")
 

@@ -23,7 +23,7 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 from labkit.host.isolation.runtime import Runtime
 from labkit.host.isolation.shim import Shim
 from labkit.host.isolation.spec import IoSpec
-from tests.system.host.isolation.isolation_kit import Host, make_rootfs
+from tests.system.host.isolation.isolation_kit import Host, make_rootfs, wait_log
 
 MAX_BYTES, MAX_FILES = 50 << 20, 3
 BLOCK = 1 << 20
@@ -50,7 +50,7 @@ async def once(host: Host, megabytes: int) -> tuple[float, float, float, int]:
     await shim.release()
     spent, total = 0.0, 0
     while True:
-        position = await shim.wait_log(total + (64 << 20))
+        position = await wait_log(shim, total + (64 << 20))
         total = position.total
         if position.ended:
             break

@@ -21,7 +21,6 @@ from labkit.base.linux.syscalls import pidfd_open
 from labkit.host.isolation import defaults, spec_encoding
 from labkit.host.isolation.capabilities import ALL_CAPABILITIES
 from labkit.host.isolation.exit_status import ExitStatus
-from labkit.host.isolation.native import syscall_number
 from labkit.host.isolation.spec import (
     CapabilitySets,
     IdMapping,
@@ -31,7 +30,13 @@ from labkit.host.isolation.spec import (
     ProcessSpec,
 )
 from labkit.host.isolation.start_errors import ContainerStartFailure
-from tests.system.host.isolation.isolation_kit import ALL_NEW, Host, has_all_ids, read_proc
+from tests.system.host.isolation.isolation_kit import (
+    ALL_NEW,
+    Host,
+    has_all_ids,
+    read_proc,
+    syscall_number,
+)
 
 pytestmark = pytest.mark.quick
 
@@ -48,7 +53,6 @@ _JOIN_SESSION, _READ, _SESSION = 1, 11, -3
 def call(name: str, *arguments: int | bytes) -> int:
     """One system call of this process."""
     number = syscall_number(name)
-    assert number is not None
     function = ctypes.CDLL(None, use_errno=True).syscall
     function.restype = ctypes.c_long
     args = [

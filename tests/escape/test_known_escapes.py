@@ -18,11 +18,10 @@ import pytest
 from labkit.base.errors import InvalidParameter
 from labkit.host.isolation import defaults
 from labkit.host.isolation.capabilities import ALL_CAPABILITIES
-from labkit.host.isolation.native import syscall_number
 from labkit.host.isolation.shim_file import shim_path
 from labkit.host.isolation.spec import CapabilitySets, Mount, NamespaceChoice
 from labkit.host.isolation.start_errors import ContainerStartFailure
-from tests.system.host.isolation.isolation_kit import ALL_NEW, Host, process_state
+from tests.system.host.isolation.isolation_kit import ALL_NEW, Host, process_state, syscall_number
 
 F_GET_SEALS, F_SEAL_SEAL, F_SEAL_WRITE = 1034, 1, 8  # conda-forge's fcntl module lacks them
 
@@ -297,7 +296,6 @@ async def test_a_dangerous_call_is_refused(
     host: Host, armed: Path, name: str, arguments: tuple[object, ...]
 ) -> None:
     number = syscall_number(name)
-    assert number is not None
     result = await host.run("rawcall", str(number), *map(str, arguments), lower=armed)
     assert int(result.stdout) in (errno.EPERM, errno.ENOSYS, errno.EAFNOSUPPORT)
 

@@ -9,15 +9,17 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.environment.sim.trace import Trace, diff
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.raft_simulation.explore import PROFILES, explore, record
+from labkit.views.raft.saved import load_piece
+from tests.support.simulation import state_at
 
 ROOT = Path(__file__).resolve().parents[2]
 SCRIPT = """
+from hashlib import sha256
 from labkit.cluster.raft_simulation.explore import PROFILES, record
 for profile in sorted(PROFILES):
-    print(record(7, 2.0, profile)[1].digest())
+    print(sha256(record(7, 2.0, profile)[1].text().encode()).hexdigest())
 """
 
 
@@ -48,28 +50,21 @@ def test_tracing_does_not_change_the_run() -> None:
     assert len(trace) > plain.events
 
 
-def test_another_seed_is_another_run_and_the_first_difference_is_found() -> None:
+def test_another_seed_is_another_run() -> None:
     _, ours = record(1, 1.0, "everything")
     _, repeated = record(1, 1.0, "everything")
     _, theirs = record(2, 1.0, "everything")
-    assert diff(ours, repeated) is None
-    parted = diff(ours, theirs)
-    assert parted is not None
-    assert parted.ours != parted.theirs
-    assert ours.events[: parted.step] == theirs.events[: parted.step]
+    assert ours.events == repeated.events
+    assert ours.events != theirs.events
 
 
-def test_a_saved_trace_steps_both_ways(tmp_path: Path) -> None:
+def test_the_raft_view_reads_a_saved_trace(tmp_path: Path) -> None:
     _, trace = record(5, 3.0, "membership")
     path = tmp_path / "run.jsonl"
     trace.save(path)
-    loaded = Trace.load(path)
-    assert loaded.digest() == trace.digest()
-    assert loaded.meta["seed"] == 5
-    forward = [loaded.state_at(step) for step in range(0, len(loaded), 50)]
-    backward = [loaded.state_at(step) for step in reversed(range(0, len(loaded), 50))]
-    assert forward == backward[::-1]
-    assert forward[-1][1].keys() >= {"role", "term", "vote", "log", "commit", "peers", "timeout"}
+    assert len(load_piece(path)["events"]) == len(trace)
+    last = state_at(trace, len(trace) - 1)
+    assert last[1].keys() >= {"role", "term", "vote", "log", "commit", "peers", "timeout"}
 
 
 def test_every_message_that_arrives_was_sent_before() -> None:
@@ -81,13 +76,12 @@ def test_every_message_that_arrives_was_sent_before() -> None:
         elif event.kind == "deliver":
             assert event.detail["id"] in flying
             flying.remove(event.detail["id"])
-    elected = trace.find({"deliver"}, 0)
-    assert elected is not None
+    assert any(event.kind == "deliver" for event in trace.events)
 
 
 def test_a_file_that_is_no_trace_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "x"
     for text in ("", "{}\n", '{"trace":1}\n[1]\n', "hello"):
         path.write_text(text)
-        with pytest.raises(InvalidParameter, match="is not a trace"):
-            Trace.load(path)
+        with pytest.raises(InvalidParameter, match="cannot read a trace"):
+            load_piece(path)

@@ -10,6 +10,7 @@ import pytest
 from labkit.base.environment.sim.trace import Trace
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.raft_simulation.tour import play_tour
+from tests.support.simulation import state_at
 
 ACTIONS = ["write", "write", "heal", "cut:1:2", "cut:1:3", "cut:2:3"]
 
@@ -17,7 +18,7 @@ ACTIONS = ["write", "write", "heal", "cut:1:2", "cut:1:3", "cut:2:3"]
 def steps(trace: Trace) -> list[tuple[str, dict[int, Any]]]:
     """Return each step's title and the servers' states."""
     return [
-        (event.detail["title"], trace.state_at(number))
+        (event.detail["title"], state_at(trace, number))
         for number, event in enumerate(trace.events)
         if event.kind == "note"
     ]

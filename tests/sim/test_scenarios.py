@@ -2,21 +2,22 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
 
-from labkit.base.environment.sim.trace import Trace
 from labkit.base.errors import InvalidParameter
 from labkit.cluster.raft_simulation import __main__ as command
 from labkit.cluster.raft_simulation.scenarios import SCENARIOS, play
+from tests.support.simulation import state_at
 
 
 @pytest.mark.parametrize("servers", [3, 5, 7, 9])
 @pytest.mark.parametrize("name", sorted(SCENARIOS))
 def test_a_scenario_ends_with_one_leader_and_equal_logs(name: str, servers: int) -> None:
     trace = play(name, servers)
-    last = trace.state_at(len(trace) - 1)
+    last = state_at(trace, len(trace) - 1)
     assert len(last) == servers
     leaders = [node for node, state in last.items() if state["role"] == "leader"]
     assert len(leaders) == 1, {node: state["role"] for node, state in last.items()}
@@ -29,16 +30,16 @@ def test_a_scenario_ends_with_one_leader_and_equal_logs(name: str, servers: int)
 def test_the_split_vote_scenario_has_two_candidates_and_a_second_term() -> None:
     for servers in (4, 5):
         trace = play("split-vote", servers)
-        roles = [trace.state_at(step) for step in range(0, len(trace), 5)]
+        roles = [state_at(trace, step) for step in range(0, len(trace), 5)]
         assert any(sum(s["role"] == "candidate" for s in now.values()) == 2 for now in roles)
-        final = trace.state_at(len(trace) - 1)
+        final = state_at(trace, len(trace) - 1)
         assert {state["term"] for state in final.values()} >= {2} or final[1]["term"] > 1
 
 
 def test_the_divergent_logs_are_seen_before_they_are_repaired() -> None:
     trace = play("divergence")
     longest = max(
-        len({tuple(state["log"]) for state in trace.state_at(step).values()})
+        len({tuple(state["log"]) for state in state_at(trace, step).values()})
         for step in range(0, len(trace), 5)
     )
     assert longest >= 2
@@ -67,4 +68,4 @@ def test_the_command_line_runs_many_seeds_and_saves_a_trace(
     assert "no promise was broken" in output
     path = tmp_path / "run.jsonl"
     assert command.main(["--from", "5", "--seconds", "1", "--trace", str(path)]) == 0
-    assert Trace.load(path).meta["seed"] == 5
+    assert json.loads(path.read_text().splitlines()[0])["seed"] == 5

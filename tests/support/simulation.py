@@ -1,10 +1,12 @@
-"""One seed of a control plane's simulation, with timed events."""
+"""Running one seed of a control plane's simulation, and reading a simulation's trace."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from typing import Any
 
 from labkit.base.environment.sim.rng import seeded
+from labkit.base.environment.sim.trace import Trace
 from labkit.cluster.control.controller import Write
 from labkit.cluster.control.simulation import Admit, Check, Faults, Make, Simulation
 from labkit.cluster.control.view import View
@@ -35,3 +37,12 @@ def simulate(
     world.run(seconds)
     world.settle()
     return world
+
+
+def state_at(trace: Trace, step: int) -> dict[int, dict[str, Any]]:
+    """Return the state after `step` of every node seen so far."""
+    states: dict[int, dict[str, Any]] = {}
+    for event in trace.events[: step + 1]:
+        if event.changes:
+            states.setdefault(event.node, {}).update(event.changes)
+    return dict(sorted(states.items()))

@@ -1,4 +1,4 @@
-"""The files in which a shim records its process's exit status and its log position."""
+"""The files in which a shim records its process's exit status."""
 
 from __future__ import annotations
 
@@ -19,17 +19,6 @@ class ExitStatus:
     """The time of exit, in nanoseconds of CLOCK_REALTIME."""
     oom_killed: bool = False
     error: str = ""
-
-
-@dataclass(frozen=True, slots=True)
-class LogPosition:
-    """A shim's log position: it has appended `total` bytes and rotated the log
-    `rotations` times.
-    """
-
-    total: int
-    rotations: int
-    ended: bool
 
 
 def read_exit(directory: Path) -> ExitStatus | None:

@@ -24,12 +24,6 @@ def _core() -> Any:
         ) from error
 
 
-def syscall_number(name: str) -> int | None:
-    """Return a system call's number on this host, or None if the headers do not define it."""
-    number = int(_core().lib.lk_syscall_number(name.encode("ascii", "replace")))
-    return number if number >= 0 else None
-
-
 def log_frames(
     block: bytes, *, stdout: bool, stderr: bool, raw: bool, timestamps: bool
 ) -> tuple[bytes, int]:

@@ -26,7 +26,7 @@ from labkit.host.isolation.wirenumbers import Kind
 
 if TYPE_CHECKING:
     from labkit.host.isolation.cgroups.stats import CgroupStats
-from labkit.host.isolation.exit_status import SHIM_FILES, ExitStatus, LogPosition, read_exit
+from labkit.host.isolation.exit_status import SHIM_FILES, ExitStatus, read_exit
 
 _SHIM_DIED = 128 + signal.SIGKILL
 
@@ -325,20 +325,6 @@ class Shim:
     async def close_stdin(self) -> None:
         """Close the process's stdin, regardless of attached clients."""
         await self._require_connection().request(Kind.CLOSE_STDIN)
-
-    async def wait_log(self, position: int) -> LogPosition:
-        """Return once more than `position` bytes have been logged, or output has ended.
-
-        A shim supports one waiter at a time: a later call replaces an earlier one. Output has also
-        ended if the shim has reported the container's exit and quit.
-        """
-        try:
-            reply = await self._require_connection().request(Kind.WAIT_LOG, position)
-        except Unavailable:
-            if not self.has_exited:
-                raise
-            return LogPosition(position, 0, ended=True)
-        return LogPosition(reply.a, reply.b, bool(reply.flags & 1))
 
     async def pause(self) -> None:
         await asyncio.to_thread(self.group.freeze)

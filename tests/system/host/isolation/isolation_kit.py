@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import os
+import platform
 import shutil
 import subprocess
 import uuid
@@ -12,11 +13,13 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from labkit.base.errors import Unavailable
 from labkit.host.isolation import defaults
 from labkit.host.isolation.capabilities import DEFAULT_CAPABILITIES
 from labkit.host.isolation.exit_status import ExitStatus
 from labkit.host.isolation.runtime import Runtime
 from labkit.host.isolation.seccomp.profile import compile_profile, load_profile
+from labkit.host.isolation.seccomp.rules import syscall_numbers
 from labkit.host.isolation.shim import Shim
 from labkit.host.isolation.spec import (
     CapabilitySets,
@@ -27,6 +30,7 @@ from labkit.host.isolation.spec import (
     ResourceLimits,
     RootSpec,
 )
+from labkit.host.isolation.wirenumbers import Kind
 
 BUSYBOX = Path("/bin/busybox")
 ALL_NEW = dict.fromkeys(("mnt", "pid", "ipc", "uts", "net", "cgroup"), NamespaceChoice.NEW)
@@ -244,3 +248,27 @@ def traces(runtime: Runtime, folder: Path) -> Traces:
     )
     remaining = frozenset(d for d in descriptors if "/proc/" not in d)
     return Traces(mounts, remaining, tuple(runtime.cgroups.names()), _children())
+
+
+def syscall_number(name: str) -> int:
+    """Return a system call's number on this machine."""
+    return syscall_numbers(platform.machine())[name]
+
+
+@dataclass(frozen=True)
+class LogPosition:
+    """The number of bytes that a shim has logged, and whether the output has ended."""
+
+    total: int
+    ended: bool
+
+
+async def wait_log(shim: Shim, position: int) -> LogPosition:
+    """Return once more than `position` bytes have been logged, or the output has ended."""
+    try:
+        reply = await shim._require_connection().request(Kind.WAIT_LOG, position)
+    except Unavailable:
+        if not shim.has_exited:
+            raise
+        return LogPosition(position, ended=True)
+    return LogPosition(reply.a, bool(reply.flags & 1))

@@ -20,7 +20,7 @@ from labkit.host.isolation.spec import (
     Rlimit,
 )
 from labkit.host.isolation.start_errors import ContainerStartFailure
-from tests.system.host.isolation.isolation_kit import CAPS, Host, process_state, read_proc
+from tests.system.host.isolation.isolation_kit import CAPS, Host, process_state, read_proc, wait_log
 
 KINDS = ("mnt", "pid", "ipc", "uts", "net", "cgroup")
 
@@ -320,7 +320,7 @@ async def test_pause_stops_and_resume_continues(host: Host) -> None:
     spec = host.spec("sh", "-c", "while :; do echo tick; sleep 0.01; done")
     shim = await host.start(spec)
     log = host.place(spec) / "log.json"
-    await shim.wait_log(0)
+    await wait_log(shim, 0)
     await shim.pause()
     size = log.stat().st_size
     await asyncio.sleep(0.1)

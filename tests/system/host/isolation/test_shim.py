@@ -22,7 +22,13 @@ from labkit.host.isolation.shim import Shim
 from labkit.host.isolation.spec import IoSpec, Mount, ProcessSpec, Streams
 from labkit.host.isolation.start_errors import ContainerStartFailure
 from labkit.host.isolation.wirenumbers import Kind
-from tests.system.host.isolation.isolation_kit import Host, has_all_ids, process_state, split_frames
+from tests.system.host.isolation.isolation_kit import (
+    Host,
+    has_all_ids,
+    process_state,
+    split_frames,
+    wait_log,
+)
 
 
 def log_lines(path: Path) -> list[dict[str, str]]:
@@ -248,10 +254,10 @@ async def test_the_log_rotates_and_keeps_the_configured_files(host: Host) -> Non
 async def test_followers_are_notified_without_polling(host: Host) -> None:
     spec = host.spec("sh", "-c", "echo one; sleep 0.2; echo two")
     shim = await host.start(spec)
-    first = await shim.wait_log(0)
-    second = await shim.wait_log(first.total)
+    first = await wait_log(shim, 0)
+    second = await wait_log(shim, first.total)
     assert second.total > first.total > 0
-    assert (await shim.wait_log(second.total)).ended
+    assert (await wait_log(shim, second.total)).ended
     assert (host.place(spec) / "log.json").stat().st_size == second.total
 
 

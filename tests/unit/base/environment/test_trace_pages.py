@@ -7,6 +7,7 @@ from typing import Any
 
 from labkit.base.environment.trace_pages import RollingTrace, recorded
 from labkit.cluster.raft_simulation.scenarios import play
+from tests.support.simulation import state_at
 
 
 def folded(piece: dict[str, Any]) -> dict[str, dict[str, Any]]:
@@ -19,7 +20,7 @@ def folded(piece: dict[str, Any]) -> dict[str, dict[str, Any]]:
 def test_folding_a_recorded_piece_gives_the_states_of_the_trace() -> None:
     trace = play("election")
     piece = recorded(trace)
-    last = trace.state_at(len(trace) - 1)
+    last = state_at(trace, len(trace) - 1)
     current = folded(piece)
     assert {int(node): state for node, state in current.items() if node != "0"} == last
     assert piece["next"] == len(trace) - 1

@@ -40,7 +40,7 @@ def test_the_build_or_login_does_what_the_real_client_did(
             code = main(args, client=client, surface=surface, cwd=cwd)
         finally:
             client.close()
-        return code, surface.stdout_bytes, surface.stderr.encode()
+        return code, bytes(surface._out), surface.stderr.encode()
 
     assert run_case(case, options, ours) == RECORDED[case]
 
