@@ -105,6 +105,6 @@ def test_a_service_opens_at_its_node_port_under_a_host_name_of_its_own(monkeypat
 @pytest.mark.parametrize("target", ["web", "service/web:80", "localhost:8080"])
 def test_in_the_container_image_the_url_is_that_of_a_relay(opened, monkeypatch, target):
     monkeypatch.setattr(open_port, "relayed_port", {8080: 18003}.get)
-    monkeypatch.setattr(open_port, "forward_port", lambda *_: 8080)
+    monkeypatch.setattr(open_port, "_forward_port", lambda *_: 8080)
     text, _ = opened(target, JupyterServer("127.0.0.1", 8888, "/", "t", is_public=True))
     assert text.startswith("http://localhost:18003/\n")
