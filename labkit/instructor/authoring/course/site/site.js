@@ -1,6 +1,6 @@
 // Makes a chapter's page work: its questions, and the frames of its recorded views (views/common/page.js).
 
-import { render } from "../../../views/prediction/prediction.js";
+import { render } from "../../../../views/prediction/prediction.js";
 
 const all = (selector) => /** @type {HTMLElement[]} */ ([...document.querySelectorAll(selector)]);
 
