@@ -47,7 +47,7 @@ if TYPE_CHECKING:
     from labkit.commands.compose.output.progress import ProgressWriter
 
 
-_MULTI_ENDPOINT_API_VERSION = (1, 44)  # the API version from which `create` takes several networks
+_MULTI_ENDPOINT_API_VERSION = "1.44"  # the API version from which `create` takes several networks
 
 _PORT_OWNER_ATTEMPTS = 10
 _ANONYMOUS_VOLUME_NAME = re.compile(r"[0-9a-f]{64}")
@@ -280,8 +280,7 @@ class PlanExecutor:
         by one.
         """
         endpoints = (request_body.get("NetworkingConfig") or {}).get("EndpointsConfig") or {}
-        version = tuple(map(int, self.client.api_version.split(".")))
-        if len(endpoints) < 2 or version >= _MULTI_ENDPOINT_API_VERSION:
+        if len(endpoints) < 2 or not self.client.is_older_than(_MULTI_ENDPOINT_API_VERSION):
             return {}
         first = request_body["HostConfig"]["NetworkMode"]
         return {name: endpoints.pop(name) for name in list(endpoints) if name != first}

@@ -105,7 +105,7 @@ def volumes(call: Call) -> None:
     prune_all = call.flags["all"]
     version = call.client.api_version
     # Before API 1.42, an engine always prunes named volumes too and has no `all` filter.
-    is_old = tuple(map(int, version.split("."))) < (1, 42)
+    is_old = call.client.is_older_than("1.42")
     if prune_all and is_old:
         raise CommandError(
             f'"--all" requires API version 1.42, but the Docker daemon API version is {version}'
