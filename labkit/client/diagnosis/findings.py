@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import NamedTuple
 
+from labkit.base.output.sanitize import strip_ansi
 from labkit.client.diagnosis.model import Diagnosis
 
 _SECRET_WORD = r"(?:pass(?:word|wd|phrase)?|secret|token|credentials?|(?:api|[_-])key|[_-]pwd?)"  # noqa: S105
@@ -106,7 +107,7 @@ def ago(at_s: float) -> str:
 
 def shortened(line: str) -> str:
     """Return a line without its colours, and cut if it is very long."""
-    line = re.sub(r"\x1b\[[0-9;]*m", "", line)
+    line = strip_ansi(line)
     if len(line) > _EXCERPT_MAX:  # a word that is cut could be a secret that `conceal` misses
         end = max(line.rfind(" ", 0, _EXCERPT_MAX), line.rfind('","', 0, _EXCERPT_MAX) + 1)
         line = f"{line[:end]} …"

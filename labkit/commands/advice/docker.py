@@ -11,6 +11,7 @@ from pathlib import Path
 from shlex import join, quote
 from typing import TYPE_CHECKING
 
+from labkit.base.output.sanitize import strip_ansi
 from labkit.client.diagnosis.practice import is_advice_paused, is_in_incident
 from labkit.commands.advice import RuleGuard
 from labkit.commands.advice.builds import explain_build, read_build, remark_on_dockerfile
@@ -230,7 +231,7 @@ def _stale(line: TypedLine, engine: EngineEvidence) -> str | None:
 
 def _plain(output: str) -> str:
     """Return output without colours, and with long words cut, which would slow the patterns."""
-    return re.sub(r"\x1b\[[0-9;]*m|(?<=\S{200})\S+", "", output).replace("\r\n", "\n")
+    return re.sub(r"(?<=\S{200})\S+", "", strip_ansi(output)).replace("\r\n", "\n")
 
 
 def _is_compose(line: TypedLine) -> bool:

@@ -20,6 +20,7 @@ from pathlib import Path
 from urllib.parse import unquote
 
 from labkit.base.lab.paths import LabPaths
+from labkit.base.output.sanitize import strip_ansi
 from labkit.commands.lab.report import redact
 
 USER, HOST, DIRECTORY, _ADDRESS = "[user]", "[host]", "[directory]", "[address]"
@@ -29,7 +30,6 @@ _PUBLIC_HOST = re.compile(
     r"localhost|([\w-]+\.)*(docker\.(io|com)|k8s\.io|kubernetes\.io|pypi\.org|pythonhosted\.org"
     r"|alpinelinux\.org|debian\.org|ubuntu\.com|cluster\.local)"
 )
-_COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 # Windows, which WSL mounts, allows spaces in the name of a home directory.
 _HOME = re.compile(r"(?:/mnt/\w/Users/[^/\n:'\"]+|/(?:home|Users)/[^/\s:'\"]+)")
 _EMAIL = re.compile(r"(?<![\w.+-])[\w.+-]+@[\w-]+(?:\.[\w-]+)*\.[A-Za-z]{2,}\b")
@@ -56,7 +56,7 @@ class Anonymizer:
 
     def mask(self, text: str) -> str:
         """Return `text` without credentials, names, home directories and addresses."""
-        text = _EMAIL.sub(USER, redact(_COLOUR.sub("", text)))
+        text = _EMAIL.sub(USER, redact(strip_ansi(text)))
         for pattern in (_URL_HOST, _DOMAIN):
             text = pattern.sub(_mask_host, text)
         text = _MAC.sub(_ADDRESS, text)

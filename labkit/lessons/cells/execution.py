@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.output.sanitize import strip_ansi
 from labkit.lessons.cells.statuses import collect_advice, collect_statuses, report_status
 
 if TYPE_CHECKING:
@@ -22,7 +23,6 @@ if TYPE_CHECKING:
 
 
 EXTENSION_ATTRIBUTE = "_labkit_notebook"
-_COLOUR = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
 
 
 class LabConnections(Protocol):
@@ -80,7 +80,7 @@ class Recording:
     @property
     def output(self) -> str:
         """All text in the order shown, stderr included, without colours."""
-        return _COLOUR.sub("", "".join(self._pieces)).replace("\r\n", "\n")
+        return strip_ansi("".join(self._pieces)).replace("\r\n", "\n")
 
     def add_text(self, text: str) -> None:
         """Add text that was written to a stream."""

@@ -16,6 +16,7 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 from labkit.base.lab.paths import LabPaths
+from labkit.base.output.sanitize import strip_ansi
 from labkit.base.polling import wait_until
 from labkit.base.types import JsonDict
 from labkit.client import LabClient
@@ -73,7 +74,7 @@ def require(condition: object, problem: str, expected: str = "a project that run
 
 def tail(text: str, count: int = 6) -> str:
     """Return the last lines of a command's output that are not blank, without colours."""
-    lines = re.sub(r"\x1b\[[\d;]*m", "", text).splitlines()
+    lines = strip_ansi(text).splitlines()
     return "\n".join([line for line in lines if line.strip()][-count:])
 
 

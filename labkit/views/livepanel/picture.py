@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import re
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.output.sanitize import strip_ansi
 from labkit.views.common.svg import Drawing, fit
 
 if TYPE_CHECKING:
     from labkit.views.common.jobs import Job
 
 
-_CONTROL = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
 _SHOWN_CHARACTERS = 24_000
 _STATIC_LINES = 24
 
@@ -23,7 +22,7 @@ def _last_screen(text: str) -> str:
         return text
     if "\x1b[J" not in screen:  # this screen is incomplete, so use the previous one
         screen = before.rpartition("\x1b[H")[2] or screen
-    return _CONTROL.sub("", screen)
+    return strip_ansi(screen)
 
 
 def panel_state(job: Job) -> dict[str, Any]:

@@ -13,14 +13,13 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from labkit.base.output.sanitize import for_terminal
+from labkit.base.output.sanitize import for_terminal, strip_ansi
 
 _ERROR_LOG_LINES = 10
 _LIVE_LOG_LINES = 6
 _MAX_LINE = 1 << 16
 _REDRAW_S = 0.15
 _RULE = "-" * 20 + "\n"
-_COLOUR = re.compile(r"\x1b\[[\d;]*[A-Za-z]")
 
 
 @dataclass(slots=True)
@@ -218,7 +217,7 @@ def _rows(step: _Step, width: int) -> list[str]:
     rows += [f" => => {status.removesuffix(' done')}"[:width] for status in step.statuses]
     if not step.state:
         for line in list(step.log)[-_LIVE_LOG_LINES:]:
-            text = _COLOUR.sub("", line.partition(" ")[2]).rstrip("\r").rpartition("\r")[2]
+            text = strip_ansi(line.partition(" ")[2]).rstrip("\r").rpartition("\r")[2]
             rows.append(f" => => # {for_terminal(text)}".expandtabs()[:width])
     colour = {"": "", "ERROR": "\x1b[31m", "CANCELED": "\x1b[33m"}.get(step.state, "\x1b[34m")
     return [f"{colour}{row}\x1b[0m" if colour else row for row in rows]

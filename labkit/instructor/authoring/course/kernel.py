@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import queue
-import re
 import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,9 +12,9 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.output.cell_phase import DISPLAY_PREFIX
+from labkit.base.output.sanitize import strip_ansi
 
 _CELL_TIMEOUT_S = 400
-_COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 
 
 @dataclass
@@ -79,7 +78,7 @@ class Kernel:
             if kind == "stream":
                 pieces[name] = content["text"]
             elif kind == "error":
-                lines = _COLOUR.sub("", "\n".join(content["traceback"]))
+                lines = strip_ansi("\n".join(content["traceback"]))
                 shown.errors.append((content["ename"], lines))
                 pieces[name] = f"{lines}\n"
             elif kind in ("display_data", "update_display_data", "execute_result"):
