@@ -13,7 +13,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, urlencode, urlsplit
 
-from labkit.base.errors import CommandError
+from labkit.base.errors import CommandError, InvalidParameter
+from labkit.base.files.text_files import read_text
 from labkit.client.dialed_connection import DialedConnection
 from labkit.client.kubeconfig import KubeContext, encode_host
 from labkit.client.streams import StreamResponse
@@ -108,8 +109,8 @@ class KubeApi:
         """Switch to the current token of the tokenFile, or the plugin's current credential."""
         if self.context.token_file:
             # As in client-go, the last token stays in use while the file is being replaced.
-            with contextlib.suppress(OSError, ValueError):
-                text = Path(self.context.token_file).read_text("utf-8-sig")
+            with contextlib.suppress(OSError, InvalidParameter):
+                text = read_text(Path(self.context.token_file))
                 self._token = text.strip() or self._token
         if self.context.plugin is None or self._tls is None:
             return

@@ -14,7 +14,7 @@ from urllib.parse import quote, urlsplit
 
 from labkit.base.errors import CommandError
 from labkit.base.files.shapes import shape_error
-from labkit.base.files.text_files import describe_yaml_error, read_text
+from labkit.base.files.text_files import decode, describe_yaml_error, read_text
 from labkit.base.lab.paths import LabPaths
 
 if TYPE_CHECKING:
@@ -509,7 +509,8 @@ def _bearer_token(merged: MergedConfig, user: str) -> str:
     credentials = merged.entry("users", user)
     token: str = credentials.get("token") or ""
     if credentials.get("tokenFile"):
-        token = merged.read_file("users", user, "tokenFile").decode("utf-8-sig", "replace")
+        data = merged.read_file("users", user, "tokenFile")
+        token = decode(data, f'the tokenFile of user "{user}"')
     # http.client would refuse it too, with an exception that quotes the token.
     if credentials.get("tokenFile") and not token.strip():
         raise CommandError(f'error: the tokenFile of user "{user}" is empty')

@@ -87,7 +87,7 @@ class IgnoreRules:
     def __init__(self, text: str) -> None:
         self._rules: list[tuple[re.Pattern[str], bool]] = []
         self._exceptions: list[str] = []
-        for line in text.removeprefix("\ufeff").splitlines():
+        for line in text.splitlines():
             pattern = line.strip()
             if not pattern or line.startswith("#"):
                 continue

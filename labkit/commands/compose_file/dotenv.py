@@ -38,7 +38,7 @@ def read_variables(source: Source, outer: Mapping[str, str], unset: Unset) -> di
     A value may refer to `outer` and to earlier variables; `outer` takes precedence. Raises
     ComposeFileError with file, line and column.
     """
-    text = source.text.removeprefix("\ufeff").replace("\r\n", "\n")
+    text = source.text.replace("\r\n", "\n")
     variables: dict[str, str | None] = {}
     scope = _Layers(outer, variables)
     position = _skip(text, 0)

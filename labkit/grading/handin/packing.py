@@ -98,7 +98,7 @@ def with_variants(receipt: Receipt, notebook: Path) -> Receipt:
 
 def secret_in(data: bytes) -> str:
     """Return the kind of credential that a file's content holds, or ""."""
-    text = data.replace(b"\0", b"")  # PowerShell's `>` writes UTF-16
+    text = data.replace(b"\0", b"")  # not `decode`: PowerShell's `>>` adds UTF-16 to any file
     for kind, pattern in _SECRETS.items():
         if re.search(pattern, text):
             return kind

@@ -31,6 +31,7 @@ def complete(name: str, before: str, after: str) -> Completions | None:
     language, start = _language(name, before + after)
     if not language or len(before) < start:
         return None
+    # The text comes from the editor, so `decode` has not removed a byte-order mark.
     before = before[start:].removeprefix("\ufeff").replace("\r\n", "\n")
     if language == "dockerfile":
         return dockerfile.complete(before)

@@ -6,7 +6,9 @@ from difflib import SequenceMatcher
 from itertools import count
 from pathlib import Path
 
+from labkit.base.errors import InvalidParameter
 from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.files.text_files import read_text
 from labkit.records.course.course_copy import STATE, prepare_for_git
 
 _HEADING = "## Your notes"
@@ -35,8 +37,8 @@ def write_page(folder: Path, name: str, text: str) -> None:
 
 def _read(path: Path) -> str | None:
     try:
-        return path.read_text(encoding="utf-8-sig")
-    except (FileNotFoundError, UnicodeError):
+        return read_text(path).replace("\r\n", "\n")
+    except (FileNotFoundError, InvalidParameter):
         return None
 
 

@@ -194,10 +194,12 @@ def test_a_setting_is_refused_before_any_request(connect, tmp_path, settings, ex
     assert "GET" not in (tmp_path / "received").read_text()
 
 
-def test_a_client_follows_a_rotated_token_file(connect, tmp_path):
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_client_follows_a_rotated_token_file(connect, tmp_path, encoding):
+    (tmp_path / "token").write_text("first", encoding)
     client = connect({"user.tokenFile": "token"})
     client.get("/api")
-    (tmp_path / "token").write_text("rotated")
+    (tmp_path / "token").write_text("rotated", encoding)
     client.get("/api")
     assert "Bearer rotated" in (tmp_path / "received").read_text()
 

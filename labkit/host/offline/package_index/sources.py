@@ -19,6 +19,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from labkit.base.errors import InvalidParameter
+from labkit.base.files.text_files import read_text
+
 _PYPI = "https://pypi.org/simple"
 _NPM = "https://registry.npmjs.org"
 _TIMEOUT_S = 10.0
@@ -125,8 +128,8 @@ def _read_pip_files(env: Mapping[str, str]) -> _Settings:
     for path in _pip_files(env):
         parser = configparser.RawConfigParser()
         try:
-            parser.read(path, encoding="utf-8-sig")
-        except (configparser.Error, OSError, UnicodeDecodeError):
+            parser.read_string(read_text(path))
+        except (configparser.Error, OSError, InvalidParameter):
             continue  # pip reports a broken file itself when it is run
         for section in parser.sections():
             for key, value in parser.items(section):
@@ -159,8 +162,8 @@ def npm_source(env: Mapping[str, str] = os.environ) -> NpmSource:
     home = Path(env.get("HOME", "/"))
     for path in (Path("/etc/npmrc"), Path(env.get("NPM_CONFIG_USERCONFIG") or home / ".npmrc")):
         try:
-            text = path.read_text(encoding="utf-8-sig")
-        except (OSError, UnicodeDecodeError):
+            text = read_text(path)
+        except (OSError, InvalidParameter):
             continue
         from_files.update(
             re.findall(r"^\s*(registry|cafile)\s*=\s*[\"']?([^\s\"']+)", text, re.MULTILINE)

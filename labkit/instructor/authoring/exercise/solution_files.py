@@ -60,7 +60,8 @@ def solution_leftovers(exercise: Exercise) -> list[str]:
     written = {f"{exercise.name}.zip", *dict(texts), *filter(watched.get, watched)}
     leftovers = []
     for name in _new_files(exercise):
-        content = _normalized((exercise.folder / name).read_text("utf-8-sig", "replace"))
+        data = (exercise.folder / name).read_bytes()  # not necessarily text
+        content = _normalized(data.decode(json.detect_encoding(data), "replace"))
         namesakes = [
             text for target, text in texts if text and Path(target).name == Path(name).name
         ]

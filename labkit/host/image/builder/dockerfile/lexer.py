@@ -88,6 +88,7 @@ def lex(source: bytes | str) -> Lexed:
     text = _decoded(source) if isinstance(source, bytes) else source
     if len(text) > _MAX_BYTES:
         raise DockerfileError(1, f"the Dockerfile is larger than {_MAX_BYTES} bytes")
+    # A `str` has not passed through `decode`, and may still have its byte-order mark.
     text = text.removeprefix("\ufeff").replace("\r\n", "\n")
     if "\0" in text:
         raise DockerfileError(text[: text.index("\0")].count("\n") + 1, "a NUL byte")
