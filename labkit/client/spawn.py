@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import json
 import os
 import sys
@@ -15,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError, SystemFailure, Unavailable, Unsupported
 from labkit.base.files.disk_space import WAY_OUT, adjust_reserve, full_disk_message, has_room
+from labkit.base.files.stored_file import lock_file
 from labkit.base.lab.lab_state import COPYING, REFUSAL
 from labkit.base.lab.paths import LabPaths
 from labkit.client.engine_api import EngineApi
@@ -118,11 +118,7 @@ def _read_copy_notice(paths: LabPaths) -> tuple[str, bool]:
     try:
         with open(paths.run / COPYING, encoding="utf-8") as file:
             notice = file.read()
-            try:
-                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-            except BlockingIOError:
-                return notice, True
-            return notice, False
+            return notice, not lock_file(file, shared=True, timeout_s=0)
     except OSError:
         return "", False
 
@@ -135,14 +131,8 @@ def _startup_lock(path: Path, deadline: float) -> Iterator[None]:
     except OSError as error:
         raise SystemFailure(f"cannot create {path}: {error.strerror}") from error
     try:
-        while True:
-            try:
-                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                break
-            except BlockingIOError:
-                if time.monotonic() > deadline:
-                    break  # the other starter hangs; proceeding is better than failing
-                time.sleep(_POLL_S)
+        # If the other starter hangs, proceeding is better than failing.
+        lock_file(descriptor, timeout_s=deadline - time.monotonic())
         yield
     finally:
         os.close(descriptor)

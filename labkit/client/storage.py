@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import json
 import os
 import shutil
@@ -16,6 +15,7 @@ from typing import IO, Any, NamedTuple
 
 from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, SystemFailure
+from labkit.base.files.stored_file import lock_file
 from labkit.base.lab.lab_state import DISK
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.listing import abbreviate
@@ -205,19 +205,17 @@ def expire_trash(paths: LabPaths) -> None:
 def hold_grader_store(store: Path) -> IO[str]:
     """Keep an image store of the grader as it is, until the returned file is closed."""
     lock = (store / _IN_USE).open("a+")
-    fcntl.flock(lock, fcntl.LOCK_SH)
+    lock_file(lock, shared=True)
     return lock
 
 
 @contextmanager
 def _unused_grader_store(paths: LabPaths) -> Iterator[Path]:
     with (grader_store(paths) / _IN_USE).open("a") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
+        if not lock_file(lock, timeout_s=0):
             raise Conflict(
                 "cannot remove the grader's images: it is running", hint="wait until it has ended"
-            ) from None
+            )
         yield grader_store(paths)
 
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import IO
 
 from labkit.base.errors import CommandError
-from labkit.base.files.stored_file import replace_file
+from labkit.base.files.stored_file import replace_file, replacing
 
 _KINDS = (
     (stat.S_ISDIR, "a directory"),
@@ -53,17 +53,13 @@ def output_file(target: Path) -> Iterator[IO[bytes]]:
     Raises CommandError if `validate_output_path` does, or if the disk is full.
     """
     validate_output_path(target)
-    temporary = target.with_name(f".{target.name}.{os.getpid()}")
     try:
-        with open(temporary, "xb", opener=partial(os.open, mode=0o600)) as file:
+        with replacing(target, durable=False, follow_symlinks=False) as file:
             yield file
-        temporary.replace(target)
     except ConnectionError:  # from the source of the content, not from the file
         raise
     except OSError as error:
         raise CommandError(f"open {target}: {(error.strerror or '').lower()}") from None
-    finally:
-        temporary.unlink(missing_ok=True)
 
 
 def write_output(target: Path, content: str | bytes, *, mode: int = 0o600) -> None:

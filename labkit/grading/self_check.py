@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import json
 import subprocess
 import sys
@@ -16,7 +15,7 @@ from pathlib import Path
 
 from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import LabkitError, SystemFailure, Unavailable
-from labkit.base.files.stored_file import replace_file
+from labkit.base.files.stored_file import lock_file, replace_file
 from labkit.base.kubeapi.programs import (
     DIRECTORY_VARIABLE,
     PROGRAMS,
@@ -69,11 +68,7 @@ def prepare_images(
         return []
     # The store admits one daemon as its writer, so another grader must wait for this one.
     with factory.taken.with_name("preparing.lock").open("a") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            say("waiting for another grader to prepare its images")
-            fcntl.flock(lock, fcntl.LOCK_EX)
+        lock_file(lock, on_wait=lambda: say("waiting for another grader to prepare its images"))
         # Images on the disk of a lab's own kernel can be read only while that lab runs.
         has_disk = (LabPaths.from_environment().home / DISK).exists()
         with running_own_lab() if has_disk or factory.in_own_kernel else nullcontext():

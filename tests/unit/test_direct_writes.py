@@ -14,7 +14,7 @@ EXEMPT_PACKAGES = {"base", "cluster", "daemon", "host", "sandbox", "trash", "wor
 EXEMPT_PACKAGES |= {"compose", "docker", "kubectl"}
 DESTRUCTIVE = re.compile(
     r"\b(unlink|rmtree|remove_tree|rename|write_text|write_bytes|replace_file|write_atomically"
-    r"|copy_file|private_file|os\.(remove|replace)|shutil\.(move|copy|copy2|copyfile))\("
+    r"|replacing|copy_file|private_file|os\.(remove|replace)|shutil\.(move|copy|copy2|copyfile))\("
     r"""|\.replace\([^,=()"'*\n]+\)|open\(.*"wb?"|O_TRUNC|dirs_exist_ok"""
 )
 # The functions that may do it directly, as MODULE.FUNCTION, by the reason why nothing is lost.

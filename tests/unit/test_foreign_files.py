@@ -157,6 +157,16 @@ def test_a_home_of_an_earlier_release_starts_and_is_reset(lab):
     assert not lab.run.exists()
 
 
+def test_a_reset_removes_the_writes_that_a_kill_interrupted(lab):
+    lab.prepare()
+    put(lab.run / ".writing-0123456789ab")
+    for directory in (".", "kube", "managers", "swarm", "swarm-2", "catalog/images", "owners"):
+        put(lab.home / directory / ".writing-0123456789ab")
+    reset_labs(lab)
+    assert not lab.home.exists()
+    assert not lab.run.exists()
+
+
 def test_an_instructors_own_grader_directory_is_refused():
     put("out/grader/roster.csv")
     with pytest.raises(Conflict, match="labkit did not write"):

@@ -96,6 +96,7 @@ class Extractor:
     def _replacing(self, name: str) -> Iterator[tuple[int, str]]:
         """Yield a directory and an unused name in it, and then rename that entry to `name`."""
         *directories, leaf = _components(name) or ["."]
+        # Not `replacing`: the entry may be a link, and no path is resolved outside the directory.
         draft = f".extracting-{os.urandom(6).hex()}"
         with self._directory(directories) as parent:
             try:

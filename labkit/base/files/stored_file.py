@@ -13,8 +13,10 @@ import os
 import stat
 import time
 from collections.abc import Callable, Iterator
-from pathlib import Path
-from typing import IO, Any
+from typing import IO, TYPE_CHECKING, Any
+
+if TYPE_CHECKING:  # pathlib would add 5 ms to each command of `labkit-oci`
+    from pathlib import Path
 
 _LOCK_POLL_S = 0.01
 
@@ -64,6 +66,8 @@ def locked(path: Path) -> Iterator[None]:
     The lock is on a separate file, because `path` itself is replaced and NFS cannot lock a
     directory. The kernel releases it if the process dies.
     """
+    from pathlib import Path
+
     path = Path(os.path.realpath(path))
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     lock_path = path.with_name(f".{path.name}.flock")
@@ -89,43 +93,55 @@ def _is_same_file(descriptor: int, path: Path) -> bool:
 
 
 @contextlib.contextmanager
-def replacing(path: Path, *, mode: int = 0o600, durable: bool = True) -> Iterator[IO[bytes]]:
+def replacing(
+    path: Path | str, *, mode: int = 0o600, durable: bool = True, follow_symlinks: bool = True
+) -> Iterator[IO[bytes]]:
     """Yield a file that replaces `path` if the block does not raise. Raises OSError.
 
     A symbolic link stays, and its target is replaced. An existing file keeps its permissions, and a
     new one gets `mode`. A pipe or a device is written to, never replaced. A file that is not
     `durable` saves the wait for the disk: it survives a kill, but may be empty after a power cut.
+
+    Without `follow_symlinks`, a link, a pipe or a device is itself replaced, and the file always
+    gets `mode`. That is for the lab's own files, where a container could have planted a link.
     """
-    try:
-        existing = path.stat().st_mode
-    except FileNotFoundError:
-        existing = stat.S_IFREG | mode
-    if not stat.S_ISREG(existing):
-        with open(path, "wb") as file:
-            yield file
-        return
-    target = Path(os.path.realpath(path))
-    temporary = target.with_name(f".writing-{os.urandom(6).hex()}")
+    if follow_symlinks:
+        try:
+            mode = os.stat(path).st_mode
+        except FileNotFoundError:
+            mode |= stat.S_IFREG
+        if not stat.S_ISREG(mode):
+            with open(path, "wb") as file:
+                yield file
+            return
+        path = os.path.realpath(path)
+    temporary = os.path.join(os.path.dirname(path), f".writing-{os.urandom(6).hex()}")
     descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     try:
         with open(descriptor, "wb") as file:
             yield file
             file.flush()
             with contextlib.suppress(PermissionError):  # a shared folder may have no modes
-                os.fchmod(descriptor, stat.S_IMODE(existing))
+                os.fchmod(descriptor, stat.S_IMODE(mode))
             if durable:
                 os.fsync(descriptor)
-        temporary.replace(target)
+        os.replace(temporary, path)
     except BaseException:
-        temporary.unlink(missing_ok=True)
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(temporary)
         raise
 
 
 def replace_file(
-    path: Path, content: str | bytes, *, mode: int = 0o600, durable: bool = True
+    path: Path | str,
+    content: str | bytes,
+    *,
+    mode: int = 0o600,
+    durable: bool = True,
+    follow_symlinks: bool = True,
 ) -> None:
     """Write a whole file or nothing, as `replacing` does. Raises OSError."""
-    with replacing(path, mode=mode, durable=durable) as file:
+    with replacing(path, mode=mode, durable=durable, follow_symlinks=follow_symlinks) as file:
         file.write(content.encode(errors="replace") if isinstance(content, str) else content)
 
 

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from labkit.base.errors import SystemFailure
+from labkit.base.files.stored_file import replace_file
 from labkit.base.packages.apt_archives import open_archives, run_tool
 
 UNPACKED = Path(sys.prefix, "lib", "labkit", "packages")
@@ -80,8 +81,7 @@ def _write_launchers(root: Path) -> None:
                 program.unlink()
                 program.symlink_to(os.path.relpath(target, program.parent))
             # Replace a launcher atomically: a running lab may be using it.
-            draft = root / LAUNCHERS / f".{program.name}"
+            launcher = root / LAUNCHERS / program.name
             command = shlex.quote(str(program))
-            draft.write_text(f'#!/bin/sh\nexport {assignments}\nexec {command} "$@"\n')
-            draft.chmod(0o755)
-            draft.replace(draft.with_name(program.name))
+            script = f'#!/bin/sh\nexport {assignments}\nexec {command} "$@"\n'
+            replace_file(launcher, script, mode=0o755, durable=False, follow_symlinks=False)

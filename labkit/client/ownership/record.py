@@ -7,7 +7,6 @@ outlive its object, because an ID is never given to another.
 
 from __future__ import annotations
 
-import fcntl
 import json
 import os
 from collections.abc import Collection, Iterator, Mapping
@@ -17,6 +16,7 @@ from typing import Any, NamedTuple
 from urllib.parse import quote, unquote
 
 from labkit.base.errors import SystemFailure
+from labkit.base.files.stored_file import lock_file, replace_file
 from labkit.base.lab.paths import LabPaths
 
 _SUFFIX = ".jsonl"
@@ -53,7 +53,7 @@ def _locked() -> Iterator[None]:
     directory.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     directory.mkdir(exist_ok=True)
     with open(directory / "lock", "a", encoding="utf-8") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+        lock_file(lock)
         yield
 
 
@@ -150,6 +150,4 @@ def forget(owner: str, gone: Collection[OwnershipEntry]) -> None:
         if not text:
             path.unlink()
             return
-        temporary = path.with_suffix(".new")
-        temporary.write_text(text, encoding="utf-8")
-        os.replace(temporary, path)
+        replace_file(path, text, mode=0o644, durable=False, follow_symlinks=False)

@@ -96,7 +96,7 @@ def _download_once(url: str, surface: Surface) -> Path:
     _require_network()
     surface.out("Downloading the course's bundle, which has the images of all chapters.\n")
     path.parent.mkdir(exist_ok=True)
-    partial = path.with_suffix(".part")
+    partial = path.with_suffix(".part")  # not `replacing`: an interrupted download is resumed
     download(url, partial, _BUNDLE_BYTES_MAX, report)
     surface.progress({"id": "bundle", "status": "Download complete", "progressDetail": {}})
     for outdated in set(path.parent.glob(f"{url_key}-*")) - {partial}:

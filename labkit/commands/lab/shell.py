@@ -20,6 +20,7 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import IO, Protocol
 
+from labkit.base.files.stored_file import replace_file
 from labkit.base.lab.paths import LabPaths
 
 _CHUNK = 1 << 16
@@ -78,10 +79,7 @@ def wrappers_without(programs: Collection[str]) -> Path:
             continue
         paths.prepare()
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        draft = directory / f".{name}-{os.getpid()}-{threading.get_ident()}"
-        draft.write_text(text)
-        draft.chmod(0o700)
-        draft.replace(program)
+        replace_file(program, text, mode=0o700, durable=False, follow_symlinks=False)
     return directory
 
 

@@ -256,5 +256,6 @@ def _extract(archive: IO[bytes], package: Package, directory: Path) -> None:
                 with path.open("wb") as file:
                     shutil.copyfileobj(content, file)
                 path.chmod(0o755)
+        # Not `replacing`: no program is installed before the whole archive has been read.
         for name in package.programs:
             Path(staging, name).replace(directory / name)

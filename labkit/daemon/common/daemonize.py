@@ -8,7 +8,6 @@ programs that only read.
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import json
 import os
 import signal
@@ -17,6 +16,7 @@ import time
 from pathlib import Path
 
 from labkit.base.errors import LabkitError, SystemFailure
+from labkit.base.files.stored_file import lock_file, replace_file
 from labkit.base.lab.paths import LabPaths
 from labkit.base.source_identity import lab_identity
 from labkit.base.version import __version__
@@ -64,16 +64,12 @@ def take_lock(paths: LabPaths) -> int:
     except OSError as error:
         raise SystemFailure(f"cannot lock {path}: {error.strerror}") from error
     deadline = time.monotonic() + _LOCK_WAIT_S
-    while True:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            break
-        except BlockingIOError:
-            if is_listening(paths.docker_socket) or time.monotonic() > deadline:
-                holder = os.pread(lock, 64, 0)
-                os.close(lock)
-                pid = int(holder) if holder.isdigit() else 0
-                raise AlreadyRunning(pid, paths.home) from None
+    while not lock_file(lock, timeout_s=0):
+        if is_listening(paths.docker_socket) or time.monotonic() > deadline:
+            holder = os.pread(lock, 64, 0)
+            os.close(lock)
+            pid = int(holder) if holder.isdigit() else 0
+            raise AlreadyRunning(pid, paths.home)
         time.sleep(_LOCK_PAUSE_S)
     # Truncate only now: O_TRUNC would have erased the pid of a daemon that holds the lock.
     os.ftruncate(lock, 0)
@@ -90,9 +86,8 @@ def write_pid(paths: LabPaths) -> None:
         "version": __version__,
         "source": lab_identity(),
     }
-    temp_path = paths.pid_file.with_name(f".{paths.pid_file.name}.new")
-    temp_path.write_text(json.dumps(record) + "\n")
-    temp_path.rename(paths.pid_file)
+    text = json.dumps(record) + "\n"
+    replace_file(paths.pid_file, text, mode=0o644, durable=False, follow_symlinks=False)
 
 
 def remove_runtime_files(paths: LabPaths) -> None:

@@ -10,7 +10,6 @@ LABKIT_RUN/NAME/.presence: labkitd's heartbeat socket
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import json
 import os
 import time
@@ -19,8 +18,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from labkit.base.errors import Conflict, SystemFailure
+from labkit.base.files.stored_file import lock_file
 from labkit.base.lab.paths import LabPaths
-from labkit.base.polling import wait_until
 from labkit.base.source_identity import lab_identity
 from labkit.base.types import JsonDict
 from labkit.daemon.controlplane.upgrade import upgrade_control_record
@@ -110,7 +109,7 @@ class ClusterDirectory:
         Raises Conflict if another control process keeps it.
         """
         lock = self._open_lock()
-        if not wait_until(lambda: _lock(lock), _LOCK_WAIT_S, every_s=_PAUSE_S):
+        if not lock_file(lock, timeout_s=_LOCK_WAIT_S):
             os.close(lock)
             raise Conflict(f"another process controls the {self.name} cluster already")
         os.ftruncate(lock, 0)
@@ -137,7 +136,7 @@ class ClusterDirectory:
             return None
         try:
             for _ in range(50):
-                if _lock(lock):
+                if lock_file(lock, timeout_s=0):
                     os.ftruncate(lock, 0)  # the previous holder has exited
                     return None
                 with contextlib.suppress(ValueError, TypeError):
@@ -154,11 +153,3 @@ class ClusterDirectory:
             return os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
         except OSError as error:
             raise SystemFailure(f"cannot lock {path}: {error.strerror}") from error
-
-
-def _lock(descriptor: int) -> bool:
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True

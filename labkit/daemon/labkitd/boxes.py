@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING
 
 from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, Unsupported
+from labkit.base.files.stored_file import replace_file
 from labkit.daemon.common.daemonize import process_start_ticks
 
 if TYPE_CHECKING:
@@ -102,9 +103,8 @@ class BoxRegistry:
                         "start_ticks": process_start_ticks(box.pid),
                     }
                 )
-        temp_path = self._record.with_name(f".{self._record.name}.new")
-        temp_path.write_text(json.dumps(entries))
-        temp_path.rename(self._record)
+        text = json.dumps(entries)
+        replace_file(self._record, text, mode=0o644, durable=False, follow_symlinks=False)
 
     # -- lookup ------------------------------------------------------------------------------------
 

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
+from labkit.base.files.stored_file import replace_file
 from labkit.base.lab.paths import LabPaths
 from labkit.base.linux.available_memory import available_bytes, total_bytes
 from labkit.daemon.common.sockets import bound_name
@@ -103,8 +104,7 @@ def publish(paths: LabPaths, demand: Demand | None) -> None:
         if demand is None:
             path.unlink()
         else:
-            path.with_suffix(".new").write_text(json.dumps(demand))
-            path.with_suffix(".new").replace(path)
+            replace_file(path, json.dumps(demand), mode=0o644, durable=False, follow_symlinks=False)
 
 
 def demands_of_others(paths: LabPaths) -> list[Demand]:

@@ -127,6 +127,7 @@ def repair_layers(host: Path) -> Iterator[str]:
 
 
 def _fresh_path(database: Path) -> Path:
+    """Return the name of a new database. SQLite opens it by name, so `replacing` cannot."""
     for suffix in _DATABASE_FILES:
         Path(f"{database}.new{suffix}").unlink(missing_ok=True)  # from an interrupted repair
     return Path(f"{database}.new")

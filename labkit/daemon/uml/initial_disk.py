@@ -7,10 +7,10 @@ may not be harmless on the host.
 
 from __future__ import annotations
 
-import fcntl
 import subprocess
 import sys
 
+from labkit.base.files.stored_file import lock_file
 from labkit.base.lab import move_error
 from labkit.base.lab.lab_state import COPYING, DISK, has_state
 from labkit.base.lab.paths import LabPaths
@@ -31,7 +31,7 @@ def fill(paths: LabPaths) -> list[Missing]:
     find_kernel()
     with open(paths.run / COPYING, "w", encoding="utf-8") as progress_file:
         print(_PROGRESS_MESSAGE, end="", file=progress_file, flush=True)
-        fcntl.flock(progress_file, fcntl.LOCK_EX)
+        lock_file(progress_file)
         completed = subprocess.run(
             [sys.executable, "-P", "-m", "labkit.daemon.uml.migration", "copy"],
             stdin=subprocess.DEVNULL,

@@ -175,7 +175,7 @@ def make_disk(path: Path) -> None:
             "no disk for the kernel: mkfs.ext4 is missing",
             hint="as root: apt-get install e2fsprogs",
         )
-    temp_path = path.with_suffix(".new")
+    temp_path = path.with_suffix(".new")  # not `replacing`: mkfs opens the file by name
     with contextlib.suppress(FileNotFoundError):
         temp_path.unlink()
     free = shutil.disk_usage(path.parent).free

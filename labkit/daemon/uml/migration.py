@@ -8,7 +8,6 @@ holds the lab's lock and has no disk yet: it fills a disk and removes nothing.
 
 from __future__ import annotations
 
-import fcntl
 import os
 import shutil
 import socket
@@ -18,6 +17,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from labkit.base.errors import Conflict, LabkitError, SystemFailure, Unsupported
+from labkit.base.files.stored_file import lock_file
 from labkit.base.lab import move_error
 from labkit.base.lab.lab_state import AS_OWNER, COPIED, DISK, MOVED, has_state
 from labkit.base.lab.paths import LabPaths
@@ -52,7 +52,7 @@ def _lock(paths: LabPaths) -> None:
     start.
     """
     paths.prepare()
-    fcntl.flock(os.open(paths.starting_lock, os.O_RDWR | os.O_CREAT, 0o600), fcntl.LOCK_EX)
+    lock_file(os.open(paths.starting_lock, os.O_RDWR | os.O_CREAT, 0o600))
     try:
         daemonize.take_lock(paths)
     except daemonize.AlreadyRunning as error:

@@ -7,7 +7,6 @@ exact source, which takes two CPU minutes and no root. A running lab starts to u
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import os
 import re
 import shutil
@@ -21,6 +20,7 @@ from pathlib import Path
 
 from labkit.base.errors import LabkitError, SystemFailure, Unsupported
 from labkit.base.files.disk_space import require_free_space
+from labkit.base.files.stored_file import lock_file
 from labkit.base.linux.available_memory import compiler_jobs
 from labkit.base.packages import uml_modules
 from labkit.base.packages.uml_download import download_kernel_source
@@ -209,7 +209,7 @@ def build_modules() -> None:
         raise Unsupported(f"Debian's User-Mode Linux is not installed: {installation_advice()}")
     uml_modules.BUILDS.mkdir(parents=True, exist_ok=True)
     with open(uml_modules.BUILDS / "lock", "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+        lock_file(lock)
         uml_modules.FAILURE.unlink(missing_ok=True)
         try:
             if uml_modules.are_missing():

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import fcntl
 import itertools
 import os
 import socket
@@ -22,6 +21,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
+from labkit.base.files.stored_file import lock_file
 from labkit.base.lab.paths import LabPaths
 from labkit.daemon.common.sockets import listen_unix
 from labkit.daemon.uml.supervisor import start
@@ -70,12 +70,9 @@ def _free_home(run: Path) -> Iterator[LabPaths]:
         paths = LabPaths(lab.home / ("commands" if number == 1 else f"commands-{number}"), run)
         paths.prepare()
         with open(paths.home / "command.lock", "w") as lock:
-            try:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                continue
-            yield paths
-            return
+            if lock_file(lock, timeout_s=0):
+                yield paths
+                return
 
 
 if __name__ == "__main__":

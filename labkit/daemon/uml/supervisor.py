@@ -391,6 +391,7 @@ def _wait_for_disk_lock(disk: Path) -> None:
     with open(disk, "r+b") as file:
         while True:
             try:
+                # The kernel takes a POSIX lock, which `lock_file` would not see.
                 fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 return
             except OSError:

@@ -6,7 +6,6 @@ locks the lab's directory, which tells a later process whether it was killed too
 
 from __future__ import annotations
 
-import fcntl
 import os
 import shutil
 import subprocess
@@ -17,6 +16,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
+from labkit.base.files.stored_file import lock_file
 from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client import inherited
@@ -39,7 +39,7 @@ class TemporaryLab:
         self.environment.pop("DOCKER_HOST", None)
         with _opened(self.directory) as lock:
             with suppress(OSError):  # a file system without locks
-                fcntl.flock(lock, fcntl.LOCK_EX)
+                lock_file(lock)
             watcher = subprocess.Popen(
                 [sys.executable, "-m", __name__, str(self.directory)],
                 stdin=subprocess.PIPE,
@@ -87,8 +87,7 @@ def remove_abandoned_labs() -> list[str]:
     errors = []
     for directory in filter(_is_abandoned, Path(tempfile.gettempdir()).glob(f"{_PREFIX}*")):
         with suppress(OSError), _opened(directory) as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            if error := _delete(directory):
+            if lock_file(lock, timeout_s=0) and (error := _delete(directory)):
                 errors.append(error)
     return errors
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import os
 import shutil
 import tempfile
+from contextlib import suppress
 from pathlib import Path
+
+from labkit.base.files.stored_file import lock_file
 
 _PREFIX = "labkit-grade-"
 
@@ -40,12 +42,11 @@ def _lock(folder: Path, flags: int = 0) -> int | None:
         descriptor = os.open(folder / "lock", flags, 0o600)
     except OSError:
         return None
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except OSError:
-        os.close(descriptor)
-        return None
-    return descriptor
+    with suppress(OSError):  # a file system without locks
+        if lock_file(descriptor, timeout_s=0):
+            return descriptor
+    os.close(descriptor)
+    return None
 
 
 def _remove_leftovers(parent: Path) -> None:

@@ -6,6 +6,7 @@ import json
 from pathlib import Path
 from typing import Any
 
+from labkit.base.files.stored_file import replace_file
 from labkit.host.isolation.cgroups.processes import process_start_time
 from labkit.host.isolation.upgrade import upgrade_process_record
 
@@ -18,9 +19,9 @@ def _directory_id(path: Path) -> list[int]:
 def write_process_record(path: Path, pid: int, **fields: object) -> None:
     """Atomically write the record of a running process. Raises OSError."""
     record = {"pid": pid, "start_time": process_start_time(pid), "directory": _directory_id(path)}
-    temporary = path.with_suffix(".new")
-    temporary.write_text(json.dumps(record | fields))
-    temporary.replace(path)
+    replace_file(
+        path, json.dumps(record | fields), mode=0o644, durable=False, follow_symlinks=False
+    )
 
 
 def read_process_record(path: Path) -> dict[str, Any] | None:

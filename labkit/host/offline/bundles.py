@@ -22,6 +22,7 @@ from labkit.base.dockerapi.digests import hex_of
 from labkit.base.dockerapi.ids import new_id
 from labkit.base.dockerapi.image_reference import Reference, parse
 from labkit.base.errors import SystemFailure
+from labkit.base.files.stored_file import replace_file
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.store.index import LayerBlob
 from labkit.host.image.tar.decompress import decompressor
@@ -39,7 +40,7 @@ def cached_image_names(folder: Path | None = None) -> list[str]:
     """Return the familiar names of all cached images."""
     folder = folder or catalog_directory()
     try:
-        names = sorted(os.listdir(folder / "images"))
+        names = sorted(name for name in os.listdir(folder / "images") if name.endswith(".json"))
     except FileNotFoundError:
         return []
     image_names = []
@@ -81,9 +82,8 @@ def cache_image(store: ImageStore, name: str, folder: Path | None = None) -> str
         "layers": layers,
         "origin": image.origin,
     }
-    temporary = record.with_name(f".{new_id()}")
-    temporary.write_text(json.dumps(entry, indent=1) + "\n")
-    temporary.rename(record)
+    text = json.dumps(entry, indent=1) + "\n"
+    replace_file(record, text, mode=0o644, durable=False, follow_symlinks=False)
     return digest
 
 
@@ -130,6 +130,7 @@ def restore(store: ImageStore, entry: dict[str, Any], folder: Path | None = None
 def _link(source: Path, target: Path) -> None:
     if target.exists():
         return
+    # Not `replacing`, which cannot make a hard link.
     temporary = target.with_name(f".{new_id()}")
     try:
         os.link(source, temporary)

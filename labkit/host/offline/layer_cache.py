@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from labkit.base.dockerapi.ids import new_id
+from labkit.base.files.stored_file import replace_file
 from labkit.host.offline.host_files.apt_packages import catalog_directory
 
 _MAX_ENTRIES = 64
@@ -28,9 +28,8 @@ def record_layer(content: str, diff_id: str, digest: str) -> None:
     """Record a layer's diff id and digest, and evict the oldest entries above the limit."""
     directory = catalog_directory() / "packed"
     directory.mkdir(parents=True, exist_ok=True)
-    temporary = directory / f".{new_id()}"
-    temporary.write_text(f"{diff_id} {digest}\n")
-    temporary.rename(directory / content)
+    text = f"{diff_id} {digest}\n"
+    replace_file(directory / content, text, mode=0o644, durable=False, follow_symlinks=False)
     entries = sorted((path for path in directory.iterdir() if path.name[0] != "."), key=_mtime)
     for path in entries[:-_MAX_ENTRIES]:
         path.unlink(missing_ok=True)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import json
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -15,6 +14,7 @@ from zoneinfo import ZoneInfo
 
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.files.git_ignore import hide_from_git
+from labkit.base.files.stored_file import lock_file
 from labkit.base.files.text_files import read_settings
 from labkit.base.output.listing import abbreviate
 from labkit.grading.reports.output_files import OutputFiles
@@ -176,13 +176,11 @@ class GradeDirectory:
     def locked(self) -> Iterator[OutputFiles]:
         """Provide the writer of the directory's files. Raises Conflict if it is in use."""
         with open(self.path / "grader" / "lock", "a", opener=private_opener) as lock:
-            try:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
+            if not lock_file(lock, timeout_s=0):
                 raise Conflict(
                     f"another labkit command is writing to {self.path}",
                     hint="wait until it has finished",
-                ) from None
+                )
             self.hide_from_git()
             private_folder(self.path / "notebooks")
             yield OutputFiles(self.path)

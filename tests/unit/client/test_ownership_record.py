@@ -22,7 +22,7 @@ WRITER = """
 import sys
 from labkit.client.ownership import record
 for number in range(100):
-    kept, dropped = (record.Entry("chapter:07", "", kind, "", f"{sys.argv[1]}{number}", "")
+    kept, dropped = (record.OwnershipEntry("chapter:07", "", kind, "", f"{sys.argv[1]}{number}", "")
                      for kind in ("container", "volume"))
     record.add(kept, dropped)
     record.forget("chapter:07", [dropped])

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import fcntl
 import hashlib
 import json
 from collections.abc import Callable
 from typing import Self
 
 from labkit.base.errors import Conflict, LabkitError, SystemFailure
-from labkit.base.files.stored_file import replace_file
+from labkit.base.files.stored_file import lock_file, replace_file
 from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 
@@ -27,14 +26,12 @@ class DisturbanceJournal:
             self.lock = self.path.with_suffix(".lock").open("a")
         except OSError as error:
             raise self._failure(error) from None
-        try:
-            fcntl.flock(self.lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
+        if not lock_file(self.lock, timeout_s=0):
             self.lock.close()
             raise Conflict(
                 "cannot disturb this cluster: another run is disturbing or restoring it",
                 hint="wait until that has ended",
-            ) from None
+            )
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import hashlib
 import os
 import time
@@ -13,6 +12,7 @@ from shlex import quote
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, Conflict
+from labkit.base.files.stored_file import lock_file
 from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.commands.compose.convert import desired_state
@@ -322,11 +322,8 @@ def _project_lock(call: ComposeCall, project: Project) -> Iterator[None]:
         yield  # no lock directory; the engine still rejects duplicate container names
         return
     try:
-        try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            call.surface.err(f" Waiting for another compose command on project {project.name}\n")
-            fcntl.flock(descriptor, fcntl.LOCK_EX)
+        notice = f" Waiting for another compose command on project {project.name}\n"
+        lock_file(descriptor, on_wait=lambda: call.surface.err(notice))
         yield
     finally:
         os.close(descriptor)

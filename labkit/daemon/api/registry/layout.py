@@ -16,9 +16,10 @@ A link holds a digest. Links and data are written to a temporary file, synced an
 from __future__ import annotations
 
 import os
-import secrets
 from collections.abc import Iterator
 from pathlib import Path
+
+from labkit.base.files.stored_file import replace_file
 
 
 class Layout:
@@ -101,18 +102,18 @@ def read_link(path: Path) -> str | None:
 def write_link(path: Path, digest: str) -> None:
     """Write `digest` to the link file `path`, atomically and durably."""
     path.parent.mkdir(parents=True, exist_ok=True)
-    temp_path = path.with_name(f".{secrets.token_hex(8)}")
-    with open(temp_path, "x") as file:
-        file.write(digest)
-        file.flush()
-        os.fsync(file.fileno())
-    make_durable(temp_path, path)
+    replace_file(path, digest, mode=0o644, follow_symlinks=False)
+    _sync_directory(path.parent)
 
 
 def make_durable(beside: Path, path: Path) -> None:
     """Rename a synced file into place and sync its directory."""
     os.rename(beside, path)
-    fd = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    _sync_directory(path.parent)
+
+
+def _sync_directory(directory: Path) -> None:
+    fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         os.fsync(fd)
     finally:

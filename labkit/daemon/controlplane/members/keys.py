@@ -53,6 +53,7 @@ def read_or_create_key(path: Path, lock: Cipher | None) -> bytes:
 
 def write_key(path: Path, key: bytes, lock: Cipher | None) -> None:
     """Write the key atomically and durably, encrypted with `lock` if given."""
+    # Not `replace_file`: with one name, sealing the key overwrites a clear copy left by a kill.
     fresh = path.with_name(".key.new")
     try:
         with open(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:

@@ -7,15 +7,14 @@ RUN/kubeconfig     a client certificate for the owner of the lab, reissued at ev
 from __future__ import annotations
 
 import base64
-import contextlib
 import json
-import os
 import ssl
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from pathlib import Path
 
 from labkit.base.errors import Conflict
+from labkit.base.files.stored_file import replace_file
 from labkit.daemon.http.certificates import Authority
 from labkit.daemon.http.tls import KeyPair, Subject, tls_context
 
@@ -84,16 +83,8 @@ class Credentials:
 
 
 def write_private(path: Path, text: str) -> None:
-    """Write a file atomically, with mode 0600."""
-    temp_path = path.with_name(f".{path.name}.new")
-    with contextlib.suppress(FileNotFoundError):
-        temp_path.unlink()
-    descriptor = os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
-    with os.fdopen(descriptor, "w") as file:
-        file.write(text)
-        file.flush()
-        os.fsync(descriptor)
-    temp_path.rename(path)
+    """Write a file atomically, with mode 0600. A graded notebook may have put a link there."""
+    replace_file(path, text, follow_symlinks=False)
 
 
 def kubeconfig(server: str, authority: bytes, own: KeyPair, name: str = "labkit") -> str:

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError, NotFound
+from labkit.base.files.stored_file import replace_file
 from labkit.base.tasks import run_supervised
 from labkit.base.types import JsonDict
 from labkit.daemon.workloads.containers import Containers
@@ -65,10 +66,9 @@ class _AttachmentFile:
         return removed
 
     def _write(self) -> None:
-        temporary = self._file.with_suffix(".new")
         self._file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        temporary.write_text(json.dumps(self.found))
-        temporary.replace(self._file)
+        text = json.dumps(self.found)
+        replace_file(self._file, text, mode=0o644, durable=False, follow_symlinks=False)
 
 
 class Attachments:

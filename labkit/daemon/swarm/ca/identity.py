@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
+from labkit.base.files.stored_file import replace_file
 from labkit.base.types import JsonDict
 from labkit.daemon.http.tls import Certificate, KeyPair
 from labkit.daemon.swarm.ca.certificates import NodeIdentity, member_of
@@ -120,14 +121,7 @@ class NodeDisk:
 
 def _write(path: Path, data: bytes, mode: int) -> None:
     """Write a small file atomically and durably."""
-    fresh = path.with_name(f".{path.name}.new")
     try:
-        fresh.unlink(missing_ok=True)  # the mode applies only on creation
-        with open(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
-            os.fchmod(file.fileno(), mode)
-            file.write(data)
-            file.flush()
-            os.fsync(file.fileno())
-        fresh.replace(path)
+        replace_file(path, data, mode=mode, follow_symlinks=False)
     except OSError as error:
         raise SystemFailure(f"cannot write {path}: {error.strerror}") from error

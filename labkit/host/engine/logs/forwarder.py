@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from labkit.base.errors import InvalidParameter, StartFailure
+from labkit.base.files.stored_file import replace_file
 from labkit.host.engine.core.log_drivers import (
     ADDRESS_OPTION,
     FACILITIES,
@@ -280,11 +281,10 @@ class _LogSender:
             self._files.open_at(*before)
             raise
         inode, offset = self._files.position()
-        temporary = self._cursor.with_suffix(".new")
+        position = json.dumps({"inode": inode, "offset": offset})
         # A position that cannot be saved only makes the next daemon repeat lines.
         with contextlib.suppress(OSError):
-            temporary.write_text(json.dumps({"inode": inode, "offset": offset}))
-            temporary.replace(self._cursor)
+            replace_file(self._cursor, position, mode=0o644, durable=False, follow_symlinks=False)
         return True
 
     def _close_socket(self) -> None:

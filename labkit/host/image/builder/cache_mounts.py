@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.files.directories import open_directory
+from labkit.base.files.stored_file import replace_file
 from labkit.host.image.builder.cache_prune import PruneLimits, prune_records
 from labkit.host.image.builder.ports import BuildMount
 from labkit.host.image.confined_fs import remove_tree
@@ -85,8 +86,8 @@ class CacheMounts:
             "used_ns": now,
             "uses": previous.get("uses", 0) + 1,
         }
-        (cache_dir / "cache.json.new").write_text(json.dumps(record))
-        (cache_dir / "cache.json.new").rename(cache_dir / "cache.json")
+        path = cache_dir / "cache.json"
+        replace_file(path, json.dumps(record), mode=0o644, durable=False, follow_symlinks=False)
         return data
 
     def records(self) -> list[dict[str, Any]]:

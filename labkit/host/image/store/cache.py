@@ -17,7 +17,6 @@ so `docker rmi` there still frees the space of all other images.
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import hashlib
 import json
 import logging
@@ -32,7 +31,7 @@ from pathlib import Path
 from labkit.base.dockerapi.digests import hex_of
 from labkit.base.dockerapi.image_reference import Reference, parse
 from labkit.base.errors import LabkitError, SystemFailure
-from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.files.stored_file import lock_file, locked, replace_file
 from labkit.host.image.platforms import architecture
 from labkit.host.image.store.blobs import BlobStore
 from labkit.host.image.store.copies import is_in_place
@@ -167,8 +166,7 @@ class ImageCache:
                 lock_path.parent.mkdir(parents=True, exist_ok=True)
                 lock = stack.enter_context(lock_path.open("a"))
                 while _is_public(reference) and time.monotonic() < deadline:
-                    with suppress(BlockingIOError):
-                        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                    if lock_file(lock, timeout_s=0):
                         break
                     await asyncio.sleep(0.1)
             yield

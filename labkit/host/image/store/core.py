@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import json
 import logging
 import os
@@ -18,6 +17,7 @@ from labkit.base.dockerapi.digests import chain_ids
 from labkit.base.dockerapi.ids import is_id_prefix
 from labkit.base.dockerapi.image_reference import Reference, familiar_name, parse
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, SystemFailure
+from labkit.base.files.stored_file import lock_file
 from labkit.base.linux.hostfs import is_on_hostfs
 from labkit.host.image.model import Image, check_config, parse_time
 from labkit.host.image.store.blobs import BlobStore
@@ -67,14 +67,12 @@ class ImageStoreCore:
 
     def _take_lock(self) -> int:
         fd = os.open(self.root / "image.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        try:
-            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
+        if not lock_file(fd, timeout_s=0):
             os.close(fd)
             raise Conflict(
                 f"the image store in {self.root} is in use by another process",
                 hint="labkit status shows the running daemon; labkit down stops it",
-            ) from None
+            )
         return fd
 
     def close(self) -> None:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, LabkitError, SystemFailure
+from labkit.base.files.stored_file import replace_file
 from labkit.base.linux.syscalls import pidfd_open, pidfd_send_signal
 from labkit.base.polling import wait_until
 from labkit.host.isolation.oci.hooks import check_hooks, hooks_of, run_hooks
@@ -221,12 +222,8 @@ def _nsenter_prefix(pid: int, cwd: str) -> tuple[list[str], int]:
 
 def write_pid_file(path: str, pid: int) -> None:
     """Write the PID file atomically, because the caller may be polling for it."""
-    if not path:
-        return
-    temp_path = f"{os.path.dirname(path) or '.'}/.{os.path.basename(path)}.{os.getpid()}"
-    with open(temp_path, "w", encoding="ascii") as file:
-        file.write(str(pid))
-    os.rename(temp_path, path)
+    if path:
+        replace_file(path, str(pid), mode=0o644, durable=False, follow_symlinks=False)
 
 
 def _roll_back_create(record: ContainerRecord, config: Any) -> None:

@@ -13,6 +13,8 @@ from binascii import crc32
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from labkit.base.files.stored_file import replace_file
+
 _FORMAT = "2"
 _cache_directory = ""
 
@@ -42,9 +44,7 @@ def compile_cached(profile: Mapping[str, Any], capabilities: Iterable[str]) -> b
 
     program = compile_profile(parse_profile(text), capabilities)
     if _cache_directory and program:
-        temp_path = f"{_cache_directory}/{name}.{os.getpid()}"
+        path = f"{_cache_directory}/{name}"
         with contextlib.suppress(OSError):
-            with open(temp_path, "xb") as file:
-                file.write(key + program)
-            os.rename(temp_path, f"{_cache_directory}/{name}")
+            replace_file(path, key + program, mode=0o644, durable=False, follow_symlinks=False)
     return program

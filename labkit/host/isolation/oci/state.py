@@ -7,7 +7,6 @@ socket on which it waits. Whether the process is running is read from the kernel
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import json
 import os
 import re
@@ -15,6 +14,7 @@ import time
 from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, SystemFailure
+from labkit.base.files.stored_file import lock_file, replace_file
 
 CREATING, CREATED, RUNNING, PAUSED, STOPPED = "creating", "created", "running", "paused", "stopped"
 _NAME = re.compile(r"[\w+.-]+\Z", re.ASCII)
@@ -89,10 +89,8 @@ class ContainerRecord:
 
     def save(self) -> None:
         """Write state.json atomically."""
-        temp_path = f"{self.folder}/state.json.{os.getpid()}"
-        with open(temp_path, "w", encoding="utf-8") as file:
-            json.dump(self.data, file)
-        os.rename(temp_path, f"{self.folder}/state.json")
+        path = f"{self.folder}/state.json"
+        replace_file(path, json.dumps(self.data), mode=0o644, durable=False, follow_symlinks=False)
 
     def state(self, status: str | None = None) -> dict[str, Any]:
         """Return the state document that hooks receive on stdin (runtime.md)."""
@@ -122,7 +120,7 @@ class ContainerRecord:
         """Lock the container, so that only one command at a time operates on it."""
         handle = os.open(self.folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            fcntl.flock(handle, fcntl.LOCK_EX)
+            lock_file(handle)
             yield
         finally:
             os.close(handle)

@@ -12,9 +12,9 @@ import stat
 import tempfile
 from pathlib import Path
 
-from labkit.base.dockerapi.ids import new_id
 from labkit.base.dockerapi.image_reference import parse
 from labkit.base.files.directories import open_directory
+from labkit.base.files.stored_file import replacing
 from labkit.base.lab.package_index import KINDS
 from labkit.host.image.layers.walk import read_file, walk
 from labkit.host.image.store.commit import import_image
@@ -62,13 +62,11 @@ def import_package_cache(store: ImageStore, folder: Path | None = None) -> int:
                 if target.is_file():
                     continue
                 target.parent.mkdir(parents=True, exist_ok=True)
-                temporary = target.with_name(f".{new_id()}")
-                with open(temporary, "xb") as file:
+                with replacing(target, mode=0o644, durable=False, follow_symlinks=False) as file:
                     for offset, data in read_file(dir_fd, name, file_stat.st_size):
                         file.seek(offset)
                         file.write(data)
                     file.truncate(file_stat.st_size)
-                temporary.rename(target)
                 count += 1
         finally:
             os.close(fd)

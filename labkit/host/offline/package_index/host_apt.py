@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import IO
 
 from labkit.base.errors import NotFound, Unavailable
-from labkit.base.files.stored_file import locked
+from labkit.base.files.stored_file import locked, replace_file
 from labkit.host.offline.host_files.dpkg import debian_architecture
 
 _LOG = logging.getLogger("labkit.packages")
@@ -97,9 +97,8 @@ class HostApt:
                     ("InRelease", "Release", "Release.gpg")
                 ) | ("_Packages" in path.name):
                     shutil.copy2(path, lists / path.name)
-        temporary = self._settings.with_suffix(".new")
-        temporary.write_text(_SETTINGS % lists)
-        temporary.rename(self._settings)
+        text = _SETTINGS % lists
+        replace_file(self._settings, text, mode=0o644, durable=False, follow_symlinks=False)
 
     def update(self) -> None:
         """Run `apt-get update`. Raises Unavailable if no archive responds."""

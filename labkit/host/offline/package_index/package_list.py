@@ -67,7 +67,7 @@ def file_name(paragraph: bytes) -> str:
 def write_list(packages: Iterable[bytes], folder: Path) -> PackageList:
     """Write a gzip-compressed package list to `folder`, as HASH.gz."""
     folder.mkdir(parents=True, exist_ok=True)
-    temporary = folder / f".{new_id()}"
+    temporary = folder / f".{new_id()}"  # not `replacing`: the name is known only at the end
     # Level 1 is enough, because the list never leaves this host.
     deflate = zlib.compressobj(1, wbits=31)
     text, packed = hashlib.sha256(), hashlib.sha256()

@@ -9,11 +9,10 @@ verified.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from labkit.base.dockerapi.ids import new_id
+from labkit.base.files.stored_file import replace_file
 from labkit.base.lab.package_index import ADDRESS, PYPI_SERVERS
 from labkit.host.offline.package_index import INDEX
 
@@ -55,8 +54,5 @@ def write_settings(folder: Path) -> Path:
     folder.mkdir(mode=0o755, exist_ok=True)
     folder.chmod(0o755)  # regardless of the daemon's umask
     for name, text in (("pip.conf", _PIP), ("uv.toml", _UV)):
-        temporary = folder / f".{new_id()}"
-        temporary.write_text(text)
-        os.chmod(temporary, 0o644)
-        temporary.rename(folder / name)
+        replace_file(folder / name, text, mode=0o644, durable=False, follow_symlinks=False)
     return folder

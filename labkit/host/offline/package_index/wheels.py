@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from importlib.metadata import Distribution, distributions
 from pathlib import Path
 
-from labkit.base.dockerapi.ids import new_id
+from labkit.base.files.stored_file import replacing
 
 _DEBIAN = Path("/usr/lib/python3/dist-packages")
 _DPKG = Path("/var/lib/dpkg/info")
@@ -184,7 +184,7 @@ def _names(dist: Distribution) -> list[str]:
 def pack_wheel(found: InstalledDistribution, folder: Path) -> Path:
     """Write a reproducible wheel into `folder` and return its path."""
     folder.mkdir(parents=True, exist_ok=True)
-    temporary = folder / f".{new_id()}"
+    wheel = folder / found.filename
     dist_info = f"{_stem(found.distribution)}.dist-info"
     record = []
 
@@ -196,20 +196,19 @@ def pack_wheel(found: InstalledDistribution, folder: Path) -> Path:
         digest = base64.urlsafe_b64encode(hashlib.sha256(data).digest()).rstrip(b"=").decode()
         record.append(f"{arcname},sha256={digest},{len(data)}\n")
 
-    try:
-        with zipfile.ZipFile(temporary, "x") as archive:
-            for arcname, path in _files(found.distribution):
-                data = path.read_bytes()
-                if ".data/scripts/" in arcname:
-                    # An installer replaces `#!python` with the path of its own interpreter.
-                    data = _SHEBANG.sub(b"#!python", data, count=1) if data[:2] == b"#!" else data
-                add(archive, arcname, data, path.stat().st_mode & 0o755 | 0o644)
-            for name, data in _metadata(found.distribution):
-                add(archive, f"{dist_info}/{name}", data, 0o644)
-            # RECORD cannot contain its own hash.
-            lines = "".join(record) + f"{dist_info}/RECORD,,\n"
-            archive.writestr(zipfile.ZipInfo(f"{dist_info}/RECORD"), lines)
-        temporary.rename(folder / found.filename)
-    finally:
-        temporary.unlink(missing_ok=True)
-    return folder / found.filename
+    with (
+        replacing(wheel, mode=0o644, durable=False, follow_symlinks=False) as file,
+        zipfile.ZipFile(file, "w") as archive,
+    ):
+        for arcname, path in _files(found.distribution):
+            data = path.read_bytes()
+            if ".data/scripts/" in arcname:
+                # An installer replaces `#!python` with the path of its own interpreter.
+                data = _SHEBANG.sub(b"#!python", data, count=1) if data[:2] == b"#!" else data
+            add(archive, arcname, data, path.stat().st_mode & 0o755 | 0o644)
+        for name, data in _metadata(found.distribution):
+            add(archive, f"{dist_info}/{name}", data, 0o644)
+        # RECORD cannot contain its own hash.
+        lines = "".join(record) + f"{dist_info}/RECORD,,\n"
+        archive.writestr(zipfile.ZipInfo(f"{dist_info}/RECORD"), lines)
+    return wheel

@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from urllib.parse import unquote
 
-from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import Unsupported
+from labkit.base.files.stored_file import replacing
 from labkit.host.image.tar.writer import TarWriter
 from labkit.host.offline.host_files.apt_packages import (
     DebianPackage,
@@ -197,21 +197,16 @@ def _write(root: RootBuilder, file: Path, level: int) -> int:
 
     Level 0 is for packages so large that compression would take too long.
     """
-    temporary = file.with_name(f".{new_id()}")
     size = 0
     # wbits=31 selects the gzip format.
     deflate = zlib.compressobj(level, wbits=31)
-    try:
-        with open(temporary, "xb") as out:
+    with replacing(file, mode=0o644, durable=False, follow_symlinks=False) as out:
 
-            def write(data: bytes) -> None:
-                nonlocal size
-                size += len(data)
-                out.write(deflate.compress(data))
+        def write(data: bytes) -> None:
+            nonlocal size
+            size += len(data)
+            out.write(deflate.compress(data))
 
-            root.write(TarWriter(write))
-            out.write(deflate.flush())
-        temporary.rename(file)
-    finally:
-        temporary.unlink(missing_ok=True)
+        root.write(TarWriter(write))
+        out.write(deflate.flush())
     return size

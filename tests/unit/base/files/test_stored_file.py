@@ -3,9 +3,11 @@
 import errno
 import json
 import os
+import stat
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
@@ -136,6 +138,34 @@ def test_a_replaced_file_keeps_its_permissions(tmp_path):
     path.chmod(0o640)
     replace_file(path, "two")
     assert (path.read_text(), path.stat().st_mode & 0o777) == ("two", 0o640)
+
+
+@pytest.mark.parametrize("target", ["other", "missing"])
+def test_a_link_that_is_not_followed_is_replaced(tmp_path, target):
+    path, other = tmp_path / "record", tmp_path / "other"
+    other.write_text("theirs")
+    path.symlink_to(target)
+    replace_file(path, "ours", follow_symlinks=False)
+    assert not path.is_symlink()
+    assert (path.read_text(), other.read_text()) == ("ours", "theirs")
+    assert sorted(os.listdir(tmp_path)) == ["other", "record"]
+
+
+@pytest.mark.parametrize("create", [os.mkfifo, Path.touch])
+def test_without_following_links_the_result_is_a_file_with_the_given_mode(tmp_path, create):
+    path = tmp_path / "key"
+    create(path)
+    path.chmod(0o666)
+    replace_file(path, "secret", follow_symlinks=False)
+    assert path.lstat().st_mode == stat.S_IFREG | 0o600
+
+
+def test_the_oci_runtime_starts_without_pathlib():
+    code = (
+        "import sys; sys.modules['pathlib'] = None; "
+        "import labkit.host.isolation.oci.command, labkit.base.files.stored_file"
+    )
+    subprocess.run([sys.executable, "-c", code], check=True)
 
 
 def test_a_lock_excludes_others_until_its_file_is_closed(tmp_path):

@@ -1,6 +1,7 @@
 """The upgrade of the stores in a lab's home, also after an interruption."""
 
 import json
+import os
 import sqlite3
 from pathlib import Path
 from pkgutil import resolve_name
@@ -77,10 +78,10 @@ class Killed(BaseException):
     ("owner", "method", "count", "error"),
     [
         (Path, "rename", 1, Killed),
-        (Path, "replace", 0, Killed),
-        (Path, "replace", 1, Killed),
-        (Path, "replace", 2, Killed),
-        (Path, "replace", 3, Killed),
+        (os, "replace", 0, Killed),
+        (os, "replace", 1, Killed),
+        (os, "replace", 2, Killed),
+        (os, "replace", 3, Killed),
         (Path, "unlink", 0, Killed),
         (SqliteDisk, "replace", 1, Killed),
         (SqliteDisk, "replace", 2, DiskFull("the disk is full")),

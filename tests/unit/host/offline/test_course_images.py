@@ -16,6 +16,7 @@ from labkit.host.image.registry.settings import certificate_dirs
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.offline import bundles
 from labkit.host.offline.course import course_images, default_bundle_images
+from labkit.host.offline.host_files.apt_packages import catalog_directory
 from labkit.host.offline.pull import pull
 
 ROOT = Path(__file__).parents[4]
@@ -55,6 +56,8 @@ async def test_an_image_of_a_bundle_comes_back_after_it_was_removed(
     # As on another machine: a name that no catalog can build.
     store.tag("hello-world", "mongo:3.7")
     digest = bundles.cache_image(store, "mongo:3.7")
+    leftover = catalog_directory() / "images/.writing-0123456789ab"
+    leftover.write_text('{"name": "interrupted"}')
     assert bundles.cached_image_names() == ["mongo:3.7"]
     for name in ("mongo:3.7", "hello-world"):
         store.remove(name, force=True, prune=True, in_use=lambda _id: [])
