@@ -9,10 +9,11 @@ from collections.abc import Mapping, Sequence
 from html import escape
 from typing import Any
 
+from labkit.base.output.sanitize import strip_ansi
 from labkit.base.types import JsonDict
 from labkit.instructor.authoring.course.site.figures import Figures
 from labkit.instructor.authoring.course.site.pages import Pages
-from labkit.instructor.authoring.course.site.recorder import WIDGET, without_colours
+from labkit.instructor.authoring.course.site.recorder import WIDGET
 from labkit.instructor.authoring.course.site.run import Run
 from labkit.lessons.outline.lesson import Lesson, Step
 from labkit.lessons.outline.question import question_before
@@ -204,7 +205,7 @@ def _outcome_in(output: Mapping[str, Any]) -> str:
 def output_html(output: JsonDict) -> str:
     """Return an output's richest form, or "" if it is empty."""
     data = output.get("data", {})
-    text = escape(without_colours(output.get("text") or data.get("text/plain", "")).rstrip())
+    text = escape(strip_ansi(output.get("text") or data.get("text/plain", "")).rstrip())
     description = " ".join(text.split())
     if "image/svg+xml" in data:
         # In an <img>, the drawing's style sheet cannot affect the page.

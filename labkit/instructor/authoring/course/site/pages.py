@@ -13,7 +13,7 @@ from typing import Any
 import yaml
 
 from labkit.base.errors import CommandError
-from labkit.instructor.authoring.course.site.recorder import without_colours
+from labkit.base.output.sanitize import strip_ansi
 from labkit.views.common.linker import link
 from labkit.views.common.style import CSS
 
@@ -76,7 +76,7 @@ class Pages:
             errors="replace",
             check=False,
         )
-        report = without_colours(process.stdout)
+        report = strip_ansi(process.stdout)
         if process.returncode:
             raise CommandError(f"cannot build the site: Zensical failed:\n{report[-2000:]}")
         # Only now, because Markdown would find its own syntax in an output.

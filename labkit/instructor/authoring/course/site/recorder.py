@@ -15,6 +15,7 @@ from typing import Any
 
 from labkit.base.errors import CommandError
 from labkit.base.output.cell_phase import DISPLAY_PREFIX
+from labkit.base.output.sanitize import strip_ansi
 from labkit.base.types import JsonDict
 from labkit.grading.sandbox.temporary_lab import TemporaryLab
 from labkit.instructor.authoring.course.kernel import Kernel
@@ -32,11 +33,6 @@ _IDLE_MOTION_S = 5.0
 _COMMANDS = "get_ipython()._labkit_guide.commands_of({!r})"
 _OPENED_PAGE = re.compile(r"data-page=.*?href='http://((?:[\w.-]+\.)?localhost|127\.0\.0\.1):(\d+)")
 _MAX_PAGE_BYTES = 100_000
-
-
-def without_colours(text: str) -> str:
-    """Return a terminal's text without its escape sequences."""
-    return re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", text)
 
 
 def record_notebook(document: Mapping[str, Any], folder: Path, lab: TemporaryLab) -> Run:
@@ -84,7 +80,7 @@ class _Recorder:
         records = [output.get("metadata", {}).get("labkit", {}) for output in outputs]
         is_unmet = any(record.get("verdict", "met") != "met" for record in records)
         if is_unmet or (any("is_error" in o for o in outputs) and not may_raise):
-            raise CommandError(f"this cell failed:\n{source}\n{without_colours(text)[-1500:]}")
+            raise CommandError(f"this cell failed:\n{source}\n{strip_ansi(text)[-1500:]}")
         self.run.outputs[cell_id] = outputs
         if source.startswith(("%%ask", "%%why")):
             return
