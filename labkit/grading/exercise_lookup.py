@@ -7,7 +7,6 @@ from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
 from labkit.records.course.course_location import exercise_files, named_exercise
-from labkit.records.course.upgrade_clone import own_first
 from labkit.records.exam_journal import refuse_during_exam
 
 
@@ -28,7 +27,7 @@ def find_exercise(exercise: str | None = None, directory: Path | None = None) ->
     if "/" in requested and Path(requested, "checks.py").is_file():
         return Path(requested).resolve()
     folders = exercise_folders(here)
-    if folder := named_exercise(requested, own_first(folders)):
+    if folder := named_exercise(requested, folders):
         return folder
     if Path(requested, "checks.py").is_file():
         return Path(requested).resolve()

@@ -63,6 +63,7 @@ from labkit.grading.seen_marks import SeenMarks, compare_with_seen, seen_marks
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.grading.submissions.receipt import Receipt
+from labkit.grading.submissions.upgrade import Provenance
 from labkit.grading.submissions.variants import variant_files
 from labkit.grading.submissions.written import WrittenAnswer, written_answers, written_solutions
 from labkit.grading.two_runs import GradedRun, SecondRun, choose_result, plan_second_run
@@ -118,8 +119,7 @@ class Grader:
     """The seconds to wait before typed commands, by their ID."""
     variants: Mapping[str, VariantRecord] = field(default_factory=dict)
     """The variants to build and to judge, by incident. Without one, the seed selects it."""
-    release: str = ""
-    """The version of labkit with which the work was done, or "" for the running one."""
+    provenance: Provenance = field(default_factory=Provenance)
     _maximum: float = field(init=False, default=0.0)
 
     def __post_init__(self) -> None:
@@ -178,7 +178,7 @@ class Grader:
             # With `files_only`, the instructor's notebook runs on the student's files.
             trusted = self.exercise.notebook if self.exercise.files_only else notebook
             grader = replace(
-                self, variants=self.variants_for(submission), release=submission.release
+                self, variants=self.variants_for(submission), provenance=submission.provenance
             )
             result = grader._run_until_sure(submission, trusted)
         result = compare_with_seen(result, self._seen_marks(notebook, submission.receipt))
@@ -381,7 +381,7 @@ class Grader:
             result.score = evidence.report.score
         result.__post_init__()
         if evidence.report is not None:
-            list_added_goals(result, evidence.report, self.release)
+            list_added_goals(result, evidence.report, self.provenance)
             result.list_for_review(ReasonKind.VARIANT, *check_doubts(evidence.report))
         if result.status != "ok":
             result.list_for_review(ReasonKind.GRADER, *missing_images(result.troubles))
@@ -471,7 +471,7 @@ class Grader:
 
         def evaluate(checks: Sequence[Check]) -> Report:
             world = lab.world(seed=seed, variants=self.variants, exercise=exercise.folder)
-            world.release = self.release
+            world.release = self.provenance.release
             return replace(run_all(exercise.name, checks, world), images=images)
 
         observer = LabObserver(*lab.clients(_OBSERVE_TIMEOUT_S))

@@ -19,7 +19,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.daemon.controlplane.json_file import write_json
 from labkit.daemon.nodes.node import Node, NodeRecord
-from labkit.daemon.nodes.upgrade import upgrade_node_record
+from labkit.daemon.nodes.upgrade import NODES_VERSION, upgrade_nodes
 
 if TYPE_CHECKING:
     from labkit.daemon.swarm.agent.shared_state import SharedAgentState
@@ -75,7 +75,9 @@ class Nodes:
         """Restore the nodes of a previous daemon, and start those that should be running."""
         try:
             stored = json.loads(await asyncio.to_thread(self._file.read_text))
-            records = [NodeRecord(**upgrade_node_record(record)) for record in stored["nodes"]]
+            records = [
+                NodeRecord(**record) for record in upgrade_nodes(stored, self._file)["nodes"]
+            ]
         except FileNotFoundError:
             return
         except (OSError, ValueError, TypeError, KeyError) as error:
@@ -127,7 +129,7 @@ class Nodes:
 
     def _save(self) -> None:
         records = [asdict(node.record) for node in self.all.values()]
-        write_json(self._file, {"nodes": records})
+        write_json(self._file, {"version": NODES_VERSION, "nodes": records})
 
     # -- operations --------------------------------------------------------------------------------
 

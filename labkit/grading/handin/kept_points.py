@@ -17,7 +17,7 @@ from typing import Any, TypedDict
 from labkit.base.files.stored_file import replace_file
 from labkit.client.lesson_labs import boot_report
 from labkit.client.resume_notice import describe_lost
-from labkit.grading.handin.upgrade_kept_points import upgrade_passes
+from labkit.grading.handin.upgrade_kept_points import PASS_VERSION, upgrade_passes
 from labkit.lessons.checks.checks import CheckResult
 from labkit.lessons.checks.report import Report
 from labkit.lessons.checks.state.inventory import selected_inventory
@@ -28,6 +28,7 @@ from labkit.records.labs.labs import current_lab
 class _Basis(TypedDict):
     """The objects that a check read when it passed, as passed-checks.json stores them."""
 
+    version: int
     hand_made: list[str]
     """The boxes and links, which a stop of the lab loses."""
     facts: dict[str, str]
@@ -88,4 +89,4 @@ def _basis(reads: Collection[str], hand_made: list[str], facts: dict[str, str]) 
     boxes = [name for name in hand_made if name in reads]
     links = [name for name in hand_made if f"links on {name.partition(' on ')[2]}" in reads]
     used = {name: value for name, value in facts.items() if links or name in reads}
-    return {"hand_made": boxes + links, "facts": used}
+    return {"version": PASS_VERSION, "hand_made": boxes + links, "facts": used}

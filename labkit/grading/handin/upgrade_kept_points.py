@@ -1,6 +1,7 @@
 """Reading the passed-checks.json of 0.6.0, whose labs did not report what a stop had lost.
 
-An entry of that release is a string: the ID of the boot in which the check passed.
+An entry of that release is a string: the ID of the boot in which the check passed. It stays until
+its check runs again, so each entry has a version of its own.
 """
 
 from __future__ import annotations
@@ -9,14 +10,22 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from labkit.base.files.format_version import format_version
 from labkit.lessons.checks.checks import CheckResult
 from labkit.lessons.checks.report import Report
+
+PASS_VERSION = 1
 
 
 def upgrade_passes(
     passes: Mapping[str, Any], report: Report, boot: Mapping[str, Any], home: Path
 ) -> dict[str, set[str]]:
-    """Return for each such entry the boxes and links that its check has lost to a stop."""
+    """Return for each such entry the boxes and links that its check has lost to a stop.
+
+    Raises Conflict if a later labkit has written an entry.
+    """
+    for entry in passes.values():
+        format_version(entry, PASS_VERSION, home / "passed-checks.json")
     if boot["hand_made"] or not (home / "volatile-cells.json").exists():
         return {}
     lost = {}

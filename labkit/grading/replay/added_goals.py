@@ -12,12 +12,12 @@ from collections.abc import Iterable
 from labkit.grading.replay.receipts import EPSILON, visible_score
 from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind, ReviewReason
-from labkit.grading.submissions.upgrade import describe_release
+from labkit.grading.submissions.upgrade import Provenance
 from labkit.lessons.checks.report import Report, format_points
 
 
-def list_added_goals(result: Result, report: Report, release: str) -> None:
-    """List the work of `release` if such a goal cost points, and offer the mark without it."""
+def list_added_goals(result: Result, report: Report, provenance: Provenance) -> None:
+    """List the work if such a goal cost points, and offer the mark without it."""
     titles, lost = [], 0.0
     for outcome in report.results:
         if outcome.outcome == "unmet" and all(loss.added_goals for loss in outcome.losses):
@@ -28,10 +28,11 @@ def list_added_goals(result: Result, report: Report, release: str) -> None:
     goals = ", ".join(dict.fromkeys(titles))
     result.saved_score = round(result.score + lost, 6)
     text = (
-        f"earns less than with {describe_release(release)}; the repair loses "
+        f"earns less than with {provenance.release_text}; the repair loses "
         f"{format_points(lost)} points only because of what was added since: {goals}"
     )
     result.review.append(ReviewReason(ReasonKind.EARLIER_MARK, text))
+    release = provenance.release
     result.notes.append(f"the repair fails only on what was added after labkit {release}: {goals}")
 
 

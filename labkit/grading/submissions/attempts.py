@@ -17,10 +17,9 @@ from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.given_cells import restore_given_cells
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.receipt import Receipt
-from labkit.grading.submissions.upgrade import unrecorded_release
+from labkit.grading.submissions.upgrade import Provenance, upgrade_hand_in
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.similarity import is_distinctive
-from labkit.records.course.judged_by import notebook_records, release_numbers
 from labkit.records.course.notebook_file import Attachment, Notebook, parse_notebook
 from labkit.records.labs.incident_records import VariantRecord
 
@@ -76,13 +75,9 @@ class Submission:
     """The untrusted record of the student's variants, by incident."""
 
     @property
-    def release(self) -> str:
-        """The newest version of labkit that has judged this work for the student."""
-        records = notebook_records(self.notebook) if self.notebook else []
-        if self.receipt:
-            records.append(self.receipt.judged_by)
-        releases = [record.labkit for record in records if record.labkit]
-        return max(releases, key=release_numbers, default=unrecorded_release(self.variants))
+    def provenance(self) -> Provenance:
+        in_receipt = [self.receipt.judged_by] if self.receipt else []
+        return upgrade_hand_in(self.notebook, in_receipt, self.variants)
 
     def with_doubt(self, kind: ReasonKind, text: str) -> Submission:
         return replace(self, doubts=(*self.doubts, ReviewReason(kind, text)))

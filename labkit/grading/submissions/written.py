@@ -14,7 +14,7 @@ from itertools import takewhile
 from urllib.parse import unquote
 
 from labkit.base.errors import InvalidParameter
-from labkit.grading.submissions.upgrade import CAUSE_QUESTION, cause_question_cells
+from labkit.grading.submissions.upgrade import upgrade_hand_in
 from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.incident_question import ANSWER_ID
 from labkit.records.course.notebook_file import Attachment, Cell, Notebook, read_notebook
@@ -94,8 +94,8 @@ def written_answers(
         return questions
     editions = exercise.editions(submitted)
     given = [cell for edition in editions for cell in edition.cells]
-    on_cause = cause_question_cells(submitted)
-    given_texts = {cell.normal for cell in (*given, *on_cause)}
+    provenance = upgrade_hand_in(submitted)
+    given_texts = {cell.normal for cell in given} | provenance.question_cells
     given_pictures = {url for cell in given for url in cell.pictures.values()}
     question_ids = {question.id for question in questions}
 
@@ -115,10 +115,8 @@ def written_answers(
         cells = [cell for cell in cells if not is_given(cell)]
         if not any(cell.normal for cell in cells):
             cells = [cell for cell in submitted.cells if is_added(cell)]
-        answer = _answer(question, cells, files)
-        if answer.id == ANSWER_ID and on_cause:
-            answer = replace(answer, question=CAUSE_QUESTION)
-        answers.append(answer)
+        wording = provenance.questions.get(question.id, question.question)
+        answers.append(_answer(replace(question, question=wording), cells, files))
     return answers
 
 

@@ -12,7 +12,7 @@ from labkit.base.files.written_files import WrittenFiles
 from labkit.client.trash.displaced import trash_unrecorded
 from labkit.client.trash.files import FileTrash
 from labkit.lessons.copy.cell_merge import hashes
-from labkit.lessons.copy.manifest import Manifest
+from labkit.lessons.copy.manifest import FORMAT, Manifest
 from labkit.records.course.course_config import Course
 from labkit.records.course.links import GLOSSARY, notebooks_of, supporting_files
 from labkit.records.course.markup import source_of
@@ -25,6 +25,9 @@ def upgrade_manifest(manifest: Manifest, folder: Path, course: Course) -> list[s
 
     Returns the files that it has moved to the trash, for the update to write again.
     """
+    if manifest.format == FORMAT:
+        return []
+    manifest.format = FORMAT
     originals = notebooks_of(course)
     for name, given in manifest.notebooks.items():
         for path in (folder / name, originals.get(name)):

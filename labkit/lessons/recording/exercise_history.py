@@ -52,6 +52,7 @@ if TYPE_CHECKING:
 
     from labkit.lessons.checks.report import Unsaved
     from labkit.lessons.recording.terminal_cells import TerminalWork
+    from labkit.lessons.recording.typed_command import History
     from labkit.lessons.recording.unsaved_work import SavedNotebook
 
 
@@ -182,8 +183,8 @@ class ExerciseHistory(Stage):
         """
         from labkit.lessons.recording.unsaved_work import current_cells, find_unsaved
 
-        entries, saved, live = state = self._state()
-        typed = self._terminal_work(*state)
+        recorded, saved, live = self._state()
+        entries, typed = recorded.entries, self._terminal_work(recorded, saved, live)
         unsaved = [*find_unsaved(entries, saved, live, typed.edited_files), *typed.unsaved]
         sources = [*current_cells(entries, saved).values(), *(work.code for work in unsaved)]
         sources += [code for _, code in typed.offered]
@@ -205,9 +206,9 @@ class ExerciseHistory(Stage):
         """
         from labkit.lessons.recording.terminal_cells import TerminalWork
 
-        entries, saved, live = self._state()
+        recorded, saved, live = self._state()
         work = TerminalWork(
-            entries, saved, live, self.path.parent, with_overwritten=self.has_lower_mark
+            recorded, saved, live, self.path.parent, with_overwritten=self.has_lower_mark
         )
         if work.offered:  # the cells may hold secrets, and the history is not encrypted
             offered = [_digest(source) for _, source in work.offered]
@@ -230,11 +231,10 @@ class ExerciseHistory(Stage):
         """Return the saved notebook with the cells that repeat each incident's last restart."""
         from labkit.lessons.recording.terminal_cells import TerminalWork
 
-        entries = record.entries(self._owner)
-        if not last_restarts(entries):
+        if not last_restarts(record.entries(self._owner)):
             return notebook
         saved = replace(self._saved(), saved_at=math.inf)  # only the file's cells are packed
-        work = TerminalWork(entries, saved, (), self.path.parent, only_restarts=True)
+        work = TerminalWork(self._read(saved), saved, (), self.path.parent, only_restarts=True)
         if not work.offered:
             return notebook
         document, cells = parse_document(notebook), []
@@ -245,20 +245,21 @@ class ExerciseHistory(Stage):
                     cells.append(_code_cell(source, f"restart-{index}" if "id" in cell else ""))
         return serialize({**document, "cells": cells}).encode()
 
-    def _state(self) -> tuple[list[record.OwnershipEntry], SavedNotebook, dict[str, Item]]:
-        from labkit.lessons.recording.upgrade import upgrade_history
+    def _read(self, saved: SavedNotebook) -> History:
+        from labkit.lessons.recording.typed_history import read_history
 
+        return read_history(self._owner, "\n".join(saved.cells.values()))
+
+    def _state(self) -> tuple[History, SavedNotebook, dict[str, Item]]:
         saved, inventory = self._saved(), self._take_inventory()
-        code = "\n".join(saved.cells.values())
-        entries = upgrade_history(record.entries(self._owner), code)
-        return entries, saved, inventory.items if inventory.is_complete else self._known
+        return self._read(saved), saved, inventory.items if inventory.is_complete else self._known
 
     def _terminal_work(
-        self, entries: list[record.OwnershipEntry], saved: SavedNotebook, live: dict[str, Item]
+        self, recorded: History, saved: SavedNotebook, live: dict[str, Item]
     ) -> TerminalWork:
         from labkit.lessons.recording.terminal_cells import TerminalWork
 
-        return TerminalWork(entries, saved, live, self.path.parent)
+        return TerminalWork(recorded, saved, live, self.path.parent)
 
     def _command(self) -> str | None:
         """Return the running magic's line, under which the clients record their requests.

@@ -44,7 +44,7 @@ from labkit.lessons.recording.incident_restarts import (
 )
 from labkit.lessons.recording.needless_commands import needless_commands
 from labkit.lessons.recording.timeline import TimedCommand, timeline
-from labkit.lessons.recording.typed_command import TypedCommand, magic_line
+from labkit.lessons.recording.typed_command import History, TypedCommand, magic_line
 from labkit.lessons.recording.typed_history import effective_commands
 from labkit.lessons.recording.unsaved_work import (
     SavedNotebook,
@@ -54,7 +54,6 @@ from labkit.lessons.recording.unsaved_work import (
     lasting_commands,
     overwritten_code,
 )
-from labkit.lessons.recording.upgrade import unversioned_outputs
 from labkit.records.course.course_panel import PANEL_CELL
 from labkit.records.course.markup import is_work
 from labkit.records.course.writefile_cell import parse_writefile
@@ -107,7 +106,7 @@ class TerminalWork:
 
     def __init__(
         self,
-        history: Sequence[OwnershipEntry],
+        recorded: History,
         saved: SavedNotebook,
         live: Collection[str],
         directory: Path,
@@ -118,7 +117,9 @@ class TerminalWork:
         self.offered: list[tuple[str, str]] = []
         self.unsaved: list[Unsaved] = []
         self.omissions: list[str] = []
+        history = recorded.entries
         self._history, self._directory = history, directory
+        self._unstamped = recorded.unstamped_files
         self._lasting = lasting_commands(history, saved, live)
         self._cells: dict[str, str] = {}
         self._writers: dict[str, str] = {}
@@ -135,7 +136,7 @@ class TerminalWork:
             self._entries[entry.step].append(entry)
             if entry.kind == "run" and entry.id != PANEL_CELL and is_work(entry.detail["source"]):
                 self._runs.append(entry)
-        commands = effective_commands(history)
+        commands = effective_commands(recorded)
         voided = voided_commands(history, [c.id for c in commands if c.line.is_wait])
         needless = {i for i in needless_commands(history, commands) if self._position(i) is None}
         if not with_overwritten:
@@ -190,9 +191,9 @@ class TerminalWork:
 
     def _offer_edited_files(self) -> list[str]:
         """Offer the editor's version of each file below the cell that would overwrite it."""
-        unversioned, names = unversioned_outputs(self._history), []
+        names = []
         for name, cell_id in self._writers.items():
-            if name in unversioned or (name, self._stamp(name)) in self._by_cells:
+            if name in self._unstamped or (name, self._stamp(name)) in self._by_cells:
                 continue
             written = parse_writefile(self._cells[cell_id])
             with suppress(OSError, LabkitError):

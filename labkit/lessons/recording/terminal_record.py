@@ -35,10 +35,10 @@ class TerminalRecord:
         recent = {e.step for e in entries if e.kind == "command" and e.detail["at"] > self._since_s}
         if not recent:
             return []
-        from labkit.lessons.recording.typed_history import stored_commands
+        from labkit.lessons.recording.typed_history import read_history
 
-        commands = stored_commands([entry for entry in entries if entry.step in recent])
-        return [command for command in commands.values() if command.status is not None]
+        commands = read_history(self._owner).commands.values()
+        return [c for c in commands if c.id in recent and c.status is not None]
 
     def failure_remarks(self) -> list[Remark]:
         """Return a remark if the last command failed. A shell does not show its exit status."""

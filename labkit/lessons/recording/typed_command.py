@@ -5,10 +5,11 @@ from __future__ import annotations
 import math
 import shlex
 from base64 import b64decode
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from functools import cached_property
 
+from labkit.client.ownership.record import OwnershipEntry
 from labkit.lessons.recording.command_line import CommandLine
 from labkit.lessons.recording.folder import FileVersion
 from labkit.lessons.recording.store import Fact
@@ -75,6 +76,17 @@ class TypedCommand:
         elif fact["kind"] == "end":
             self.ended_at, self.status = fact["at"], fact["status"]
             self.reads += fact.get("created", ())
+
+
+@dataclass(frozen=True)
+class History:
+    """A lesson's history, with the record of each command that was typed in it."""
+
+    entries: list[OwnershipEntry]
+    commands: dict[str, TypedCommand]
+    """By ID, in the order in which they began."""
+    unstamped_files: Collection[str] = ()
+    """The files that a cell changed last, if it is unknown whether they were edited since."""
 
 
 def read_commands(

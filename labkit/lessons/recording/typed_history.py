@@ -12,11 +12,13 @@ import shlex
 import sys
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import cache
 from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import SystemFailure
+from labkit.base.files.format_version import format_version
 from labkit.base.lab.paths import LabPaths
 from labkit.client.lesson_variables import recorded_variables
 from labkit.client.ownership import history, record
@@ -26,19 +28,31 @@ from labkit.lessons.recording.command_line import CommandLine
 from labkit.lessons.recording.folder import MAX_FILES, snapshot, stamps
 from labkit.lessons.recording.recorded_ids import describe_pasted
 from labkit.lessons.recording.store import Fact, Store
-from labkit.lessons.recording.typed_command import TypedCommand, read_commands
-from labkit.lessons.recording.upgrade import upgrade_commands
+from labkit.lessons.recording.typed_command import History, TypedCommand, read_commands
+from labkit.lessons.recording.upgrade import COMMAND_VERSION, upgrade_history
 
 
-def stored_commands(entries: Sequence[record.OwnershipEntry]) -> dict[str, TypedCommand]:
-    """Return each command of a history by ID. One whose record cannot be read has an omission."""
+def read_history(owner: str, code: str = "") -> History:
+    """Return a lesson's history, given the `code` of its notebook.
+
+    A command whose record cannot be read has an omission. Raises Conflict if a later labkit has
+    recorded one.
+    """
+    entries = record.entries(owner)
+    return upgrade_history(History(entries, _stored_commands(owner, entries)), code)
+
+
+def _stored_commands(
+    owner: str, entries: Sequence[record.OwnershipEntry]
+) -> dict[str, TypedCommand]:
     starts = [entry for entry in entries if entry.kind == "command"]
     if not starts:
         return {}
-    store, stored = Store.of_lesson(starts[0].owner), {}
+    for entry in starts:
+        format_version(entry.detail, COMMAND_VERSION, "the record of a typed command")
+    store, stored = Store.of_lesson(owner), {}
     with suppress(OSError):
         stored = read_commands(store.facts(), cache(store.content))
-    stored = upgrade_commands(entries) | stored
     commands = {}
     for entry in starts:
         if entry.step in stored:
@@ -50,23 +64,25 @@ def stored_commands(entries: Sequence[record.OwnershipEntry]) -> dict[str, Typed
     return commands
 
 
-def effective_commands(entries: Sequence[record.OwnershipEntry]) -> list[TypedCommand]:
+def effective_commands(recorded: History) -> list[TypedCommand]:
     """Return a history's commands, without those that failed before they had any effect."""
     may_have_acted = set()
-    for entry in entries:
+    for entry in recorded.entries:
         # An installed client reports no requests.
         if entry.kind == "request" or (entry.kind == "command" and entry.detail["is_installed"]):
             may_have_acted.add(entry.step)
     commands = []
-    for command in stored_commands(entries).values():
+    for command in recorded.commands.values():
         line = command.line
         if command.status and (line.is_wait or not line.is_valid):
             continue
         if command.status and command.id not in may_have_acted:
             continue
         if command.status is None and line.reads_input and not command.inputs:
-            command.omissions.append("it has not ended, or was killed")
-        commands.append(command)
+            omissions = [*command.omissions, "it has not ended, or was killed"]
+            commands.append(replace(command, omissions=omissions))
+        else:
+            commands.append(command)
     return commands
 
 
@@ -94,6 +110,7 @@ def record_typed(
         start = store.add("command", id=command_id, line=shlex.join(line.argv), **fields)
         pasted = describe_pasted(" ".join(line.argv), objects or ())
         detail = {"at": start["at"], "is_installed": is_installed, "pasted": pasted}
+        detail["version"] = COMMAND_VERSION
         entry = record.OwnershipEntry.event(owner, command_id, "command", detail)
         record.add(entry._replace(name=line.program))
     except (OSError, SystemFailure) as error:  # the command may be the one that frees the disk

@@ -1,6 +1,7 @@
 """Upgrading the records of typed commands that 0.6.0 and 0.7.0 stored.
 
-An entry tells its format, because a lesson that was begun then goes on in the same history.
+A lesson that was begun then goes on in the same history. So each `command` entry has a version,
+which is also that of the command's facts in the store.
 """
 
 from __future__ import annotations
@@ -18,14 +19,24 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.lab.paths import LabPaths
 from labkit.client.ownership.record import OwnershipEntry
 from labkit.lessons.recording.folder import MAX_FILES, FileVersion
-from labkit.lessons.recording.typed_command import TypedCommand
+from labkit.lessons.recording.typed_command import History, TypedCommand
+
+COMMAND_VERSION = 1
 
 
-def upgrade_commands(entries: Sequence[OwnershipEntry]) -> dict[str, TypedCommand]:
-    """Return by ID the commands of a history that were recorded before there was a store."""
+def upgrade_history(stored: History, code: str) -> History:
+    """Return a history in today's format. `code` is that of the lesson's notebook."""
+    entries = _with_command_entries(stored.entries, code)
     ends = {entry.step: entry.detail for entry in entries if entry.kind == "end"}
-    starts = (entry for entry in entries if entry.kind == "command" and "argv" in entry.detail)
-    return {start.step: _read_command(start, ends.get(start.step)) for start in starts}
+    commands = {}
+    for entry in entries:
+        if entry.kind != "command":
+            continue
+        if "version" not in entry.detail and "argv" in entry.detail:  # there was no store yet
+            commands[entry.step] = _read_command(entry, ends.get(entry.step))
+        else:
+            commands[entry.step] = stored.commands[entry.step]
+    return History(entries, commands, _unstamped_files(entries))
 
 
 def _read_command(start: OwnershipEntry, end: Mapping[str, Any] | None) -> TypedCommand:
@@ -63,7 +74,7 @@ def _read_command(start: OwnershipEntry, end: Mapping[str, Any] | None) -> Typed
     return command
 
 
-def upgrade_history(entries: Sequence[OwnershipEntry], code: str) -> list[OwnershipEntry]:
+def _with_command_entries(entries: Sequence[OwnershipEntry], code: str) -> list[OwnershipEntry]:
     """Return a history with `command` and `end` entries added for the commands of 0.6.0.
 
     That release stored no such entries and no times, only a command's line with each of its
@@ -88,7 +99,7 @@ def upgrade_history(entries: Sequence[OwnershipEntry], code: str) -> list[Owners
     return converted
 
 
-def unversioned_outputs(history: Sequence[OwnershipEntry]) -> set[str]:
+def _unstamped_files(history: Sequence[OwnershipEntry]) -> set[str]:
     """Return the files that a cell changed last under 0.6.0, which recorded no version of them."""
     first_kinds: dict[str, str] = {}
     last_effects: dict[str, OwnershipEntry] = {}

@@ -37,7 +37,7 @@ from labkit.client.trash.files import FileTrash
 from labkit.commands.docker.swarm.routing import engine_managers
 from labkit.lessons.recording.incident_restarts import is_named_after
 from labkit.practice.drills.drill import Drill
-from labkit.practice.drills.upgrade import unrecorded_swarm
+from labkit.practice.drills.upgrade import upgrade_ownership
 
 _GROUP_LABELS = ("com.docker.compose.project", "com.docker.stack.namespace")
 
@@ -112,6 +112,7 @@ def remove_drill(drill: Drill, directory: Path, *, with_work: bool = False) -> l
                 if with_work:
                     _disconnect_others(drill, engine)
                 answers += _docker_answers(drill, engine, node, with_work=with_work)
+    answers = upgrade_ownership(owner, drill.values["app"], answers)
     names = set(drill.given_files(broken=False))
     names |= {Path(e.name).name for e in ownership.entries(owner) if e.kind == "file"}
     trash_edited(owner, directory, names)
@@ -202,7 +203,6 @@ def _docker_answers(
                 spec = value["Spec"]["TaskTemplate"]["ContainerSpec"]
                 names |= {used["SecretName"] for used in spec.get("Secrets") or ()}
                 names |= {used["ConfigName"] for used in spec.get("Configs") or ()}
-            yield from unrecorded_swarm(owner, app, name, swarm)
             is_unlabeled = kind == "volume" and VOLUME_LABEL not in labels_of(value)
             yield OwnershipEntry(
                 owner,

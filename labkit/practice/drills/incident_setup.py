@@ -48,7 +48,7 @@ def start(call: Call) -> None:
     """Run `drill incident`. A second run shows the report again, and keeps the student's work."""
     [name] = call.args
     offer = find_offer(name, exercise_with(name))
-    record = read_incident(name)
+    record = upgrade_incident_record(read_incident(name), offer)
     if not (record or call.flags.given("seed")):
         raise InvalidParameter(
             f"cannot start the incident {name}: this lab has not built it, so it needs a seed",
@@ -56,7 +56,6 @@ def start(call: Call) -> None:
         )
     seed = record.seed if record and not call.flags.given("seed") else call.flags["seed"]
     drill = offer.drill(seed, _earlier_variant(name))
-    record = record and upgrade_incident_record(record, seed, drill)
     if call.flags["again"] and drill.names[0] in offer.withdrawn and not is_grading():
         drill = offer.drill(seed)
     if not is_lab_selected():

@@ -22,7 +22,12 @@ from labkit.client import LabClient
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.model import Fault
 from labkit.practice.drills.scene import Variant
-from labkit.records.labs.drill_records import is_interrupted, read_records, record_path
+from labkit.records.labs.drill_records import (
+    DRILL_VERSION,
+    is_interrupted,
+    read_records,
+    record_path,
+)
 
 _ANY = "any"
 """The carrier of a fault that is put back in any case, as after an interrupted attempt."""
@@ -37,6 +42,7 @@ class RelapseRecord:
         self._drill, self._directory, self._lab, self._query = drill, directory, lab, query
         self._paths = LabPaths.from_environment()
         self._path = record_path(self._paths, drill.values["app"])
+        read_records(self._paths, drill.values["app"])  # a later labkit's must not be overwritten
         is_lesson = self._paths != self._paths.own
         self.faults = [
             fault
@@ -101,6 +107,7 @@ class RelapseRecord:
     def _write(self, boot: str, carriers: dict[str, str]) -> None:
         drill = self._drill
         record = {
+            "version": DRILL_VERSION,
             "seed": drill.seed,
             "names": drill.names,
             "suffix": drill.suffix,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import re
 import secrets
 import shlex
@@ -16,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import Conflict, LabkitError
+from labkit.base.files.stored_file import lock_file
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
 from labkit.base.polling import wait_until
@@ -191,13 +191,11 @@ def build_lock(*, in_lab: bool = False) -> Iterator[None]:
     home = paths.home if in_lab else paths.own.home
     home.mkdir(mode=0o700, parents=True, exist_ok=True)
     with (home / "drills.lock").open("a") as file:
-        try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
+        if not lock_file(file, timeout_s=0):
             raise Conflict(
                 "another command is building a drill, or working on the exam",
                 hint="wait until it ends, and run this command again",
-            ) from None
+            )
         yield
 
 

@@ -1,92 +1,29 @@
-"""Upgrading what earlier releases recorded of drills and incidents, or left unrecorded."""
+"""The upgrades of a lab's three records of a drill: its incident, its faults and its objects."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from labkit.client import ownership
+from labkit.client.ownership.lab_objects import node_engine
 from labkit.client.ownership.record import OwnershipEntry
+from labkit.records.labs.incident_records import INCIDENT_VERSION, IncidentRecord
 
 if TYPE_CHECKING:
-    from labkit.base.types import JsonDict
-    from labkit.practice.drills.drill import Drill
     from labkit.practice.drills.relapse import RelapseRecord
-    from labkit.practice.drills.scene import Incident
-    from labkit.records.labs.incident_records import IncidentRecord
-
-_VARIANTS_OF_0_8 = {
-    "access": "access-binding-subject access-borrowed-account access-read-only-root "
-    "access-admission",
-    "builds": "builds-stage-path builds-ignored-file builds-argument-scope "
-    "builds-inherited-entrypoint",
-    "checkout": "checkout-invalid-value checkout-old-command checkout-stale-lock "
-    "checkout-clean-exit",
-    "confinement": "confinement-read-only confinement-noexec confinement-capability "
-    "confinement-seccomp",
-    "connection": "service-selector service-target-port service-dns-name service-policy",
-    "consensus": "consensus-second-vote consensus-outdated-candidate consensus-early-commit "
-    "consensus-lower-term",
-    "containerizing": "bookings-final-stage bookings-ignored-migration bookings-dotenv "
-    "bookings-emptied-database",
-    "control-plane": "control-plane-kubeconfig control-plane-program control-plane-lease "
-    "control-plane-webhook",
-    "delivery": "delivery-hosts-entry delivery-no-shared-network delivery-lost-alias "
-    "delivery-wrong-port",
-    "discovery": "discovery-target-port discovery-task-address discovery-other-network",
-    "election": "election-two-queues election-other-list election-old-password election-mount-path",
-    "isolation": "isolation-processes isolation-network isolation-memory isolation-process-limit",
-    "layers": "layers-hidden-file layers-whiteout layers-configuration layers-writable-layer",
-    "lifecycle": "lifecycle-missing-file lifecycle-stale-lock lifecycle-option-after-image "
-    "lifecycle-awaits-signal",
-    "lockdown": "lockdown-dns lockdown-port lockdown-namespace-label lockdown-ingress",
-    "monitoring": "monitoring-old-path monitoring-short-timeout monitoring-log-file "
-    "monitoring-true-alarm",
-    "packaging": "overlay-replaced-settings overlay-patch-container overlay-removed-api "
-    "overlay-shared-selector",
-    "placement": "placement-lost-label placement-left-behind placement-clean-exit "
-    "placement-drained",
-    "pod-manifest": "pod-readiness-page pod-liveness-port pod-shared-volume pod-sidecar-variable",
-    "pod-run": "run-setting run-probe-port run-loopback run-init-container",
-    "pod-start": "start-memory start-node-label start-secret-key start-volume",
-    "ready-pods": "ready-server-error ready-target-port ready-budget-too-strict "
-    "ready-budget-selects-nothing",
-    "registries": "registries-overwritten-tag registries-local-copy "
-    "registries-other-repository registries-never-pushed",
-    "release": "release-rollback release-never-ready release-forgotten-canary release-failed-job",
-    "rollouts": "rollouts-secret-file rollouts-config-setting rollouts-health-port "
-    "rollouts-revoked-key",
-    "routine": "routine-started-is-not-ready routine-health-port routine-reversed-jobs "
-    "routine-mount-point",
-    "scheduling": "scheduling-limit-range scheduling-retired-node "
-    "scheduling-autoscaler-target scheduling-full-quota",
-    "settings": "settings-unset-variable settings-override-file settings-secret-name "
-    "settings-profile",
-    "shipping": "release-mount-path release-drift release-wrong-price release-stuck",
-    "storage": "storage-secret-encoding storage-old-config-map storage-beside-the-mount "
-    "storage-unknown-class",
-    "tunnel": "tunnel-vni tunnel-port tunnel-entry tunnel-mtu",
-    "upstream": "upstream-staging upstream-rotated-token upstream-release upstream-service",
-    "volumes": "volumes-owner volumes-mount-point volumes-restored-too-deep "
-    "volumes-hidden-by-tmpfs",
-    "window": "window-other-port window-loopback window-internal-network window-forwarder",
-}
+    from labkit.practice.drills.variants import Offer
 
 
-def unlisted_variants(incident: Incident) -> tuple[str, ...]:
-    """Return the variants of an exercise or a handout that lists none, as in 0.8.0.
-
-    A seed selects a variant by its position, so a longer list would give students other faults.
-    """
-    return tuple(_VARIANTS_OF_0_8.get(incident.name, "").split() or incident.variants)
-
-
-def upgrade_incident_record(record: IncidentRecord, seed: int, drill: Drill) -> IncidentRecord:
-    """Return a record with its variant, which 0.8.0 did not store. `drill` is that of `seed`."""
-    if record.variant_name or record.seed != seed:
+def upgrade_incident_record(record: IncidentRecord | None, offer: Offer) -> IncidentRecord | None:
+    """Return a record with its variant, which 0.8.0 did not store."""
+    if record is None or record.version == INCIDENT_VERSION:
         return record
-    return replace(record, variant_name=drill.names[0], values_seed=drill.seed)
+    if not record.variant_name:
+        drill = offer.drill(record.seed, record.variant)
+        record = replace(record, variant_name=drill.names[0], values_seed=drill.seed)
+    return replace(record, version=INCIDENT_VERSION)
 
 
 def upgrade_relapse_record(record: RelapseRecord) -> None:
@@ -98,11 +35,16 @@ def upgrade_relapse_record(record: RelapseRecord) -> None:
         record.mark_healed(record.faults)
 
 
-def unrecorded_swarm(owner: str, app: str, name: str, swarm: JsonDict) -> Iterator[OwnershipEntry]:
-    """Yield the swarm of a drill that was built before its objects had a recorded owner.
+def upgrade_ownership(owner: str, app: str, found: list[OwnershipEntry]) -> list[OwnershipEntry]:
+    """Return the objects `found` by name, with the swarm of a drill that recorded no objects.
 
-    `name` is one of its objects. Every Swarm drill has the config APP-server.
+    Every Swarm drill has the config APP-server.
     """
-    if name == f"{app}-server" and not ownership.entries(owner):
-        cluster = swarm["Cluster"]["ID"]
-        yield OwnershipEntry(owner, step="", kind="swarm", place="default", id=cluster, name="")
+    names = {entry.name for entry in found if entry.kind == "config"}
+    if f"{app}-server" not in names or ownership.entries(owner):
+        return found
+    engine = node_engine("default")
+    with closing(engine.client):
+        cluster = engine.send("GET", "/info")["Swarm"]["Cluster"]["ID"]
+    swarm = OwnershipEntry(owner, step="", kind="swarm", place="default", id=cluster, name="")
+    return [*found, swarm]

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from labkit.base.errors import InvalidParameter
-from labkit.practice.exam.upgrade import upgrade_journal
+from labkit.base.errors import Conflict, InvalidParameter
+from labkit.base.files.format_version import format_version
+from labkit.practice.exam.upgrade import JOURNAL_VERSION, upgrade_journal
 
 ExamEntry = dict[str, Any]
 METADATA_KEY = "labkit_exam"
@@ -63,10 +64,16 @@ class ExamAttempt:
     """An untrusted journal of an exam of `minutes`. Raises InvalidParameter if it is damaged."""
 
     def __init__(self, entries: Any, minutes: int) -> None:
-        is_valid = isinstance(entries, list) and entries and all(map(_is_valid, entries))
-        if not is_valid or entries[0]["kind"] != "start":
+        start = entries[0] if isinstance(entries, list) and entries else None
+        try:
+            version = format_version(start, JOURNAL_VERSION, "the exam's journal")
+        except Conflict as error:  # the grader shows this message, and goes on with the class
+            raise InvalidParameter(f"{error.message}; {error.hint}") from None
+        if start is None or not all(map(_is_valid, entries)) or start["kind"] != "start":
             raise InvalidParameter("the exam's journal is missing or damaged")
-        self.entries: list[ExamEntry] = upgrade_journal(entries)
+        if version < JOURNAL_VERSION:
+            entries = upgrade_journal(entries)
+        self.entries: list[ExamEntry] = list(entries)
         self.student: str = entries[0]["student"]
         self.exam_id: str = entries[0]["exam"]
         self.started_at: float = entries[0]["at"]
@@ -89,7 +96,7 @@ class ExamAttempt:
         contents = {entry["digest"]: entry["data"] for entry in self.of_kind("content")}
         for entry in self.entries:
             if entry["kind"] == "file":
-                entry = {**entry, "data": contents.get(str(entry["content"]), "")}
+                entry = {**entry, "data": contents.get(str(entry.get("content")), "")}
             fields = _FIELDS[entry["kind"]]
             if "task" not in fields:
                 if "id" in fields and entry["id"] in steps:

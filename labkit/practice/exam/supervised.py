@@ -30,6 +30,7 @@ from labkit.practice.exam.attempt import METADATA_KEY
 from labkit.practice.exam.definition import TASKS, UNOPENED, Exam, ExamTask, identity
 from labkit.practice.exam.recorder import Recorder, task_lab
 from labkit.practice.exam.state_recording import record_states
+from labkit.practice.exam.upgrade import JOURNAL_VERSION
 from labkit.records import exam_journal
 from labkit.records.course.notebook_file import notebook_cell, read_notebook, serialize
 from labkit.records.course.seed_cell import with_seed
@@ -92,7 +93,9 @@ def start(call: Call) -> None:
                 "cannot start the exam without your name, which selects your variant",
                 hint=f'{program(call)} exam start --student "NAME"',
             )
-        exam_journal.append(exam.folder, "start", student=student, exam=exam.id)
+        exam_journal.append(
+            exam.folder, "start", version=JOURNAL_VERSION, student=student, exam=exam.id
+        )
     attempt = Recorder(exam.folder).attempt
     if identity(student) not in ("", identity(attempt.student)):
         raise Conflict(

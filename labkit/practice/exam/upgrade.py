@@ -1,6 +1,7 @@
 """Upgrading the journals of exams that were taken with 0.7.0 or earlier.
 
-An entry tells its format by the fields that it lacks. The journal is never rewritten.
+The version is in the first entry. Without one, each entry may be of another release, because an
+exam goes on after an update. The journal is never rewritten.
 """
 
 from __future__ import annotations
@@ -8,9 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+JOURNAL_VERSION = 1
+
 
 def upgrade_journal(entries: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Return a journal's valid entries as today's labkit would have written them."""
+    """Return the valid entries of a journal without a version in today's format."""
     upgraded = []
     for index, entry in enumerate(entries):
         if entry["kind"] == "command" and "stdin" not in entry:

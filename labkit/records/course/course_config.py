@@ -16,14 +16,8 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.files.text_files import describe_unusual_whitespace, read_settings, read_text
 from labkit.records.course.course_directory import COURSE_FILE, SOURCE, builtin_course
 from labkit.records.course.image_sources import ImageSources, parse_sources
-from labkit.records.course.upgrade_clone import replacements
-from labkit.records.course.upgrade_course import (
-    THIS_VERSION,
-    Version,
-    current_parts,
-    parse_version,
-    upgrade_settings,
-)
+from labkit.records.course.upgrade_clone import upgrade_clone
+from labkit.records.course.upgrade_course import UPGRADE_NOTICE, upgrade_routes
 
 BUILTIN = "labkit:"
 """The prefix of an entry that names one of labkit's own chapters or exercises."""
@@ -45,9 +39,6 @@ _KEYS = (
 _MAX_QUESTION_POINTS = 100
 _SECTION_KEYS = "title about date due draft chapters exercises files"
 _MISPLACED = "move it above the first line that begins with ["
-_TODAYS_NUMBERS = (
-    f'to use the numbers of today, begin the file with: part_numbers = "{THIS_VERSION}"'
-)
 _TYPES = {
     str: "text in quotes",
     bool: "true or false, without quotes",
@@ -241,7 +232,8 @@ def load_course(root: Path) -> Course:
         chapters, exercises = (available(root, kind) for kind in ("chapters", "exercises"))
         section = Section("Chapters", tuple(chapters.values()), tuple(exercises.values()))
         return Course(root, root.name, root.name, (section,))
-    settings = upgrade_settings(_parse(file))
+    settings = _parse(file)
+    settings.pop(UPGRADE_NOTICE, None)
     top = _Table(file, "", settings, _KEYS)
     title, identifier = top.get("title", str), top.get("id", str)
     if not title:
@@ -252,7 +244,7 @@ def load_course(root: Path) -> Course:
     replaced = {}
     is_builtin = root.resolve() == builtin_course()
     if is_builtin:
-        replaced = replacements(available(root, "chapters"), available(root, "exercises"))
+        replaced = upgrade_clone(available(root, "chapters"), available(root, "exercises"))
     sections = _read_sections(top, replaced)
     added = _added_to_clone(root, sections, replaced) if is_builtin else ()
     sections += added
@@ -439,19 +431,17 @@ def _resolve(
 
 
 def _read_routes(top: _Table, chapters: Mapping[str, Path]) -> dict[str, Route]:
-    version = parse_version(top.get("part_numbers", str) or "")
-    if version is None:
-        raise top.error("part_numbers", "must be a version of labkit", _TODAYS_NUMBERS)
-    builtin_chapters: Container[Path] = ()
+    builtin = set()
     if top.file.parent.resolve() != builtin_course():
-        builtin_chapters = available(builtin_course(), "chapters").values()
-    routes, tables = {}, top.table("routes")
-    for name in tables.values:
-        table = tables.table(name, "title about chapters default exercises")
-        places = _read_places(table, list(chapters))
-        for number, parts in places.items():
-            if parts and chapters[number] in builtin_chapters:
-                places[number] = _current_parts(table, number, parts, version)
+        paths = available(builtin_course(), "chapters").values()
+        builtin = {number for number, path in chapters.items() if path in paths}
+    section, keys = top.table("routes"), "title about chapters default exercises"
+    tables = {name: section.table(name, keys) for name in section.values}
+    listed = {name: _read_places(table, list(chapters)) for name, table in tables.items()}
+    current = upgrade_routes(listed, top.get("part_numbers", str), builtin, top.file)
+    routes = {}
+    for name, table in tables.items():
+        places = current[name]
         routes[name] = Route(
             table.get("title", str) or f"{name.capitalize()} route",
             tuple(places),
@@ -463,18 +453,6 @@ def _read_routes(top: _Table, chapters: Mapping[str, Path]) -> dict[str, Route]:
             has_project=(top.get("id", str), name) in _PROJECT_ROUTES,
         )
     return routes
-
-
-def _current_parts(route: _Table, number: str, parts: list[int], version: Version) -> list[int]:
-    """Return today's numbers of the parts that a route takes of one of labkit's chapters."""
-    current = []
-    for part in parts:
-        successors = current_parts(number, part, version)
-        if not successors:
-            cause = f"labkit {version[0]}.{version[1]} had no part {number}.{part}"
-            raise route.error("chapters", cause, _TODAYS_NUMBERS)
-        current += successors
-    return current
 
 
 def _read_places(route: _Table, numbers: list[str]) -> dict[str, list[int]]:

@@ -8,7 +8,7 @@ from pathlib import Path
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.records.course.course_config import Course, load_course
 from labkit.records.course.course_directory import SOURCE, builtin_course, course_files
-from labkit.records.course.upgrade_clone import own_first
+from labkit.records.course.upgrade_clone import upgrade_clone
 
 
 def current_course() -> Course:
@@ -22,7 +22,7 @@ def course_exercises() -> list[Path]:
     folders = {folder.name: folder for folder in _exercises_in(root)}
     if root.name != SOURCE and root != builtin_course():  # those have all of theirs
         folders |= load_course(root).exercises
-    return own_first(folders[name] for name in sorted(folders))
+    return [folders[name] for name in sorted(folders)]
 
 
 def exercise_files() -> list[Path]:
@@ -47,6 +47,8 @@ def named_exercise(name: str, folders: Iterable[Path]) -> Path | None:
             return folder
         if folder.name.partition("-")[0] == name.zfill(2):
             matches.append(folder)
+    replaced = {path.name for path in upgrade_clone({}, {path.name: path for path in matches})}
+    matches = [path for path in matches if path.name not in replaced]
     is_ambiguous = len(matches) > 1 and not name.isdecimal()  # `build` names none of build-*
     return matches[0] if matches and not is_ambiguous else None
 

@@ -6,13 +6,13 @@ cannot share a number, because it identifies their progress and their lab.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 
 _ADDED_LATER = {"25": "25-containerizing", "26": "26-shipping", "27": "27-unknown-cluster"}
 
 
-def replacements(chapters: Mapping[str, Path], exercises: Mapping[str, Path]) -> dict[Path, Path]:
+def upgrade_clone(chapters: Mapping[str, Path], exercises: Mapping[str, Path]) -> dict[Path, Path]:
     """Map each of labkit's lessons that gives way to the instructor's lesson with its number."""
     replaced = {}
     for number, name in _ADDED_LATER.items():
@@ -44,8 +44,3 @@ def replacement_notices(replaced: Mapping[Path, Path]) -> list[str]:
             "to have both, its author can give it an unused number"
         )
     return notices
-
-
-def own_first(exercises: Iterable[Path]) -> list[Path]:
-    """Order exercises so that a search by number finds the instructor's before labkit's."""
-    return sorted(exercises, key=lambda folder: folder.name in _ADDED_LATER.values())

@@ -6,8 +6,11 @@ import json
 from contextlib import suppress
 from pathlib import Path
 
+from labkit.base.files.format_version import format_version
 from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
+
+DRILL_VERSION = 1
 
 
 def record_path(paths: LabPaths, application: str) -> Path:
@@ -16,11 +19,12 @@ def record_path(paths: LabPaths, application: str) -> Path:
 
 
 def read_records(paths: LabPaths, application: str = "*") -> list[JsonDict]:
-    """Return the records of a lab's drills, without damaged ones."""
+    """Return the records of a lab's drills, without damaged ones. Raises Conflict."""
     pattern, records = record_path(paths, application), []
     for path in sorted(pattern.parent.glob(pattern.name)):
         with suppress(OSError, ValueError):
             record = json.loads(path.read_bytes())
+            format_version(record, DRILL_VERSION, path)
             if isinstance(record, dict) and {"boot", "carriers"} <= record.keys():
                 records.append(record)
     return records

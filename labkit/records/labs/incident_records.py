@@ -6,8 +6,11 @@ import json
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from labkit.base.files.format_version import format_version
 from labkit.base.files.stored_file import replace_file
 from labkit.base.lab.paths import LabPaths
+
+INCIDENT_VERSION = 1
 
 
 @dataclass(frozen=True)
@@ -42,6 +45,8 @@ class IncidentRecord:
     values_seed: int = 0
     folder: str = ""
     """The directory of the edition that lists its variants, if one does."""
+    version: int = INCIDENT_VERSION
+    """An older one stays until the incident's cell runs: its upgrade needs the catalog."""
 
     @property
     def variant(self) -> VariantRecord:
@@ -56,9 +61,12 @@ def _directory(paths: LabPaths | None = None) -> Path:
 
 
 def read_incident(name: str, paths: LabPaths | None = None) -> IncidentRecord | None:
-    """Return an incident's record, or None if it is missing or damaged."""
+    """Return an incident's record, or None if it is missing or damaged. Raises Conflict."""
+    path = _directory(paths) / f"{name}.json"
     try:
-        return IncidentRecord(**json.loads((_directory(paths) / f"{name}.json").read_bytes()))
+        stored = json.loads(path.read_bytes())
+        version = format_version(stored, INCIDENT_VERSION, path)
+        return IncidentRecord(**{**stored, "version": version})
     except (OSError, ValueError, TypeError):
         return None
 

@@ -7,8 +7,10 @@ from labkit.grading.replay.saved_outputs import SavedCheck
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.seen_marks import SeenMarks, compare_with_seen, seen_marks
 from labkit.grading.submissions.receipt import Receipt
+from labkit.grading.submissions.upgrade import upgrade_hand_in
 from labkit.lessons.checks.checks import Check, CheckResult, Verdict
 from labkit.lessons.checks.report import Report
+from labkit.records.course.judged_by import JudgedBy
 from tests.support.tables import table
 from tests.unit.grading.results import BEFORE_CORRECTION as OLD
 from tests.unit.grading.results import TODAY, UNRECORDED, replayed, saw
@@ -165,7 +167,8 @@ def failed(points, score, *added_goals):
 
 def with_added_goals(*checks, release="0.9.0", visible=1, **fields):
     result = replayed(visible, **fields)
-    list_added_goals(result, Report("07", checks), release)
+    provenance = upgrade_hand_in(None, [JudgedBy(labkit=release)])
+    list_added_goals(result, Report("07", checks), provenance)
     return result
 
 

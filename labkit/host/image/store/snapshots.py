@@ -25,7 +25,7 @@ from labkit.base.errors import Conflict, NotFound, SystemFailure
 from labkit.base.files.directories import open_directory
 from labkit.host.image.model import Image
 from labkit.host.image.store.image_store import ImageStore
-from labkit.host.image.store.upgrade import upgrade_snapshot_record
+from labkit.host.image.store.upgrade import SNAPSHOT_VERSION, upgrade_snapshot_record
 from labkit.host.isolation.spec import RootSpec
 
 if TYPE_CHECKING:
@@ -83,6 +83,7 @@ class Snapshotter:
                 lowers = self._lowers(image)
                 snapshot_dir.mkdir(mode=0o710)
                 record = {
+                    "version": SNAPSHOT_VERSION,
                     "image": image.id,
                     "diff_ids": list(image.diff_ids),
                     "overlay": self._overlay,
@@ -233,10 +234,9 @@ class Snapshotter:
 
     def _read(self, container_id: str) -> _Snapshot:
         snapshot_dir = self._snapshot_dir(container_id)
+        path = snapshot_dir / "snapshot.json"
         try:
-            record = upgrade_snapshot_record(
-                json.loads((snapshot_dir / "snapshot.json").read_text())
-            )
+            record = upgrade_snapshot_record(json.loads(path.read_text()), path)
         except (FileNotFoundError, ValueError):
             raise NotFound(f"no writable layer for container {container_id}") from None
         return _Snapshot(

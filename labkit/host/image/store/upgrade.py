@@ -1,7 +1,7 @@
 """The upgrades of an image store's index, and of the records of its containers' snapshots.
 
 The index keeps schema 1 while it only gains tables, because other labs read a shared store's index
-without being able to upgrade it. A snapshot's version is the fields that its record has.
+without being able to upgrade it.
 """
 
 from __future__ import annotations
@@ -10,7 +10,10 @@ import os
 import sqlite3
 from pathlib import Path
 
+from labkit.base.files.format_version import format_version
 from labkit.base.types import JsonDict
+
+SNAPSHOT_VERSION = 1
 
 
 def upgrade_index(database: sqlite3.Connection, root: Path) -> None:
@@ -26,7 +29,9 @@ def upgrade_index(database: sqlite3.Connection, root: Path) -> None:
                 database.execute(update, (os.path.relpath(path, root), path))
 
 
-def upgrade_snapshot_record(record: JsonDict) -> JsonDict:
-    """Return the content of a snapshot.json with all of today's fields."""
+def upgrade_snapshot_record(record: JsonDict, path: Path) -> JsonDict:
+    """Return the content of a snapshot.json in today's format. Raises Conflict for a later one."""
+    if format_version(record, SNAPSHOT_VERSION, path) == SNAPSHOT_VERSION:
+        return record
     # Such a layer was mounted with the kernel's defaults, and may refer to lower files.
     return {"plain": False, **record}

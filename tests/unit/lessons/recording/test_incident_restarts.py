@@ -15,7 +15,7 @@ from labkit.lessons.recording.command_line import CommandLine
 from labkit.lessons.recording.exercise_history import ExerciseHistory
 from labkit.lessons.recording.incident_restarts import Restart, note_restart
 from labkit.lessons.recording.terminal_cells import TerminalWork
-from labkit.lessons.recording.typed_history import record_typed
+from labkit.lessons.recording.typed_history import read_history, record_typed
 from labkit.lessons.recording.unsaved_work import SavedNotebook, find_unsaved
 
 from .test_terminal_cells import OWNER, directory  # noqa: F401  # a fixture
@@ -80,7 +80,7 @@ class Work:
 
     def include(self, **options):
         """Add what Hand in offers to the notebook, and return it."""
-        offered = TerminalWork(record.entries(OWNER), self.saved, (), Path.cwd(), **options).offered
+        offered = TerminalWork(read_history(OWNER), self.saved, (), Path.cwd(), **options).offered
         cells = {}
         for cell_id, source in self.cells.items():
             cells[cell_id] = source

@@ -20,9 +20,8 @@ from labkit.lessons.recording import repeat, typed_history
 from labkit.lessons.recording.command_line import CommandLine
 from labkit.lessons.recording.folder import stamps
 from labkit.lessons.recording.terminal_cells import TerminalWork
-from labkit.lessons.recording.typed_history import record_typed
+from labkit.lessons.recording.typed_history import read_history, record_typed
 from labkit.lessons.recording.unsaved_work import SavedNotebook
-from labkit.lessons.recording.upgrade import upgrade_history
 
 OWNER = "history:test"
 CELLS = {
@@ -63,7 +62,7 @@ def typed(*lines, status=0, meanwhile=lambda: None, objects=()):
 
 
 def offered(cells=CELLS):
-    history = upgrade_history(record.entries(OWNER), "\n".join(cells.values()))
+    history = read_history(OWNER, "\n".join(cells.values()))
     return TerminalWork(history, SavedNotebook("a", time.time(), cells), (), Path.cwd()).offered
 
 
@@ -142,7 +141,7 @@ def test_a_command_that_only_looked_is_left_out(line, is_offered):
 def test_after_a_lower_mark_a_command_that_only_looked_is_offered_too():
     typed("docker exec web wget -qO- localhost/visits")
     saved = SavedNotebook("a", time.time(), CELLS)
-    work = TerminalWork(record.entries(OWNER), saved, (), Path.cwd(), with_overwritten=True)
+    work = TerminalWork(read_history(OWNER), saved, (), Path.cwd(), with_overwritten=True)
     assert (offered(), len(work.offered), work.has_second_offer) == ([], 1, True)
 
 
@@ -227,7 +226,7 @@ def test_every_record_is_encrypted_and_survives_a_restart(short_tmp):
 def test_a_command_whose_key_is_lost_is_named(short_tmp):
     typed("docker stop a")
     (short_tmp / "home/typed-commands/store.key").unlink()
-    work = TerminalWork(record.entries(OWNER), SavedNotebook("a", 0, CELLS), (), Path.cwd())
+    work = TerminalWork(read_history(OWNER), SavedNotebook("a", 0, CELLS), (), Path.cwd())
     assert (work.offered, len(work.omissions)) == ([], 1)
 
 

@@ -10,9 +10,9 @@ from IPython.core.inputtransformer2 import TransformerManager
 
 from labkit import repeat
 from labkit.cli import main
-from labkit.client.ownership import record
 from labkit.grading.sandbox.plan import STUDENT_HOME
 from labkit.lessons.recording.terminal_cells import TerminalWork
+from labkit.lessons.recording.typed_history import read_history
 from labkit.lessons.recording.unsaved_work import SavedNotebook
 from labkit.practice.exam.attempt import ExamAttempt
 from labkit.practice.exam.definition import Exam
@@ -36,7 +36,7 @@ def lab(short_tmp, monkeypatch):
 
 def offered(cells=()):
     saved = SavedNotebook("a", 0, {"setup": "%lab begin", **dict(enumerate(cells))})
-    work = TerminalWork(record.entries("history:test"), saved, (), Path.cwd())
+    work = TerminalWork(read_history("history:test"), saved, (), Path.cwd())
     return [code for _, code in work.offered]
 
 

@@ -72,7 +72,11 @@ def test_the_instructors_own_chapter_keeps_its_numbers(tmp_path):
 
 @pytest.mark.parametrize(
     ("head", "message"),
-    [("", "labkit 0.8 had no part 08.5"), ('part_numbers = "new"', "must be a version")],
+    [
+        ("", "labkit 0.8 had no part 08.5"),
+        ('part_numbers = "new"', "must be a version"),
+        ('part_numbers = "99.1"', "have the numbers of labkit 99.1"),
+    ],
 )
 def test_an_error_names_the_line_that_selects_todays_numbers(head, message, tmp_path):
     with pytest.raises(InvalidParameter, match=message) as caught:
