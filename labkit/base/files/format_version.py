@@ -6,7 +6,7 @@ from labkit.base.errors import Conflict
 
 
 def format_version(record: object, current: int, name: object, *, key: str = "version") -> int:
-    """Return the version of a JSON record, or 0 if it has none, as up to labkit 0.10.0.
+    """Return the version of a JSON record, or 0 if it was written before it had one.
 
     A record below `current` needs its upgrade. One that a later labkit has written raises Conflict
     with its `name`: readers skip or replace a damaged record, and must not take it for one.

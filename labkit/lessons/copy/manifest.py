@@ -11,7 +11,6 @@ from labkit.base.files.stored_file import replace_file
 from labkit.records.course.course_copy import MARK
 
 FORMAT = 2
-"""Releases up to 0.10.0 wrote 1, and read a manifest of any format."""
 
 
 @dataclass

@@ -424,7 +424,7 @@ def test_a_page_of_which_no_hash_was_recorded_goes_to_the_trash(course):
         (course.source / name).write_text("new")
         (course.copy / name).write_text("old")
     mark = course.copy / learner_copy.MARK
-    mark.write_text(json.dumps({**json.loads(mark.read_text()), "files": {}}))
+    mark.write_text(json.dumps({**json.loads(mark.read_text()), "format": 1, "files": {}}))
     course.release(title="# 01\n![](a.svg) [data](a.csv)")
     result = copy_course(course.copy, trashed=["by the caller"])
     assert (set(result.trashed), result.skipped) == ({"by the caller", *pages}, [data])
