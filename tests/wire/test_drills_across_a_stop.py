@@ -1,5 +1,6 @@
 """A stop of the lab neither solves a drill nor undoes its repair. Drills share each stop."""
 
+import shutil
 from contextlib import ExitStack, closing
 
 import pytest
@@ -8,8 +9,10 @@ from labkit.base.kubeapi.programs import find_program
 from labkit.client.kustomize import find_kubectl
 from labkit.client.lab_selection import selected
 from labkit.client.lesson_labs import use
+from labkit.client.ownership import record
 from labkit.client.shutdown import take_down
 from labkit.practice.drills.catalog import FAULTS, SCENARIOS
+from labkit.practice.drills.cleanup import owner_of
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.runner import Runner
 from labkit.records.labs.drill_records import record_path
@@ -110,3 +113,14 @@ def test_a_fault_is_put_back_in_the_learners_own_lab(name, own, tmp_path, monkey
         record_path(own, Drill(3, (name,)).values["app"]).unlink()
     assert "put back" in run(own, "drill check", status=1)
     assert "Hint 1" in run(own, "drill hint")
+
+
+def test_a_drill_without_a_record_of_its_objects_takes_its_swarm_along(practice, own, tmp_path):
+    name = next(name for name, (scenario, _) in FAULTS.items() if scenario.name == "swarm")
+    with ExitStack() as stack:
+        [runner] = build(stack, [name], tmp_path).values()
+        owner = owner_of(runner.drill)
+        record.forget(owner, record.entries(owner))  # as if an earlier release had built it
+        runner.remove()
+    assert run(practice.paths, "docker info --format {{.Swarm.LocalNodeState}}") == "inactive\n"
+    shutil.rmtree(own.home / "trash")  # without a record, its files count as edited

@@ -101,7 +101,7 @@ def test_a_copy_is_not_told_of_a_moved_import(is_edited, tmp_path, monkeypatch):
     manifest["files"][name] = "another"
     cell["source"] += "\n# mine" * is_edited
     (folder / name).write_text(before := json.dumps(document))
-    (folder / MARK).write_text(json.dumps(manifest))
+    (folder / MARK).write_text(json.dumps({**manifest, "format": 1}))
     assert "labkit.cluster.raft.commit" in before
 
     for _ in range(2):
