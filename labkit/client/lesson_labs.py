@@ -115,12 +115,13 @@ def _put_behind(lab: LessonLab, others: list[LessonLab], output: TextIO) -> None
     open_lesson = max(lessons, key=LessonLab.used_at, default=None)
     for other in others:
         if other.paths.lab_socket.exists():
-            # Most exercises end with an incident, and their labs must not all keep running.
-            has_drill = any(not record.get("is_incident") for record in read_records(other.paths))
-            has_task = not _is_lesson(other) or has_drill
-            body["is_protected"] = has_task or other == open_lesson
-            body["is_finished"] = other.is_finished()
             with suppress(LabkitError):  # another lesson's trouble must not stop this one
+                # Most exercises end with an incident, and their labs must not all keep running.
+                records = read_records(other.paths)
+                has_drill = any(not record.get("is_incident") for record in records)
+                has_task = not _is_lesson(other) or has_drill
+                body["is_protected"] = has_task or other == open_lesson
+                body["is_finished"] = other.is_finished()
                 _request(other, "POST", "/v1/lesson", body)
 
 

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.files.stored_file import lock_file
 from labkit.base.packages.uml_installation import is_confined
 
 MAX_WORKERS = 8  # each imports all the tests, and fills a lab with images
@@ -51,13 +52,13 @@ def pytest_runtest_protocol(item: pytest.Item):
     if not hasattr(item.config, "workerinput"):
         return (yield)
     shared = Path(item.config.getoption("basetemp")).parent
-    mode = fcntl.LOCK_EX if item.get_closest_marker("alone") else fcntl.LOCK_SH
     with open(shared / "cores.lock", "a") as cores:
         # Without the queue, overlapping shared locks would keep the exclusive one waiting.
         with open(shared / "queue.lock", "a") as queue:
-            fcntl.flock(queue, fcntl.LOCK_EX)
-            fcntl.flock(cores, mode)
+            lock_file(queue)
+            lock_file(cores, shared=not item.get_closest_marker("alone"))
         try:
             return (yield)
         finally:
-            fcntl.flock(cores, fcntl.LOCK_UN)  # a forked child may still have the descriptor
+            # A forked child may still have the descriptor, so closing it is not enough.
+            fcntl.flock(cores, fcntl.LOCK_UN)  # noqa: TID251

@@ -7,7 +7,6 @@ beginning, so a pass never contains a retry. A changed lesson repeats only its o
 from __future__ import annotations
 
 import argparse
-import fcntl
 import hashlib
 import json
 import os
@@ -20,7 +19,7 @@ from collections import Counter
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from labkit.base.files.stored_file import replace_file
+from labkit.base.files.stored_file import lock_file, replace_file
 from tests.plugins.scheduling import read_journal
 from tests.rootless.as_user import tracked_files
 from tests.support.seed import SEED
@@ -172,9 +171,7 @@ def describe(part: Part, files: dict[str, str]) -> str:
 def run_all(parts: list[Part]) -> None:
     RESULTS.mkdir(parents=True, exist_ok=True)
     with open(RESULTS / "lock", "w") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
+        if not lock_file(lock, timeout_s=0):
             sys.exit("`make test-every-part` is already running in this clone. Wait until it ends.")
         for part in parts:
             run(part, current_revision(), hash_files())

@@ -41,7 +41,7 @@ def lock_file(
     if on_wait is not None:
         on_wait()
     if timeout_s is None:
-        fcntl.flock(file, kind)
+        fcntl.flock(file, kind)  # noqa: TID251
         return True
     deadline = time.monotonic() + timeout_s
     while time.monotonic() < deadline:  # flock(2) has no timeout
@@ -53,7 +53,7 @@ def lock_file(
 
 def _try_lock(file: int | IO[Any], kind: int) -> bool:
     try:
-        fcntl.flock(file, kind | fcntl.LOCK_NB)
+        fcntl.flock(file, kind | fcntl.LOCK_NB)  # noqa: TID251
     except BlockingIOError:
         return False
     return True

@@ -22,7 +22,7 @@ from labkit.base.files.stored_file import lock_file
 from labkit.base.lab.paths import LabPaths
 from labkit.base.source_identity import lab_identity
 from labkit.base.types import JsonDict
-from labkit.daemon.controlplane.upgrade import upgrade_control_record
+from labkit.daemon.controlplane.upgrade import CONTROL_VERSION, upgrade_control_record
 
 CONTROL = ".control"
 """The pseudo manager name for the control process's own socket."""
@@ -85,9 +85,8 @@ class ClusterDirectory:
         """Return the stored entry point and options. Raises Conflict if they are unreadable."""
         path = self.home / "control.json"
         try:
-            stored = json.loads(path.read_text())
-            record = {"serve": str(stored["serve"]), "options": dict(stored["options"])}
-            return upgrade_control_record(record)
+            stored = upgrade_control_record(json.loads(path.read_text()), path)
+            return {"serve": str(stored["serve"]), "options": dict(stored["options"])}
         except (OSError, ValueError, KeyError, TypeError) as error:
             raise Conflict(f"cannot read {path}: {error}") from None
 
@@ -95,7 +94,8 @@ class ClusterDirectory:
         """Store the entry point and options, so that the cluster restarts with the lab."""
         from labkit.daemon.controlplane.json_file import write_json
 
-        write_json(self.home / "control.json", {"serve": serve, "options": options})
+        record = {"version": CONTROL_VERSION, "serve": serve, "options": options}
+        write_json(self.home / "control.json", record)
 
     def forget(self) -> None:
         """Disable automatic restarts and keep the cluster's state."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from labkit.base.files.format_version import format_version
 from labkit.base.types import JsonDict
 from labkit.daemon.nodes.registry import HOLLOW_MAX
 
@@ -10,11 +11,8 @@ RECORD_VERSION = 1
 
 
 def upgrade_record(stored: JsonDict) -> JsonDict:
-    """Return a stored record in today's format. Raises ValueError for that of a later release."""
-    version = stored.get("version", 0)
-    if version > RECORD_VERSION:
-        raise ValueError("a later version of labkit has written it; install that version again")
-    if version == RECORD_VERSION:
+    """Return a stored record in today's format. Raises Conflict for that of a later release."""
+    if format_version(stored, RECORD_VERSION, "kube/nodes.json") == RECORD_VERSION:
         return stored
     # Earlier releases stored any count, even one that could never start.
     hollow = min(int(stored["hollow"]), HOLLOW_MAX)

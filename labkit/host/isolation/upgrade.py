@@ -1,11 +1,20 @@
-"""The upgrade of a helper process's record, whose fields are its version."""
+"""The upgrade of a helper process's record."""
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 
+from labkit.base.files.format_version import format_version
 
-def upgrade_process_record(record: dict[str, Any], directory_id: list[int]) -> dict[str, Any]:
-    """Return a record with all of today's fields. `directory_id` identifies where it lies."""
+PROCESS_VERSION = 1
+
+
+def upgrade_process_record(
+    record: dict[str, Any], path: Path, directory_id: list[int]
+) -> dict[str, Any]:
+    """Return the record of `path`, in that directory, in today's format. Raises Conflict."""
+    if format_version(record, PROCESS_VERSION, path) == PROCESS_VERSION:
+        return record
     # 0.1.0 did not record the directory. `labkit down` must still find its anchors.
     return {"directory": directory_id, **record}

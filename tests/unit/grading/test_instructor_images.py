@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import json
 from types import SimpleNamespace
 from unittest.mock import Mock
@@ -11,6 +10,7 @@ import pytest
 
 from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import NotFound, Unavailable
+from labkit.base.files.stored_file import lock_file
 from labkit.grading import downloads, self_check
 from labkit.grading.findings import missing_images
 from labkit.host.offline.catalog import Catalog
@@ -112,7 +112,7 @@ def test_a_second_grader_waits_until_the_store_is_free(tmp_path):
     sandbox, messages = Sandbox({}, {}), []
     factory = SimpleNamespace(open=sandbox.open, in_own_kernel=False, taken=tmp_path / "taken.json")
     with (tmp_path / "preparing.lock").open("a") as first_grader:
-        fcntl.flock(first_grader, fcntl.LOCK_EX)
+        lock_file(first_grader)
 
         def say(message):
             messages.append((message.split()[0], dict(sandbox.store)))

@@ -6,7 +6,7 @@ import json
 import random
 import time
 
-from labkit.base.errors import Conflict
+from labkit.base.files.format_version import format_version
 from labkit.base.types import JsonDict
 from labkit.cluster.control import Write
 from labkit.cluster.kube.apiserver.registry import STORE_PREFIX, Registry
@@ -29,13 +29,8 @@ async def upgrade_store(store: Store, *, shared: bool) -> list[str]:
         revision = 0
         for stored in (await store.read(FORMAT_KEY)).items:
             record, revision = json.loads(stored.value), stored.revision
-        if record["version"] == FORMAT_VERSION:
+        if format_version(record, FORMAT_VERSION, "the cluster's store") == FORMAT_VERSION:
             return list(record["invalid"])
-        if record["version"] > FORMAT_VERSION:
-            raise Conflict(
-                "cannot start the Kubernetes cluster: a later version of labkit has stored it",
-                hint="install that version again",
-            )
         invalid = await _upgrade_objects(store, shared=shared)
         if invalid is not None:
             text = json.dumps({"version": FORMAT_VERSION, "invalid": invalid}).encode()

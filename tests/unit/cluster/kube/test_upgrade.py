@@ -247,7 +247,7 @@ async def test_what_a_later_release_stored_is_refused():
     await store.write(Batch((Op(FORMAT_KEY, b'{"version": 1000}'),)))
     with pytest.raises(Conflict, match="a later version of labkit"):
         await Cluster.open(store)
-    with pytest.raises(ValueError, match="a later version of labkit"):
+    with pytest.raises(Conflict, match="a later version of labkit"):
         upgrade_record({"version": 1000})
 
 

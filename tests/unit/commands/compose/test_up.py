@@ -4,10 +4,9 @@ Follows docs/reference/compose_up.md, cmd/compose/up.go and pkg/compose/converge
 docker/compose.
 """
 
-import fcntl
-
 import pytest
 
+from labkit.base.files.stored_file import lock_file
 from tests.unit.commands.compose.surfaces import Screen
 
 SHOP = """
@@ -364,11 +363,10 @@ def test_a_second_command_waits_for_the_projects_lock(compose, engine, tmp_path)
     compose.up(WEB)
     [path] = (tmp_path / "compose").iterdir()
     with path.open() as holder, path.open() as probe:
-        fcntl.flock(holder, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        assert lock_file(holder, timeout_s=0)
 
         def check_that_the_lock_is_held():
-            with pytest.raises(BlockingIOError):
-                fcntl.flock(probe, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            assert not lock_file(probe, timeout_s=0)
 
         engine.before("POST", "/containers/create", check_that_the_lock_is_held)
         screen = Screen(when={"Waiting for another compose command": holder.close})

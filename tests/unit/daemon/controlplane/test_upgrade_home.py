@@ -10,7 +10,7 @@ import pytest
 
 from labkit.base.environment.real.cipher import AesGcm
 from labkit.base.environment.real.disk import DiskFull, SqliteDisk
-from labkit.base.errors import SystemFailure
+from labkit.base.errors import Conflict, SystemFailure
 from labkit.daemon.common.machine import Machine
 from labkit.daemon.controlplane.directory import ClusterDirectory
 from labkit.daemon.controlplane.local_store import LocalStore
@@ -157,5 +157,9 @@ async def test_a_plaintext_kubernetes_store_is_encrypted(lab_paths):
 def test_each_entry_point_that_a_release_stored_can_be_imported(lab_paths, module):
     cluster = ClusterDirectory(lab_paths, "kube")
     cluster.prepare()
-    cluster.remember(f"labkit.daemon.{module}:serve", {})
+    record = {"serve": f"labkit.daemon.{module}:serve", "options": {}}
+    (cluster.home / "control.json").write_text(json.dumps(record))
     assert callable(resolve_name(cluster.record()["serve"]))
+    (cluster.home / "control.json").write_text(json.dumps({**record, "version": 1000}))
+    with pytest.raises(Conflict, match="a later version of labkit"):
+        cluster.record()
