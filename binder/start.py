@@ -16,7 +16,7 @@ from pathlib import Path
 from shared_folder import use_shared_folder
 
 from labkit.base.lab.paths import LabPaths
-from labkit.lessons.copy.launcher import start_lab
+from labkit.lessons.copy.open_course import start_lab
 
 COURSE = Path.home() / "labkit-course"
 SHARED = Path("/mnt/course")

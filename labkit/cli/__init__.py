@@ -1,6 +1,6 @@
 """The `labkit` command, which runs the commands in the table of `subcommands`.
 
-`typed` runs and records a command of `docker`, `kubectl` or `helm` that was typed in a terminal.
+`terminal` runs and records a command of `docker`, `kubectl` or `helm` that was typed in one.
 Launcher scripts on a user's PATH call `main`, `run_installed` and `run_machine_tool` by name.
 """
 
@@ -58,7 +58,7 @@ def _run(name: str, args: list[str]) -> int:
     run, first_args = load_handler("labkit", COMMANDS[name][1])
     # Outside an exam, starting an incident again records itself.
     if name in _RECORDED or ([name, *args[:1]] == ["drill", "incident"] and running_exam()):
-        from labkit.cli.typed.recorded import run_recorded
+        from labkit.cli.terminal.recorded import run_recorded
 
         return run_recorded([name, *args], lambda: run([*first_args, *args]))
     if name in ("drill", "review", "project", "handin", "rehearse"):
@@ -68,8 +68,8 @@ def _run(name: str, args: list[str]) -> int:
 
 def run_installed(program: str, argv: Sequence[str]) -> int:
     """Run `docker …`, `kubectl …` or `helm …` with the installed `program`, and record it."""
-    from labkit.cli.typed.installed_client import needs_own_client, run_client
-    from labkit.cli.typed.recorded import run_recorded
+    from labkit.cli.terminal.installed_client import needs_own_client, run_client
+    from labkit.cli.terminal.recorded import run_recorded
 
     def run() -> int:
         if needs_own_client(program, argv):

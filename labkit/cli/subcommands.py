@@ -37,7 +37,9 @@ class CommandEntry:
 
 GROUPS = {
     "Learn": {
-        "lab": CommandEntry("Open JupyterLab on the course", terminal="jupyter.terminal:lab"),
+        "lab": CommandEntry(
+            "Open JupyterLab on the course", terminal="jupyter.lab_and_view_commands:lab"
+        ),
         "handin": CommandEntry(
             "Pack an exercise into one file, and show its mark",
             terminal="grading.handin.hand_in:main",
@@ -118,25 +120,25 @@ GROUPS = {
     "Run": {
         "docker": CommandEntry(
             "Run a docker command in the lab",
-            terminal="cli.typed.entry_points:docker",
+            terminal="cli.terminal.entry_points:docker",
             operands="COMMAND",
             instead="%docker",
         ),
         "compose": CommandEntry(
             "Run a Docker Compose command in the lab",
-            terminal="cli.typed.entry_points:docker compose",
+            terminal="cli.terminal.entry_points:docker compose",
             operands="COMMAND",
             instead="%compose",
         ),
         "kubectl": CommandEntry(
             "Run a kubectl command on the lab's cluster",
-            terminal="cli.typed.entry_points:kubectl",
+            terminal="cli.terminal.entry_points:kubectl",
             operands="COMMAND",
             instead="%kubectl",
         ),
         "swarm": CommandEntry(
             "Start or stop the lab's swarm, or run a docker command on it",
-            terminal="cli.typed.entry_points:swarm",
+            terminal="cli.terminal.entry_points:swarm",
             operands="COMMAND",
             instead="%swarm",
         ),
@@ -172,7 +174,7 @@ GROUPS = {
     "Observe and experiment": {
         "view": CommandEntry(
             "Draw the lab's state, such as its namespaces or layers",
-            terminal="jupyter.terminal:main view",
+            terminal="jupyter.lab_and_view_commands:main view",
             magic="view:run_view",
             operands="NAME [WORDS] [--still] [--dock]",
         ),

@@ -66,7 +66,7 @@ def lab(argv: Sequence[str]) -> int:
             "`jupyter lab --help` lists them."
         )
         return 0
-    from labkit.lessons.copy.launcher import open_lab
+    from labkit.lessons.copy.open_course import open_lab
 
     return open_lab(LabPaths.from_environment(), argv)
 

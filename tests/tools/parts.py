@@ -21,7 +21,7 @@ AS_USER = "python tests/rootless/as_user.py --path {programs}"
 COURSE = "python -m tests.rootless.course --listed-skips"
 
 # Starts of paths.
-MANUAL = ("docs/", "CONTRIBUTING.md", "SECURITY.md")
+MANUAL = ("docs/", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md")
 PROSE = (*MANUAL, "README.md")
 OTHER_TESTS = tuple(
     f"tests/{name}/" for name in ("bench", "browser", "differential", "system", "unit", "wire")

@@ -44,7 +44,7 @@ COMMAND_TREES = {
     "practice.exam.cli": "practice.exam",
     "practice.project.cli": "practice.project",
     "instructor.authoring.course.cli": "instructor.authoring.course",
-    "jupyter.terminal": "jupyter",
+    "jupyter.lab_and_view_commands": "jupyter",
 }
 
 

@@ -12,7 +12,12 @@ from labkit.cli import COMMANDS
 from .conftest import private_lab
 
 TABLES = {
-    "": ("cli.doctor", "commands.lab.daemon", "jupyter.terminal", "commands.swarm.raft"),
+    "": (
+        "cli.doctor",
+        "commands.lab.daemon",
+        "jupyter.lab_and_view_commands",
+        "commands.swarm.raft",
+    ),
     "capture": ("commands.lab.capture",),
     "chaos": ("commands.swarm.chaos",),
     "completion": ("cli.completion",),

@@ -26,7 +26,7 @@ from labkit.client.spawn import daemon_environment
 from labkit.client.trash import notice
 from labkit.commands.lab.lab_list import format_still_running, list_labs
 from labkit.commands.lab.reset import reset_labs
-from labkit.lessons.copy.launcher import start_lab
+from labkit.lessons.copy.open_course import start_lab
 from labkit.lessons.tutor.journal import ChapterJournal, journal_path
 from labkit.records.labs.labs import all_labs, lab_of
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from labkit.cli.typed.advised import run_docker, run_kubectl
+from labkit.cli.terminal.advised import run_docker, run_kubectl
 
 
 def docker(argv: Sequence[str]) -> int:

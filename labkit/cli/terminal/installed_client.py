@@ -7,7 +7,7 @@ import signal
 import subprocess
 from collections.abc import Sequence
 
-from labkit.cli.typed.advised import run_real_kubectl
+from labkit.cli.terminal.advised import run_real_kubectl
 from labkit.client.endpoint import load_config
 from labkit.client.inherited import update_implicit_values
 from labkit.client.ownership.history import opened_exercise

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from labkit.base.dockerapi.compose_labels import parse_dependencies
 from labkit.base.types import Json
+from labkit.client.diagnosis.docker_connection import walk_from_container
 from labkit.client.diagnosis.docker_facts import Container, Engines
 from labkit.client.diagnosis.docker_ports import reach_published
-from labkit.client.diagnosis.docker_walk import walk_from_container
 from labkit.client.diagnosis.mentions import in_command, in_variables, variables_of
 from labkit.client.diagnosis.model import BROWSER, Destination, Diagnosis, is_local
 from labkit.client.diagnosis.traffic import Traffic, container_traffic, pod_traffic
@@ -97,9 +97,9 @@ def between_pods(
     cluster: Cluster, namespace: str, members: Mapping[str, Sequence[Json]]
 ) -> Iterator[Connection]:
     """Yield the connections of a namespace, given its Pods by workload."""
+    from labkit.client.diagnosis.kube_connection import Walk, walk_from_pod
     from labkit.client.diagnosis.kube_facts import address_of, name_of
     from labkit.client.diagnosis.kube_routes import routed_requests
-    from labkit.client.diagnosis.kube_walk import Walk, walk_from_pod
 
     workloads = {name_of(pod): name for name, pods in members.items() for pod in pods}
     services = {name_of(service): service for service in cluster.all("services", namespace)}

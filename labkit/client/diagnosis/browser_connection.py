@@ -97,7 +97,7 @@ def _is_routed_host(cluster: Cluster | None, host: str) -> bool:
 
 
 def _entrance(result: Diagnosis, cluster: Cluster, entrance: Json, to: Destination) -> None:
-    from labkit.client.diagnosis.kube_walk import Walk
+    from labkit.client.diagnosis.kube_connection import Walk
 
     kind = "load balancer" if entrance["balancer"] else "node port"
     finding = f"port {to.port} leads to the {kind} of Service {entrance['service']}"
@@ -144,7 +144,7 @@ def _elsewhere(
         finding = f"assuming that this machine has a route to {to.host}"
         result.unknown("route", finding, f"ip route get {to.host}")
         if cluster and to.host in cluster_addresses:
-            from labkit.client.diagnosis.kube_walk import Walk
+            from labkit.client.diagnosis.kube_connection import Walk
 
             Walk(cluster, address=to.host).to_address(result, to.host, to)
         elif not reach_published(result, engines, "", nodes[to.host], to):

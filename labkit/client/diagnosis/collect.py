@@ -21,7 +21,7 @@ from labkit.base.network.socket_probe import (
 )
 from labkit.base.types import Json
 from labkit.client import Client, ConnectFailed, LabClient
-from labkit.client.diagnosis.browser_walk import Machine
+from labkit.client.diagnosis.browser_connection import Machine
 from labkit.client.diagnosis.docker_facts import (
     Container,
     Definition,

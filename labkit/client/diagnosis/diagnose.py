@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
 from labkit.base.types import Json
-from labkit.client.diagnosis.browser_walk import walk_from_browser
+from labkit.client.diagnosis.browser_connection import walk_from_browser
 from labkit.client.diagnosis.client_settings import check_container_settings, check_shell_settings
 from labkit.client.diagnosis.collect import Facts
+from labkit.client.diagnosis.docker_connection import walk_from_container
 from labkit.client.diagnosis.docker_facts import (
     COMPOSE_SERVICE,
     PROJECT,
@@ -19,7 +20,6 @@ from labkit.client.diagnosis.docker_facts import (
     Container,
 )
 from labkit.client.diagnosis.docker_ports import reach_container
-from labkit.client.diagnosis.docker_walk import walk_from_container
 from labkit.client.diagnosis.model import (
     BROWSER,
     Destination,
@@ -87,7 +87,7 @@ def walk(facts: Facts, source: Source, to: Destination) -> Diagnosis:
         )
         check_shell_settings(result, facts.engines)
         return result
-    from labkit.client.diagnosis.kube_walk import walk_from_pod
+    from labkit.client.diagnosis.kube_connection import walk_from_pod
 
     return walk_from_pod(_cluster(facts), source, to)
 

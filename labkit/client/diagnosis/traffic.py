@@ -18,8 +18,8 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from labkit.base.types import Json
+from labkit.client.diagnosis.docker_connection import walk_from_container
 from labkit.client.diagnosis.docker_facts import Container, Engines
-from labkit.client.diagnosis.docker_walk import walk_from_container
 from labkit.client.diagnosis.findings import Finding, ago, doubt, note, quoted, unix_time
 from labkit.client.diagnosis.model import HOST_NAME, Destination, Diagnosis, Hop, is_local, listed
 
@@ -216,8 +216,8 @@ def search_domains(namespace: str) -> list[str]:
 def pod_traffic(cluster: Cluster, pod: Json) -> Iterator[Traffic]:
     """Yield what was attempted from a Pod; once it is ready, by the containers that run."""
     from labkit.base.kubeapi.pods import is_ready
+    from labkit.client.diagnosis.kube_connection import walk_from_pod
     from labkit.client.diagnosis.kube_facts import kubectl, name_of, namespace_of
-    from labkit.client.diagnosis.kube_walk import walk_from_pod
 
     states = [status["state"] for status in pod["status"].get("containerStatuses") or ()]
     starts = [unix_time(state["running"]["startedAt"]) for state in states if "running" in state]

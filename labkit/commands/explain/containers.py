@@ -8,9 +8,9 @@ from collections.abc import Iterator, Sequence
 from shlex import join, quote
 
 from labkit.base.dockerapi.compose_labels import parse_dependencies
+from labkit.client.diagnosis.docker_connection import walk_from_container
 from labkit.client.diagnosis.docker_facts import SWARM_SERVICE, Container, Engines, docker_command
 from labkit.client.diagnosis.docker_ports import reach_binding
-from labkit.client.diagnosis.docker_walk import walk_from_container
 from labkit.client.diagnosis.findings import (
     Finding,
     Section,

@@ -13,6 +13,7 @@ from labkit.client.diagnosis.collect import APPLICATION_RESOURCES, Facts
 from labkit.client.diagnosis.findings import Finding, Section, doubt, note, quoted, unsettled
 from labkit.client.diagnosis.health import is_recent
 from labkit.client.diagnosis.helm_releases import release_keys, release_of
+from labkit.client.diagnosis.kube_connection import Walk
 from labkit.client.diagnosis.kube_departed import (
     departed_pods,
     departed_warnings,
@@ -41,7 +42,6 @@ from labkit.client.diagnosis.kube_waits import (
     stuck_workload,
     unbound_claim,
 )
-from labkit.client.diagnosis.kube_walk import Walk
 from labkit.client.diagnosis.model import Destination, Diagnosis, alternatives, listed
 from labkit.cluster.kube.ingress.routes import INGRESS_CLASS, is_managed_ingress
 from labkit.cluster.kube.network_policy import KIND as POLICIES

@@ -21,6 +21,7 @@ from labkit.client.diagnosis.findings import (
     secret_values,
 )
 from labkit.client.diagnosis.hops import check_listener
+from labkit.client.diagnosis.kube_connection import walk_from_pod
 from labkit.client.diagnosis.kube_facts import (
     CLAIMS,
     Cluster,
@@ -48,7 +49,6 @@ from labkit.client.diagnosis.kube_settings import (
 )
 from labkit.client.diagnosis.kube_slips import pod_slips, unused_claim
 from labkit.client.diagnosis.kube_waits import last_warning, unscheduled
-from labkit.client.diagnosis.kube_walk import walk_from_pod
 from labkit.client.diagnosis.logs import LINES_READ, last_lines, log_excerpt
 from labkit.client.diagnosis.mentions import in_variables
 from labkit.client.diagnosis.model import Destination, Diagnosis, is_local, is_public_name, listed

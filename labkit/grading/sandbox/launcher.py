@@ -24,7 +24,7 @@ _LAB_PACKAGES = (
     "labkit.client",
     "labkit.commands",
     "labkit.lessons.recording",
-    "labkit.cli.typed",
+    "labkit.cli.terminal",
     "labkit.jupyter.magics",
 )
 _NEEDED_VARIABLES = re.compile(r"PATH|HOME|LANG|TZ|TMPDIR|LD_LIBRARY_PATH|(PYTHON|LC_|LABKIT_).*")

@@ -14,6 +14,6 @@ Only the course changed `a`, so it is replaced. Both changed `b`, so the answer 
 gap; if it had no place there, it would stay below as a note. `c` is the learner's own.
 
 `cell_merge` decides this for cells, and `learner_copy` for notebooks and other files. `origin`
-fetches a published course, `launcher` opens the copy, and `start_page` and `cheat_sheet` write its
-generated pages.
+fetches a published course, `open_course` opens the copy, and `start_page` and `cheat_sheet` write
+its generated pages.
 """

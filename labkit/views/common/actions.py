@@ -1,7 +1,8 @@
 """The actions of a live view: commands that its state offers, and that run as if they were typed.
 
 The browser sends only the ID of an offered action. The command runs in a process of its own, as in
-the lesson's terminal, so `cli/typed/recorded.py` records it in a chapter, an exercise or an exam.
+the lesson's terminal, so `cli/terminal/recorded.py` records it in a chapter, an exercise or an
+exam.
 """
 
 from __future__ import annotations

@@ -20,7 +20,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.linux.privileges import is_administrator
 from labkit.client.shutdown import take_down
 from labkit.commands.terminal import print_error
-from labkit.lessons.copy.launcher import course_folder, open_lab
+from labkit.lessons.copy.open_course import course_folder, open_lab
 
 
 @pytest.fixture(autouse=True)

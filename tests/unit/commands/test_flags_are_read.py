@@ -18,7 +18,7 @@ TREES = {
         for name in ("chaos", "nodes", "raft", "swarm")
     },
     "labkit.instructor.authoring.course.cli": "labkit.instructor.authoring.course",
-    "labkit.jupyter.terminal": "labkit.jupyter",
+    "labkit.jupyter.lab_and_view_commands": "labkit.jupyter",
     "labkit.instructor.authoring.exercise.cli": "labkit.instructor.authoring.exercise",
     "labkit.instructor.gradebook.cli": "labkit.instructor.gradebook",
 }

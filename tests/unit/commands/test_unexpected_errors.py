@@ -21,7 +21,7 @@ def crash(*_):
 @pytest.fixture(autouse=True)
 def log(tmp_path, monkeypatch):
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
-    monkeypatch.setattr("labkit.cli.typed.entry_points.kubectl", crash)
+    monkeypatch.setattr("labkit.cli.terminal.entry_points.kubectl", crash)
     return tmp_path / "home" / "client-errors.log"
 
 

@@ -30,8 +30,8 @@ from labkit.instructor.authoring.exercise.validation_record import validation_wa
 from labkit.instructor.authoring.lecture.edition import write_lecture
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.copy.git_commands import ignored_files
-from labkit.lessons.copy.launcher import course_folder
 from labkit.lessons.copy.learner_copy import CopyResult, choose_route
+from labkit.lessons.copy.open_course import course_folder
 from labkit.lessons.copy.origin import take_course, update_copy
 from labkit.lessons.copy.start_page import entries
 from labkit.lessons.outline.index import exercise_title

@@ -10,9 +10,9 @@ import pytest
 from labkit.base.errors import InvalidParameter
 from labkit.base.network.socket_probe import Attempt, Listener, read_listeners, try_connection
 from labkit.base.types import Json
+from labkit.client.diagnosis.docker_connection import walk_from_container
 from labkit.client.diagnosis.docker_facts import Container, Engines
 from labkit.client.diagnosis.docker_ports import unpublished
-from labkit.client.diagnosis.docker_walk import walk_from_container
 from labkit.client.diagnosis.kube_facts import why_unready
 from labkit.client.diagnosis.mentions import after_failure
 from labkit.client.diagnosis.model import Diagnosis, Sockets, parse_destination
