@@ -29,7 +29,7 @@ TABLE = Tree(
             "Render a view of the lab's current state as SVG, text or HTML\n\nEach view has "
             "its own help, with an example: labkit view layers --help\n\n"
             + textwrap.fill(f"Views: {', '.join(VIEWS)}"),
-            "terminal:view",
+            "lab_and_view_commands:view",
             operands=(1, None),
             flags="""
 -n, --namespace string | The namespace of the objects in a Kubernetes view

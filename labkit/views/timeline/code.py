@@ -68,13 +68,15 @@ def step_code(
         groups = [("The engine’s code:", [answer])] if answer else []
         return [*groups, ("The client’s code:", ["request"])]
     name = _performer(step, is_exec=is_exec)
+    if name is None:  # the C core names its steps freely, and the table may lack one
+        return []
     groups = [("Code:", [name])]
     if step["by"] == "child":
         groups.append(("All steps from clone to exec:", ["child"]))
     return groups
 
 
-def _performer(step: Mapping[str, Any], *, is_exec: bool) -> str:
+def _performer(step: Mapping[str, Any], *, is_exec: bool) -> str | None:
     name, by = step["name"], step["by"]
     if name.startswith("mount /"):
         return "bind-mount" if step["call"].startswith("open_tree") else "mount"
@@ -84,4 +86,4 @@ def _performer(step: Mapping[str, Any], *, is_exec: bool) -> str:
         return "other-runtime-exec" if is_exec else "other-runtime-start"
     if (name, by) == ("enter the container", "child"):
         return "enter-cgroup-namespace"
-    return STEP_CODE[name]
+    return STEP_CODE.get(name)

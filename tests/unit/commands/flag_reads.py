@@ -16,9 +16,9 @@ import labkit
 
 _ROOT = Path(labkit.__file__).parent.parent
 _FOLLOWED = re.compile(
-    r"labkit\.(commands(?!\.grammar)|completion|notebook\.terminal|authoring\.\w+\.cli"
-    r"|authoring\.exercise\.variants_command|gradebook\.(cli|grade_cli)"
-    r"|exercise\.(hand_in|rehearsal))"
+    r"labkit\.(commands(?!\.grammar)|cli\.(completion|doctor)|jupyter\.lab_and_view_commands"
+    r"|instructor\.authoring\.(\w+\.cli|exercise\.variants_command|course\.machine_test)"
+    r"|instructor\.gradebook\.(cli|grade_cli|grade_options)|grading\.handin\.(hand_in|rehearsal))"
 )
 Symbol = tuple[str, str]
 

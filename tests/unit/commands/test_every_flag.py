@@ -13,7 +13,7 @@ import pytest
 
 from labkit.client import Client
 from labkit.client.kube import KubeClient
-from labkit.commands import compose, docker, kubectl
+from labkit.commands import compose, docker, docker_cli, kubectl
 from labkit.commands.surface import BufferSurface
 from tests.unit.commands.compose.compose_engine import OPERANDS, add_project
 from tests.unit.commands.fake_daemon import Answer
@@ -300,13 +300,13 @@ def test_every_docker_flag_runs_without_a_crash(command, client, tmp_path):
     operands = DOCKER_OPERANDS.get(command.path, f"{name} " * command.operands[0]).split()
     for option, is_plausible in options(command.table, DOCKER_VALUES):
         argv = [*command.path.split(), option, *operands]
-        run(docker, argv, client, tmp_path, is_plausible=is_plausible)
+        run(docker_cli, argv, client, tmp_path, is_plausible=is_plausible)
 
 
 def test_every_global_docker_option_runs_without_a_crash(client, tmp_path):
     for option, is_plausible in options(docker.COMMANDS.option_table, {"host": client.address}):
         # `context show` reads the options, and connects to no engine.
-        run(docker, [option, "context", "show"], client, tmp_path, is_plausible=is_plausible)
+        run(docker_cli, [option, "context", "show"], client, tmp_path, is_plausible=is_plausible)
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from labkit.jupyter.magics.outdated_kernel import RESTART_ADVICE, UpdateWatcher
 @pytest.fixture
 def source(tmp_path, monkeypatch):
     root = tmp_path / "labkit"
-    for package in ("daemon", "notebook", "daemon/__pycache__"):
+    for package in ("daemon", "jupyter", "daemon/__pycache__"):
         (root / package).mkdir(parents=True)
         (root / package / "module.py").write_text("old")
     monkeypatch.setattr(identity, "_ROOT", str(root))
