@@ -42,6 +42,7 @@ class Installation:
         self.python, self.run_directory = python, folder / "run"
         directories = {"LABKIT_HOME": str(folder / "home"), "LABKIT_RUN": str(self.run_directory)}
         self.environment = os.environ | directories | {"LABKIT_START": "on-demand"}
+        self.environment.pop("PYTHONDONTWRITEBYTECODE", None)  # only the clone would lack bytecode
         self.samples = {}
 
     def run(self, *args):
