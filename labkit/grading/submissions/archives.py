@@ -69,7 +69,8 @@ def _entries(archive: Upload, opener: _Opener, budget: _Budget, depth: int) -> I
             raise InvalidParameter(
                 f"{name} unpacks to more than {_MAX_ENTRIES} files or {_MAX_BYTES >> 30} GiB"
             )
-        upload = replace(entry, parts=(*archive.parts, *entry.parts))
+        path = (*archive.parts, *entry.parts)
+        upload = replace(entry, parts=path, source=path)
         yield upload
         if upload.is_archive:
             try:
@@ -83,4 +84,4 @@ def _unreadable(archive: Upload, error: InvalidParameter) -> Upload:
         raise error
 
     name = f"{archive.parts[-1][:-4]}.ipynb"
-    return Upload((*archive.parts, name), archive.modified, 0, 0, read)
+    return Upload((*archive.parts, name), archive.modified, 0, 0, read, source=archive.source)

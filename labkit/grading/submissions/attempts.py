@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from labkit.base.errors import InvalidParameter
 from labkit.grading.review_reason import ReasonKind, ReviewReason
@@ -30,11 +30,11 @@ _SOLUTION = re.compile(rf"solution({DUPLICATES})*\.ipynb", re.IGNORECASE)
 
 @dataclass(frozen=True)
 class CandidateFile:
-    """A file that a student submitted. `when` is its sort key: (modification time, name)."""
+    """A file that a student submitted. `when` is its sort key, from old to new."""
 
     student: str
     label: str
-    when: tuple[float, str]
+    when: tuple[Any, ...]
     in_exercise_folder: bool
     read: Callable[[], bytes]
     origin: Origin = field(default_factory=Origin)
@@ -73,6 +73,10 @@ class Submission:
     """The untrusted progress file that came with the notebook. No mark depends on it."""
     variants: dict[str, VariantRecord] = field(default_factory=dict)
     """The untrusted record of the student's variants, by incident."""
+    modified: float = 0.0
+    """The modification time of the notebook, on disk or in its archive."""
+    earlier: tuple[Submission, ...] = field(default=(), repr=False)
+    """The older attempts in the same download that the platform tells apart, oldest first."""
 
     @property
     def provenance(self) -> Provenance:

@@ -25,16 +25,28 @@ def split_download(uploads: Sequence[Upload]) -> tuple[dict[str, list[Upload]], 
     for upload in uploads:
         parts = upload.parts[len(prefix) :] if upload.parts[: len(prefix)] == prefix else ()
         if attribution := (parse(parts) if parts else None) or parse_moodle(upload.parts):
-            order = upload.modified if attribution.order is None else attribution.order
             students[attribution.student].append(
-                replace(upload, parts=attribution.parts, modified=order, origin=attribution.origin)
+                replace(upload, parts=attribution.parts, origin=attribution.origin)
             )
         else:
             others.append(upload)
-    if students:  # the index of Brightspace's download, and the directories around a class
-        others = [u for u in others if u.parts != (*prefix, "index.html")]
+    if students:  # the platform's index, and the directories around a class
+        others = [u for u in others if not _is_index(u, prefix)]
         others = [u for u in others if not u.is_folder or u.parts != prefix[: len(u.parts)]]
     return _named(students), others
+
+
+def platform_files(uploads: Sequence[Upload]) -> set[tuple[str, ...]]:
+    """Return the paths of the platform's own index and receipts."""
+    students, others = split_download(uploads)
+    work = [upload for files in students.values() for upload in files if not upload.is_receipt]
+    return {upload.source for upload in uploads} - {upload.source for upload in (*work, *others)}
+
+
+def _is_index(upload: Upload, prefix: tuple[str, ...]) -> bool:
+    """Return whether a file is Brightspace's index, or ILIAS' table beside the submissions."""
+    is_table = upload.parts[:-1] == prefix[:-1] != () and upload.parts[-1].endswith(".xlsx")
+    return is_table or upload.parts == (*prefix, "index.html")
 
 
 def common_directories(uploads: Sequence[Upload]) -> tuple[str, ...]:

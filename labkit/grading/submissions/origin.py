@@ -18,7 +18,8 @@ class Origin:
     `id` is the platform's number: Moodle's participant, Canvas' user. `submitted` is an ISO time
     as the platform wrote it, without a time zone. `late` describes the lateness. `feedback_prefix`
     begins the name of a file that the platform will return to this student. `utc_offset`, such as
-    "+0100", is that of `submitted`.
+    "+0100", is that of `submitted`. `sequence` is a number that rises with each upload to the
+    platform, such as Canvas' file ID.
     """
 
     platform: str = ""
@@ -31,16 +32,16 @@ class Origin:
     feedback_prefix: str = ""
     is_draft: bool = False
     utc_offset: str = ""
+    sequence: int = 0
 
 
 @dataclass(frozen=True)
 class Attribution:
-    """A file's student, its path in the student's own terms, and the order of the attempts."""
+    """A file's student, and its path in the student's own terms."""
 
     student: str
     origin: Origin
     parts: Parts
-    order: float | None = None
 
 
 @dataclass(frozen=True)
@@ -101,17 +102,17 @@ def _parse_canvas(parts: Parts) -> Attribution | None:
         match["name"],
         late="late" if match["late"] else "",
         feedback_prefix=f"{student}_{file_id}_" if file_id else "",
+        sequence=int(file_id or 0),
     )
-    return Attribution(student, origin, _path(match["file"], parts[1:]), float(file_id or 0))
+    return Attribution(student, origin, _path(match["file"], parts[1:]))
 
 
 def _parse_blackboard(parts: Parts) -> Attribution | None:
     """Attribute a file to TITLE_LOGIN. Both may have underscores, so the caller removes TITLE."""
     if not (match := _BLACKBOARD.fullmatch(parts[0])):
         return None
-    submitted, order = _time(match["time"], "%Y-%m-%d-%H-%M-%S")
-    origin = Origin("blackboard", submitted=submitted)
-    return Attribution(match["owner"], origin, _path(match["file"], parts[1:]), order)
+    origin = Origin("blackboard", submitted=_time(match["time"], "%Y-%m-%d-%H-%M-%S"))
+    return Attribution(match["owner"], origin, _path(match["file"], parts[1:]))
 
 
 def _parse_brightspace(parts: Parts) -> Attribution | None:
@@ -120,10 +121,10 @@ def _parse_brightspace(parts: Parts) -> Attribution | None:
     # Hours have no leading zero, and strptime would read 130 as 1:30 but 110 as 11:00.
     time = re.sub(r" (\d{1,2})(\d\d)( [AP]M)?\Z", r" \1:\2\3", match["time"])
     dates = ("%b %d, %Y", "%B %d, %Y", "%d %B %Y", "%d %b %Y", "%d %B, %Y")
-    submitted, order = _time(time, *(f"{d} {t}" for d in dates for t in ("%I:%M %p", "%H:%M")))
+    submitted = _time(time, *(f"{d} {t}" for d in dates for t in ("%I:%M %p", "%H:%M")))
     origin = Origin("brightspace", match["id"], match["name"], submitted=submitted)
     student = f"{match['name']}_{match['id']}"
-    return Attribution(student, origin, _path(match["file"], parts[1:]), order)
+    return Attribution(student, origin, _path(match["file"], parts[1:]))
 
 
 def _parse_ilias(parts: Parts) -> Attribution | None:
@@ -145,13 +146,13 @@ def _path(file: str | None, below: Parts) -> Parts:
     return (file, *below) if file else below
 
 
-def _time(text: str, *formats: str) -> tuple[str, float | None]:
-    """Return a time in ISO format and as a sort key, or ("", None) in an unknown language."""
+def _time(text: str, *formats: str) -> str:
+    """Return a time in ISO format, or "" in an unknown language."""
     for pattern in formats:
         with suppress(ValueError, OverflowError):
             time = datetime.strptime(text, pattern)  # noqa: DTZ007 - platforms write no time zone
-            return time.isoformat(" "), time.timestamp()
-    return "", None
+            return time.isoformat(" ")
+    return ""
 
 
 LAYOUTS = (

@@ -41,6 +41,21 @@ class Upload:
     path: Path | None = None
     """The location of a regular file that is not in an archive."""
     origin: Origin = field(default_factory=Origin)
+    source: tuple[str, ...] = ()
+    """Its path in the download. It stays when `parts` is rewritten in a student's own terms."""
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "source", self.source or self.parts)
+
+    @property
+    def attempt(self) -> tuple[str, bool]:
+        """What a platform tells the student's attempts apart by, as a sort key."""
+        return self.origin.submitted, bool(self.origin.late)
+
+    @property
+    def order(self) -> tuple[str, bool, int, float]:
+        """The sort key from old to new. A platform's word counts before the file's own time."""
+        return *self.attempt, self.origin.sequence, self.modified
 
     @property
     def is_archive(self) -> bool:
@@ -53,6 +68,11 @@ class Upload:
     @property
     def is_hidden(self) -> bool:
         return any(part.startswith(".") for part in self.parts)
+
+    @property
+    def is_receipt(self) -> bool:
+        """Whether it is Blackboard's record of an attempt, whose path is only the student."""
+        return self.origin.platform == "blackboard" and len(self.parts) == 1
 
     @property
     def is_notebook(self) -> bool:
