@@ -44,8 +44,13 @@ def quoted_cells(notebook: Notebook, exercise: Exercise) -> dict[str, str]:
     """Return the student's cells that visible checks grade, by grade_id."""
     # A stage's cell only explains it: the work is in a file.
     grade_ids = {c.cell for c in exercise.checks if not c.hidden and c.stage is None}
-    cells = ((name, notebook.by_grade_id(name)) for name in sorted(grade_ids))
-    return {name: cell.source[:_MAX_QUOTE] for name, cell in cells if cell is not None}
+    quotes = {}
+    for name in sorted(grade_ids):
+        cell, given = notebook.by_grade_id(name), exercise.notebook.by_grade_id(name)
+        # An untouched cell is not the answer: the student may have written a file in the editor.
+        if cell is not None and (given is None or cell.normal != given.normal):
+            quotes[name] = cell.source[:_MAX_QUOTE]
+    return quotes
 
 
 def check_doubts(report: Report) -> list[str]:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable
 from enum import StrEnum, auto
-from typing import Self
+from typing import Any, Self
 
 
 class ReasonKind(StrEnum):
@@ -37,30 +38,56 @@ class ReasonKind(StrEnum):
     OUTDATED = auto()
     """The mark is from before the exercise or the options changed."""
     LATE = auto()
+    """The work is late, and no rule deducts points for that."""
+    PENALTY = auto()
+    """labkit cannot tell whether the work is late, or what that costs."""
+    UPLOADS = auto()
+    """Another of the student's uploads may be the one that should count."""
     DRAFT = auto()
     ROSTER = auto()
     DECISION = auto()
-    """The work or the maximum has changed since a mark was set by hand."""
+    """The files, the checks' points or the maximum have changed since a decision."""
     OTHER = auto()
-    """A stored reason whose kind is not known: see `reports.upgrade`."""
+    """A stored reason of no known kind: see `labkit.instructor.gradebook.record.upgrade`."""
 
 
 class ReviewReason(str):
-    """A sentence for the instructor, with a `kind` for the code that acts on it.
+    """A `kind` with its `facts`, and the sentence that tells them to the instructor.
 
-    It is a string because tables, marks.json and papermill's metadata hold reasons as text.
+    Code acts on the kind and the facts, and never on the sentence. A decision on the mismatch
+    `seen=4, replayed=2` holds however that is worded, and does not hold for `seen=4, replayed=1`.
+    The fact `offer` is a mark that the instructor may give instead of the replay's.
+
+    It is a string because tables and papermill's metadata hold reasons as text.
     """
 
-    __slots__ = ("kind",)
+    __slots__ = ("facts", "kind")
     kind: ReasonKind
+    facts: dict[str, Any]
 
-    def __new__(cls, kind: ReasonKind, text: str) -> Self:
+    def __new__(cls, kind: ReasonKind, text: str, **facts: Any) -> Self:
         reason = super().__new__(cls, text)
         reason.kind = kind
+        reason.facts = {
+            name: round(float(value), 6) if type(value) in (int, float) else value
+            for name, value in facts.items()
+        }
         return reason
 
     def __getnewargs__(self) -> tuple[ReasonKind, str]:  # type: ignore[override]
         return self.kind, str(self)
+
+    @property
+    def key(self) -> str:
+        """What a decision settles: the kind and the facts."""
+        return json.dumps([self.kind, self.facts], sort_keys=True)
+
+    def to_json(self) -> dict[str, Any]:
+        return {"kind": self.kind, "text": str(self), **self.facts}
+
+    @classmethod
+    def from_json(cls, fields: dict[str, Any]) -> Self:
+        return cls(**{**fields, "kind": ReasonKind(fields["kind"])})
 
 
 def has_reason(reasons: Iterable[ReviewReason], kind: ReasonKind) -> bool:

@@ -2,20 +2,19 @@
 
 Only the replay earns points, because a student can edit a saved Check or a receipt. But a replay
 can also be wrong. Suppose that Check showed Ada 4 points for a container which she had started
-outside the notebook, so that the replay gives 2. Her `score` is then 2, her `saved_score` is 4, and
-she is listed for review with both figures. The mark is undecided until the instructor picks one.
+outside the notebook, so that the replay gives 2. Her `score` is then 2, and she is listed for
+review for a reason that offers the 4. The mark is undecided until the instructor picks one.
 
 `compare_with_seen` takes the first of these cases that fits:
 
-    the replay's mark                                listed for review as    `saved_score`
+    the replay's mark                                listed for review as    the offer
     is lower only because of goals added since       EARLIER_MARK            without those goals
     comes from checks that were corrected since      EARLIER_MARK, if lower  what she saw, if more
     is lower than a saved Check or the receipt       MISMATCH                the most that she saw
     is higher than a receipt of the same checks      MISMATCH                none
     any other                                        not listed              none
 
-Students do not see hidden checks, so only the points of visible checks are compared, and
-`saved_score` includes what the replay earned in hidden ones.
+Students do not see hidden checks, so only the points of visible checks are compared.
 """
 
 from __future__ import annotations
@@ -28,22 +27,17 @@ from labkit.grading.replay.added_goals import explains_shortfall
 from labkit.grading.replay.receipts import (
     EPSILON,
     compare_with_receipt,
+    offer_of,
     points_below,
     visible_score,
 )
 from labkit.grading.replay.saved_outputs import SavedCheck
 from labkit.grading.replay.second_run import compare_with_saved
 from labkit.grading.reports.result import Result
-from labkit.grading.review_reason import ReasonKind, ReviewReason
+from labkit.grading.review_reason import ReasonKind
 from labkit.grading.submissions.receipt import Receipt
 from labkit.lessons.checks.report import format_points
 from labkit.records.course.judged_by import JudgedBy
-
-
-class CorrectionNote(str):
-    """The note that the checks were corrected. The note of a regrade replaces it."""
-
-    __slots__ = ()
 
 
 @dataclass(frozen=True)
@@ -96,8 +90,6 @@ def compare_with_seen(replayed: Result, seen: SeenMarks) -> Result:
     elif seen.before_correction and not scores:
         result.evidence = {}
         _compare_with_earlier_checks(result, max(seen.before_correction))
-        count = len(replayed.notes)
-        result.notes[count:] = map(CorrectionNote, result.notes[count:])
     else:
         compare_with_saved(result, seen.checks)
         if seen.receipt:
@@ -122,6 +114,6 @@ def _compare_with_earlier_checks(result: Result, seen: float) -> None:
         f"{format_points(seen)} points then, and give {format_points(score)} now"
     )
     result.notes.append(remark)
+    result.correction = remark
     if score < seen:
-        result.saved_score = min(round(result.score + seen - score, 6), result.max)
-        result.review.append(ReviewReason(ReasonKind.EARLIER_MARK, remark))
+        result.list_for_review(ReasonKind.EARLIER_MARK, remark, **offer_of(result, seen))

@@ -90,12 +90,7 @@ def test_no_module_is_in_a_cycle_with_its_own_package() -> None:
 
 
 def test_only_upgrade_modules_know_of_earlier_releases() -> None:
-    exempt = (
-        "labkit.practice.drills.catalog",  # the releases of a drill's shop
-        # The directory of grades has no upgrade function yet.
-        "labkit.grading.reports.result",
-        "labkit.instructor.gradebook.mark_changes",
-    )
+    exempt = "labkit.practice.drills.catalog"  # the releases of a drill's shop
     mentions = [
         f"{module}: {match[0]}"
         for module, path in modules().items()

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from labkit.grading.replay.receipts import EPSILON, visible_score
+from labkit.grading.replay.receipts import EPSILON, offer_of, visible_score
 from labkit.grading.reports.result import Result
-from labkit.grading.review_reason import ReasonKind, ReviewReason
+from labkit.grading.review_reason import ReasonKind
 from labkit.grading.submissions.upgrade import Provenance
 from labkit.lessons.checks.report import Report, format_points
 
@@ -26,12 +26,12 @@ def list_added_goals(result: Result, report: Report, provenance: Provenance) -> 
     if not titles or result.score is None:
         return
     goals = ", ".join(dict.fromkeys(titles))
-    result.saved_score = round(result.score + lost, 6)
+    offer = offer_of(result, (visible_score(result) or 0) + lost)
     text = (
         f"earns less than with {provenance.release_text}; the repair loses "
         f"{format_points(lost)} points only because of what was added since: {goals}"
     )
-    result.review.append(ReviewReason(ReasonKind.EARLIER_MARK, text))
+    result.list_for_review(ReasonKind.EARLIER_MARK, text, **offer)
     release = provenance.release
     result.notes.append(f"the repair fails only on what was added after labkit {release}: {goals}")
 

@@ -29,6 +29,15 @@ def points_below(result: Result, receipt: Receipt | None) -> float:
     return round(receipt.score - score, 4)
 
 
+def offer_of(result: Result, seen: float) -> dict[str, float]:
+    """Return the facts of a reason that offers the `seen` points of the visible checks.
+
+    Students do not see hidden checks, so the offer includes what the replay earned in those.
+    """
+    score, visible = result.score or 0, visible_score(result) or 0
+    return {"replayed": score, "offer": min(score - visible + seen, result.max)}
+
+
 def compare_with_receipt(result: Result, receipt: Receipt) -> None:
     """List a result for review if it is below the receipt, or above it for no known reason."""
     difference = points_below(result, receipt)
@@ -39,9 +48,7 @@ def compare_with_receipt(result: Result, receipt: Receipt) -> None:
         f"but the visible checks give {format_points(receipt.score - difference)} here"
     )
     result.notes.append(remark)
-    if difference > 0 or receipt.judged_by == result.judged_by:
-        result.list_for_review(ReasonKind.MISMATCH, remark)
     if difference > 0:
-        # A saved Check may have shown more than Hand in.
-        offered = max(result.score + difference, result.saved_score or 0)
-        result.saved_score = min(offered, result.max)
+        result.list_for_review(ReasonKind.MISMATCH, remark, **offer_of(result, receipt.score))
+    elif receipt.judged_by == result.judged_by:
+        result.list_for_review(ReasonKind.MISMATCH, remark, seen=receipt.score)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from labkit.grading.replay.receipts import EPSILON
+from labkit.grading.replay.receipts import EPSILON, offer_of
 from labkit.grading.replay.saved_outputs import SavedCheck
 from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind
@@ -68,10 +68,9 @@ def compare_with_saved(result: Result, saved: Sequence[SavedCheck]) -> None:
             f"the saved %check shows {format_points(best.score)} points, but the same checks give "
             f"{format_points(_visible_score(result))} when the notebook is run from the top"
         )
-        result.saved_score = min(result.score + best.score - _visible_score(result), result.max)
         result.evidence = {**evidence, "warnings": list(best.warnings), "scores": best.scores}
         text = "; ".join([figures, *_causes(result, best), *remarks])
-        result.list_for_review(ReasonKind.MISMATCH, text)
+        result.list_for_review(ReasonKind.MISMATCH, text, **offer_of(result, best.score))
         result.notes.append(figures)
 
 

@@ -6,13 +6,9 @@ import threading
 from pathlib import Path
 
 from labkit.base.files.written_files import WrittenFiles, content_hash
-from labkit.grading.reports.result import (
-    ResultStore,
-    private_folder,
-)
-from labkit.grading.reports.upgrade import upgrade_ledger
+from labkit.grading.reports.result import private_folder
 
-_LEDGER = "written.log"
+LEDGER = "written.log"
 
 
 class OutputFiles:
@@ -23,13 +19,11 @@ class OutputFiles:
 
     def __init__(self, out: Path) -> None:
         self._out = out
-        ledger = private_folder(out / "grader") / _LEDGER
+        ledger = private_folder(out / "grader") / LEDGER
         self._lock = threading.Lock()
         self.changed: set[str] = set()
         """The files that were edited by hand and left unchanged."""
         self._files = WrittenFiles(out, ledger=ledger)
-        if not ledger.exists():
-            upgrade_ledger(self._files, out, lambda: bool(ResultStore(out).load_all()))
 
     def _name(self, path: Path) -> str:
         return path.relative_to(self._out).as_posix()
@@ -53,3 +47,8 @@ class OutputFiles:
             target = self.place(path)
             self._files.write(self._name(target), data, mode=0o600)
         return target
+
+    def remove(self, path: Path) -> None:
+        """Delete a file, unless it was edited by hand."""
+        with self._lock:
+            self._files.remove(self._name(path))

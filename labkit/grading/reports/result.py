@@ -1,20 +1,15 @@
-"""The stored result of a graded submission.
-
-Only the instructor can read these files, because classmates may have accounts on the same machine.
-"""
+"""The result of replaying a submission, and the digests that say what it depends on."""
 
 from __future__ import annotations
 
 import hashlib
-import json
 import os
 import re
 from collections.abc import Mapping
 from copy import deepcopy
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from labkit.base.files.stored_file import replace_file
 from labkit.grading.reports.result_json import (
     AnsweredLevel,
     FailedCell,
@@ -24,25 +19,11 @@ from labkit.grading.reports.result_json import (
     ReviewEvidence,
 )
 from labkit.grading.reports.status import NEVER_ZERO
-from labkit.grading.reports.upgrade import upgraded_result
-from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.attempts import Submission
-from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.written import WrittenAnswer
 from labkit.lessons.checks.exercise import Exercise, Limits
 from labkit.records.course.judged_by import JudgedBy
-
-MARKED = "marked"
-"""The status of a grade whose points were set by hand."""
-
-
-@dataclass(frozen=True)
-class MarkChange:
-    """A new mark for the same files. `cause` is a clause, such as "the exercise was corrected"."""
-
-    old: float
-    new: float
-    cause: str
 
 
 @dataclass
@@ -51,8 +32,8 @@ class Result:
 
     `report` holds all checks, with hidden ones marked. The student reads `notes`, and only the
     instructor reads the reasons for `review`. `quotes` holds the student's cells by grade_id, and
-    `troubles` the cells that failed. A *final grade* is a copy that `gradebook.merging` has
-    completed with the marks set by hand, the written answers and the late policy.
+    `troubles` the cells that failed. The gradebook records a result unchanged, and derives
+    a student's `Grade` from it.
     """
 
     student: str
@@ -70,26 +51,12 @@ class Result:
     quotes: dict[str, str] = field(default_factory=dict)
     troubles: list[FailedCell] = field(default_factory=list)
     conditions: str = ""
-    """The `conditions_digest` of the run that graded it; earlier releases stored none."""
-    origin: Origin = field(default_factory=Origin)
+    """The `conditions_digest` of the run that graded it."""
     code: str = ""
     """The code that the student wrote, up to a limit."""
-    work: str = ""
-    """A digest of the submitted files alone."""
-    comment: str = ""
-    """The instructor's comment, in a final grade."""
-    submitted_as: str = ""
-    """The group whose result this is, in a member's final grade."""
-    listed_as: str = ""
-    """The student's label on the roster, in a final grade."""
-    earned: float | None = None
-    """The mark before the policy's `adjustments`, in a final grade that has any."""
-    adjustments: dict[str, float] = field(default_factory=dict)
-    saved_score: float | None = None
-    """A higher mark that the review offers: what the student saw, or got before a change."""
     evidence: ReviewEvidence = field(default_factory=lambda: ReviewEvidence())
     written: list[WrittenAnswer] = field(default_factory=list)
-    """The written answers. Only in a final grade do `score` and `max` include them."""
+    """The written answers. Only in a `Grade` do `score` and `max` include them."""
     edition: str = ""
     """The earlier edition of the exercise whose checks graded it, or "" for the current one."""
     hint_texts: list[str] = field(default_factory=list)
@@ -98,34 +65,22 @@ class Result:
     """The number of hints that the student has read, by check, if the hand-in reports it."""
     incident_answer: str = ""
     """The model answer to the written question on the student's incidents."""
-    incidents: list[GradedIncident] | None = None
-    """The student's incidents, or None in a result that 0.8.0 stored."""
+    incidents: list[GradedIncident] = field(default_factory=list)
     quoted_share: float = 0.0
     """How much of the written answer on the incidents is text that labkit shows to students."""
-    is_zeroed: bool = False
-    """Whether the instructor gave 0 for the checks and the written answers, in a final grade."""
     judged_by: JudgedBy = field(default_factory=JudgedBy)
     version: str = ""
     """The `digest` of the exercise that graded it. Unlike `judged_by`, it covers hidden checks."""
-    changes: list[MarkChange] = field(default_factory=list)
-    """How earlier runs have marked the same files, oldest first."""
-    last_score: float | None = None
-    """The mark of an earlier run for the same files, if this one has none."""
-    last_cause: str = ""
-    """What has changed since the run that gave `last_score`."""
-    was_reproduced: bool = False
-    """Whether a run before a correction gave the mark that the student saw.
-
-    A difference from that mark is then due to the correction, and casts no doubt on the student.
-    """
+    correction: str = ""
+    """The one of the `notes` that says how a correction of the checks has changed their points."""
     levels: list[AnsweredLevel] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         if self.status in NEVER_ZERO:
             self.score = None
 
-    def list_for_review(self, kind: ReasonKind, *texts: str) -> None:
-        self.review += [ReviewReason(kind, text) for text in texts]
+    def list_for_review(self, kind: ReasonKind, *texts: str, **facts: object) -> None:
+        self.review += [ReviewReason(kind, text, **facts) for text in texts]
 
     @property
     def checks(self) -> list[GradedCheck]:
@@ -138,16 +93,15 @@ class Result:
         return [check for check in self.checks if not check.get("hidden")]
 
     @property
-    def is_undecided(self) -> bool:
-        """Whether the instructor has yet to decide if the checks' points stand."""
-        is_doubtful = self.saved_score is not None or self.status == "timeout"
-        is_doubtful |= has_reason(self.review, ReasonKind.WITHDRAWN)
-        return is_doubtful and bool(self.review) and self.status != MARKED
+    def saved_score(self) -> float | None:
+        """The highest mark that a reason for review offers instead, or None."""
+        offers: list[float] = [r.facts["offer"] for r in self.review if "offer" in r.facts]
+        return max(offers, default=None)
 
     @property
     def variants(self) -> list[str]:
         """The variant of each incident."""
-        return [incident["variant"] for incident in self.incidents or ()]
+        return [incident["variant"] for incident in self.incidents]
 
     @property
     def images(self) -> dict[str, str]:
@@ -167,26 +121,6 @@ class Result:
     def with_edition(self, check: str) -> str:
         """Return a check's name or title for a table, where editions must not be added up."""
         return f"{check} (edition {self.edition})" if self.edition else check
-
-    @property
-    def written_score(self) -> float:
-        return sum(answer.score or 0 for answer in self.written)
-
-    @property
-    def unmarked(self) -> int:
-        """The number of written answers that `score` still lacks."""
-        return 0 if self.score is None else sum(answer.score is None for answer in self.written)
-
-    @property
-    def checks_max(self) -> float:
-        """A final grade's maximum without the written answers."""
-        return round(self.max - sum(answer.points for answer in self.written), 6)
-
-    @property
-    def checks_score(self) -> float | None:
-        """A final grade's score without the written answers and the policy."""
-        earned = self.score if self.earned is None else self.earned
-        return None if earned is None else round(earned - self.written_score, 6)
 
 
 def conditions_digest(
@@ -220,57 +154,6 @@ def slug(student: str) -> str:
     return f"{plain or 'student'}-{mark}"
 
 
-class ResultStore:
-    """The finished results under OUT/grader, one file each, from which a run can resume."""
-
-    def __init__(self, out: Path) -> None:
-        self._folder = private_folder(out / "grader")
-
-    def other_exercise(self, exercise: str) -> str:
-        """Return the name of another exercise whose results are stored here, or ""."""
-        for path in sorted(self._folder.glob("*.json")):
-            try:
-                stored_exercise = json.loads(path.read_text("utf-8")).get("exercise")
-            except (OSError, ValueError, AttributeError):
-                continue
-            if isinstance(stored_exercise, str) and stored_exercise != exercise:
-                return stored_exercise
-        return ""
-
-    def load(self, student: str, fingerprint: str) -> Result | None:
-        """Return the result of an earlier run if it has this fingerprint, otherwise None."""
-        result = _read_result(self._folder / f"{slug(student)}.json")
-        if result and (result.student, result.fingerprint) == (student, fingerprint):
-            return result
-        return None
-
-    def load_all(self) -> list[Result]:
-        """Return every stored result that can be read."""
-        return [result for path in self._folder.glob("*.json") if (result := _read_result(path))]
-
-    def save(self, result: Result) -> None:
-        fields = {**asdict(result), "review_kinds": [reason.kind for reason in result.review]}
-        write_atomically(
-            self._folder / f"{slug(result.student)}.json", json.dumps(fields, indent=1)
-        )
-
-
-def _read_result(path: Path) -> Result | None:
-    try:
-        fields = upgraded_result(json.loads(path.read_text("utf-8")))
-        fields["written"] = [WrittenAnswer(**entry) for entry in fields.get("written", ())]
-        kinds = map(ReasonKind, fields.pop("review_kinds"))
-        fields["review"] = list(map(ReviewReason, kinds, fields.get("review", ())))
-        fields["judged_by"] = JudgedBy.parse(fields.get("judged_by"))
-        fields["changes"] = [MarkChange(**entry) for entry in fields.get("changes", ())]
-        result = Result(**{**fields, "origin": Origin(**fields.get("origin", {}))})
-        for number in (result.score or 0, result.max, result.seconds):
-            float(number)
-    except (OSError, ValueError, TypeError):
-        return None
-    return result if isinstance(result.status, str) and isinstance(result.student, str) else None
-
-
 def private_folder(path: Path) -> Path:
     """Create a directory if necessary and restrict it to its owner."""
     path.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -287,8 +170,3 @@ def private_file(path: Path) -> None:
 def private_opener(path: str, flags: int) -> int:
     """Open a file for `open(opener=…)`, owner-only if it is new."""
     return os.open(path, flags, 0o600)
-
-
-def write_atomically(path: Path, content: str | bytes) -> None:
-    """Write a whole file or nothing: an interrupted run must not leave half a report."""
-    replace_file(path, content)

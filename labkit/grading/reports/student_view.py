@@ -11,8 +11,6 @@ from labkit.lessons.checks.checks import State
 from labkit.lessons.checks.report import format_points
 from labkit.lessons.checks.report_json import LossJson, Points
 
-UNMARKED = "a written answer is not marked yet, so the score is provisional"
-
 
 class VisibleCheck(Points):
     """A check as its student sees it. Only one that lost points has the optional keys."""
@@ -42,9 +40,9 @@ class StudentView(TypedDict):
     """The fields of each `WrittenAnswer`."""
     cells: list[FailedCell]
     notes: list[str]
-    comment: str
-    adjustments: str
     images: dict[str, str]
+    comment: NotRequired[str]
+    adjustments: NotRequired[str]
     is_undecided: NotRequired[bool]
     """Whether the instructor may still change the score."""
     seed: NotRequired[int]
@@ -57,7 +55,7 @@ def student_view(result: Result, title: str) -> StudentView:
     notes = list(result.notes)
     if result.score is not None and (hidden := _lost_unseen(result)):
         notes.append(hidden)
-    view: StudentView = {
+    return {
         "student": result.student,
         "exercise": result.exercise,
         "title": title,
@@ -70,13 +68,8 @@ def student_view(result: Result, title: str) -> StudentView:
         "written": [asdict(answer) for answer in result.written],
         "cells": result.troubles,
         "notes": notes,
-        "comment": result.comment,
-        "adjustments": describe_adjustments(result),
         "images": result.images,
     }
-    if result.is_undecided:
-        view["is_undecided"] = True
-    return view
 
 
 def _visible_check(check: GradedCheck, quotes: dict[str, str]) -> VisibleCheck:
@@ -112,15 +105,4 @@ def _lost_unseen(result: Result) -> str:
 def _reason_for_student(result: Result) -> str:
     if result.status == "not-gradable-here":
         return "the grader could not score this submission; an instructor will review it"
-    return UNMARKED if result.unmarked else result.reason
-
-
-def describe_adjustments(row: Result) -> str:
-    """Return how a final mark follows from the earned one, or "" if they are the same."""
-    if row.earned is None:
-        return ""
-    parts = [
-        f"{reason}: {'+' if points > 0 else '-'}{format_points(abs(points))}"
-        for reason, points in row.adjustments.items()
-    ]
-    return ", ".join([f"earned: {format_points(row.earned)}", *parts])
+    return result.reason

@@ -5,12 +5,12 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
-from labkit.grading.reports.result import MARKED, Result
 from labkit.grading.reports.result_json import GradedCheck, GradedIncident
+from labkit.instructor.gradebook.marks.grade import MARKED, Grade
 from labkit.lessons.checks.report_json import Points
 
 
-def decided_checks(row: Result) -> list[GradedCheck]:
+def decided_checks(row: Grade) -> list[GradedCheck]:
     """Return the checks with the points of the final mark, or none if those are unknown.
 
     A mark that was set by hand is only a total. Its checks' points are known if that total equals
@@ -45,7 +45,7 @@ def incident_points(checks: Sequence[GradedCheck], incident: GradedIncident) -> 
     return Points(score=sum(entry["score"] for entry in own), max=sum(e["max"] for e in own))
 
 
-def incident_hints(row: Result, incident: GradedIncident) -> int | None:
+def incident_hints(row: Grade, incident: GradedIncident) -> int | None:
     """Return how many hints a student read for an incident, or None if the hand-in does not say."""
     if row.hints_read is None:
         return None

@@ -6,6 +6,7 @@ import importlib.util
 import json
 import os
 import unicodedata
+from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -13,21 +14,25 @@ from difflib import get_close_matches
 from pathlib import Path
 
 from labkit.base.errors import CommandError, Conflict, InvalidParameter, NotFound
+from labkit.base.files.text_files import decode
 from labkit.base.files.written_files import WrittenFiles, content_hash
 from labkit.base.output.sanitize import for_terminal
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.output_file import write_output
 from labkit.commands.subcommand_dispatch import run_subcommand
-from labkit.grading.reports.result import Result
-from labkit.grading.reports.student_view import describe_adjustments
 from labkit.instructor.gradebook.exports.feedback import feedback_zip
 from labkit.instructor.gradebook.exports.grade_sheet import fill_sheet
 from labkit.instructor.gradebook.exports.gradescope import gradescope_results
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.intake import worksheet_facts
 from labkit.instructor.gradebook.lms.roster import read_roster
-from labkit.instructor.gradebook.marks import decide, parse_mark, read_marks, write_marks
+from labkit.instructor.gradebook.marks.decisions import clear, decide, parse_mark
+from labkit.instructor.gradebook.marks.grade import Grade, describe_adjustments
+from labkit.instructor.gradebook.marks.marking import Marks
 from labkit.instructor.gradebook.pages.class_report import render_class_report
-from labkit.instructor.gradebook.policy import parse_policy
+from labkit.instructor.gradebook.policy import parse_policy, policy_names
+from labkit.instructor.gradebook.publication import Publisher
+from labkit.instructor.gradebook.record.facts import Action, Fact, Rules
 from labkit.instructor.gradebook.tables import csv_text
 from labkit.instructor.gradebook.term import GradedExercise, term_table
 from labkit.lessons.checks.report import format_points
@@ -58,11 +63,11 @@ TABLE = Tree(
             "[OPTIONS] GRADES STUDENT [POINTS]",
             "Set a student's or group's points or comment by hand\n\nWithout POINTS, the current "
             "mark is accepted. Either way the case leaves the review page,\nand the decision "
-            "survives every later run of labkit grade.",
+            "holds until the files or the checks' points change.",
             "cli:mark",
             operands=(2, 3),
             flags="""
---clear          | Remove what was set by hand
+--clear          | Take back what was set by hand
 --comment string | A comment for the student's report
 """,
         ),
@@ -138,16 +143,20 @@ def review(call: Call) -> None:
 def policy(call: Call) -> None:
     """Run `labkit gradebook policy`."""
     directory, path = GradeDirectory.existing(Path(call.args[0])), Path(call.args[1])
-    data = path.read_bytes()
-    with directory.locked() as files:
-        parse_policy(data, path.name).require_students(directory.grades(), path.name)
-        directory.save_policy(data)
-        grades = directory.publish(files).grades
+    data, owners = path.read_bytes(), defaultdict(set)
+    for row in directory.grades():
+        for name in policy_names(row.student, row.listed_as, row.origin, row.submitted_as):
+            owners[name].add(name if name == row.submitted_as else row.student)
+    parse_policy(data, path.name).require_students(owners, path.name)
+    directory.add(Rules(decode(data, path.name)))
+    grades = Publisher(directory).publish().grades
     for row in grades:
         if row.score is not None and row.adjustments:
             _print(call, f"{row.student}: {format_points(row.score)} ({describe_adjustments(row)})")
     _print(call, f"{sum(bool(row.adjustments) for row in grades)} marks adjusted")
-    _print_names(call, "still to review", [row.student for row in grades if row.review])
+    _print_undecided(call, grades)
+    listed = [row.student for row in grades if row.review and not row.is_undecided]
+    _print_names(call, "still to review", listed)
 
 
 def mark(call: Call) -> None:
@@ -156,26 +165,28 @@ def mark(call: Call) -> None:
     if call.flags["clear"] and (points or call.flags.given("comment")):
         raise InvalidParameter("--clear takes neither points nor a comment")
     directory = GradeDirectory.existing(Path(path))
-    with directory.locked() as files:
-        marks = read_marks(directory.path)
+
+    def decision() -> Sequence[Fact]:
         student, rows = _find(directory.grades(), name)
         if call.flags["clear"]:
-            marks.pop(rows[0].listed_as if rows[0].student == student else student, None)
-            marks.pop(student, None)
-        else:
-            value = parse_mark(points[0], rows[0]) if points else None
-            comment = call.flags["comment"] if call.flags.given("comment") else None
-            decide(marks, student, rows, value, comment)
-        write_marks(directory.path, marks)
-        grades = directory.publish(files).grades
-    for row in _find(grades, student)[1]:
+            label = rows[0].listed_as if rows[0].student == student else student
+            return clear(directory.record, sorted({student, label}))
+        value = parse_mark(points[0], rows[0]) if points else None
+        comment = call.flags["comment"] if call.flags.given("comment") else None
+        return [decide(student, rows, Action.POINTS if points else Action.KEEP, value, comment)]
+
+    directory.amend(decision)
+    publication = Publisher(directory).publish()
+    for row in _find(publication.grades, name)[1]:
         score = "no mark" if row.score is None else format_points(row.score)
-        _print(call, f"{row.student}: {score} of {format_points(row.max)} ({row.status})")
+        status = "undecided" if row.is_undecided else row.status
+        _print(call, f"{row.student}: {score} of {format_points(row.max)} ({status})")
         if row.written:
             written = format_points(row.written_score)
             _print(call, f"  of these, {written} for written answers ({row.unmarked} not marked)")
-    _print(call, f"{sum(bool(row.review) for row in grades)} left to review")
-    _print_names(call, "edited by hand, so the new version is beside it", sorted(files.changed))
+    _print(call, f"{sum(bool(row.review) for row in publication.grades)} left to review")
+    edited = sorted(publication.edited)
+    _print_names(call, "edited by hand, so the new version is beside it", edited)
 
 
 def fill(call: Call) -> None:
@@ -183,7 +194,10 @@ def fill(call: Call) -> None:
     directory, sheet = GradeDirectory.existing(Path(call.args[0])), Path(call.args[1])
     exercise = _finished(directory)
     roster = read_roster(sheet)
-    grades = directory.grades(worksheet=roster)
+    with directory.reading() as state:
+        statuses = worksheet_facts(roster, state.newest, directory.record)
+    # A sheet that is refused must not change who is late.
+    grades = Marks(directory.record.with_facts(statuses)).grades() if statuses else exercise.grades
     filled = fill_sheet(
         roster,
         grades,
@@ -192,10 +206,9 @@ def fill(call: Call) -> None:
         zero_missing=call.flags["zero-missing"],
         replace=call.flags["replace"],
     )
-    if grades != exercise.grades:  # the reports must show the marks that the sheet has
-        with directory.locked() as files:
-            directory.save_statuses(roster)
-            directory.publish(files)
+    directory.add(*statuses)
+    Publisher(directory).catch_up()
+    if grades != exercise.grades:
         _print(call, f"took who is late or has a draft from {sheet.name}")
     output = _write(call, directory.path / f"{sheet.stem}.filled.csv", filled.data)
     for student, old, new in filled.changes:
@@ -206,9 +219,11 @@ def fill(call: Call) -> None:
     _print_names(call, "without a row of their own in the sheet", filled.unplaced)
     late = [f"{row.student} ({row.origin.late})" for row in grades if row.origin.late]
     _print_names(call, "late", late)
-    above = [row.student for row in grades if (row.score or 0) > row.max]
+    above = [row.student for row in grades if (row.final_score or 0) > row.max]
     _print_names(call, "above the maximum, which is entered instead", above)
-    _print_names(call, "still to review", [row.student for row in grades if row.review])
+    _print_undecided(call, grades)
+    listed = [row.student for row in grades if row.review and not row.is_undecided]
+    _print_names(call, "still to review", listed)
 
 
 def feedback(call: Call) -> None:
@@ -221,7 +236,9 @@ def feedback(call: Call) -> None:
         call, "left out, because the platform cannot send them a file of their own", unreachable
     )
     unmarked = [row.student for row in exercise.grades if row.unmarked]
-    _print_names(call, "with a written answer that is not marked yet", unmarked)
+    _print_names(call, "left out, with a written answer that is not marked yet", unmarked)
+    undecided = [row.student for row in exercise.grades if row.is_undecided]
+    _print_names(call, "left out, with a mark that you have not decided yet", undecided)
 
 
 def gradescope(call: Call) -> None:
@@ -269,16 +286,18 @@ def report(call: Call) -> None:
 
 def _finished(directory: GradeDirectory) -> GradedExercise:
     """Return a directory's grades. Raises Conflict if a run has not reached every submission."""
-    settings, grades = directory.settings, directory.grades()
-    if settings.pending or not grades:
+    with directory.reading() as state:
+        grades, pending = directory.grades(), state.pending
+    if pending or not grades:
         raise Conflict(
             f"the grading of {directory.path} has not finished",
             hint="repeat the labkit grade command: it continues where it stopped",
         )
-    return GradedExercise(settings.title or grades[0].exercise, grades)
+    Publisher(directory).catch_up()
+    return GradedExercise(directory.title, grades)
 
 
-def _find(grades: Sequence[Result], name: str) -> tuple[str, list[Result]]:
+def _find(grades: Sequence[Grade], name: str) -> tuple[str, list[Grade]]:
     """Return the student or group that `name` identifies, and its rows. Raises LabkitError."""
     name = unicodedata.normalize("NFC", name)
     if rows := [row for row in grades if name and name in (row.student, row.submitted_as)]:
@@ -338,3 +357,13 @@ def _print(call: Call, text: str) -> None:
 def _print_names(call: Call, label: str, names: Sequence[str]) -> None:
     if names:
         _print(call, f"{len(names)} {label}: {', '.join(names)}")
+
+
+def _print_undecided(call: Call, grades: Sequence[Grade]) -> None:
+    """Name the students whose marks are undecided, by their first reason."""
+    students = defaultdict(list)
+    for row in grades:
+        if row.is_undecided:
+            students[row.doubts[0]].append(row.student)
+    for reason, names in students.items():
+        _print(call, f"undecided, {', '.join(names)}: {reason}")

@@ -24,18 +24,19 @@ from labkit.grading.replay.exclusive import RunLock
 from labkit.grading.runner import Cancelled, Grader, open_grader
 from labkit.grading.self_check import run_self_check
 from labkit.grading.submissions.attempts import Submission
-from labkit.grading.submissions.discovery import find_submissions
+from labkit.grading.submissions.discovery import read_download
+from labkit.grading.submissions.twins import mark_twins
+from labkit.instructor.gradebook.deadline import find_deadline
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.grade_options import Options
 from labkit.instructor.gradebook.grading_run import (
     INTERRUPTED,
     GradingRun,
     check_disks,
-    report_undated,
 )
+from labkit.instructor.gradebook.intake import download_facts, jobs
 from labkit.instructor.gradebook.lms.matching import RosterIndex
 from labkit.instructor.gradebook.lms.roster import Roster, read_roster
-from labkit.instructor.gradebook.marks import read_marks
 from labkit.instructor.gradebook.progress_line import ProgressLine
 from labkit.instructor.gradebook.seeds import (
     has_released_seeds,
@@ -43,7 +44,6 @@ from labkit.instructor.gradebook.seeds import (
     with_seed_doubts,
     with_undrawn_seed_doubts,
 )
-from labkit.instructor.gradebook.written_marks import WrittenMarks
 from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.exam.definition import Exam, is_exam
 from labkit.practice.exam.grader import ExamGrader, with_exam_doubts
@@ -77,25 +77,16 @@ def grade_class(options: Options) -> int:
     if options.jobs < 1:
         raise InvalidParameter("--jobs must be at least 1")
     check_disks(out)
-    submissions = find_submissions(submissions_dir, exercise)
-    if exam:
-        submissions = with_exam_doubts(submissions, exam)
-    roster = _read_roster(options.roster, submissions) if options.roster else None
-    if options.due:
-        report_undated(submissions, "--due")
+    download = read_download(submissions_dir, exercise)
+    roster = _read_roster(options.roster, download.submissions) if options.roster else None
     directory = GradeDirectory(out)
-    if not exam and options.seed is None:
-        listed = roster or directory.roster
-        submissions = _with_seed_doubts(submissions, exercise, course, listed, options)
     if not directory.hide_from_git():
         print(
             f"warning: Git may pick up students' names and marks in {options.out}, which is a "
             "course, a repository or has its own .gitignore; give --out a new directory",
             file=sys.stderr,
         )
-    read_marks(out)  # a damaged file is reported before the run, not after it
-    WrittenMarks(out)
-    if other := directory.store.other_exercise(exercise.name):
+    if (other := directory.record.checks.exercise) not in ("", exercise.name):
         suggested_out = f"{options.out}-{exercise.name}"
         raise InvalidParameter(
             f"{options.out} holds the grades of {other}",
@@ -106,11 +97,22 @@ def grade_class(options: Options) -> int:
         limits = replace(limits, total_s=seconds, cell_s=min(limits.cell_s, seconds))
     cancel, address = threading.Event(), options.scheduler
     with (
-        directory.locked() as products,
+        directory.grading() as products,
         _signals(cancel),
         closing(DaskCluster(address, force=options.force)) if address else nullcontext() as cluster,
         open_grader(exercise, options.kernel) as grader,
     ):
+        record, contents = directory.record, directory.contents
+        with directory.reading():
+            news, given = download_facts(download, roster, exercise, record, contents)
+        deadline = find_deadline(
+            options.due, record.deadline, exercise.folder, download.submissions
+        )
+        news[:0] = [] if deadline == record.deadline else [deadline]
+        # Nothing is recorded unless the self-check passes.
+        planned = record.with_facts(news)
+        compare = partial(_with_class_doubts, exercise, exam, course, planned.roster, options)
+        work = list(jobs(planned, contents, exercise, compare))
         if cluster:
             options = replace(options, jobs=cluster.threads)
         elif grader.factory.in_own_kernel:
@@ -125,31 +127,34 @@ def grade_class(options: Options) -> int:
             cancelled=cancel.is_set,
         )
         try:
-            if not _check_editions(grader, options, submissions):
+            if not _check_editions(grader, options, [job.submission for job in work]):
                 return 2
             if options.adapts_jobs:
                 capacity = Capacity(limits.memory_bytes)
                 options = replace(options, jobs=capacity.max_jobs)
                 grader.lock = RunLock(capacity.has_room)
             grader = replace(grader, executed=out / "notebooks", products=products)
-            if roster is not None:
-                directory.save_roster(roster)
-            return GradingRun(grader, directory, options, cancel, products, cluster).run(
-                submissions
-            )
+            run = GradingRun(grader, directory, options, cancel, cluster)
+            return run.run(news, work, given)
         except Cancelled:
             print("interrupted before any submission was graded", file=sys.stderr)
             return INTERRUPTED
 
 
-def _with_seed_doubts(
-    submissions: Sequence[Submission],
+def _with_class_doubts(
     exercise: Exercise,
+    exam: Exam | None,
     course: Course | None,
     roster: Roster | None,
     options: Options,
+    submissions: list[Submission],
 ) -> list[Submission]:
-    """Add a doubt to each submission whose student has chosen the seed."""
+    """Add a doubt to each submission that is another's twin, or whose student chose the seed."""
+    submissions = mark_twins(submissions, exercise)
+    if exam:
+        return with_exam_doubts(submissions, exam)
+    if options.seed is not None:
+        return submissions
     if roster is not None and has_released_seeds(submissions, exercise, roster):
         submissions = with_seed_doubts(submissions, exercise, roster)
     elif not options.seeds_differ:

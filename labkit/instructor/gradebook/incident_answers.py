@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from labkit.base.output.listing import abbreviate
@@ -58,34 +58,31 @@ def quoted_share(answer: str, sources: Sequence[str]) -> float:
     return len(quoted) / len(words) if words else 0.0
 
 
-def with_answer_doubts(results: Sequence[Result]) -> list[Result]:
+def answer_doubts(results: Sequence[Result]) -> Iterator[tuple[Result, ReviewReason]]:
     """List an answer that is mostly quoted, or that was also given for a different fault."""
     authors: dict[tuple[str, ...], list[Result]] = defaultdict(list)
     for result in results:
-        if result.variants and (words := _words(answer_text(result.written))):
-            authors[tuple(words)].append(result)
-    checked = []
-    for result in results:
-        reasons = list(result.review)
         if result.quoted_share >= _MOSTLY:
             text = (
                 "the written answer is mostly the incident's debrief or hints; "
                 f"{result.quoted_share:.0%} of its words come from them"
             )
-            reasons.append(ReviewReason(ReasonKind.COPYING, text))
-        others = [
-            f"{other.student} ({', '.join(other.variants)})"
-            for other in authors.get(tuple(_words(answer_text(result.written))), ())
-            if result.variants and set(result.variants).isdisjoint(other.variants)
-        ]
-        if others:
-            text = (
-                "the same written answer was given for a different fault; this student had "
-                f"{', '.join(result.variants)}, unlike {abbreviate(sorted(others), _MAX_NAMED)}"
+            yield result, ReviewReason(ReasonKind.COPYING, text, source="debrief")
+        if result.variants and (words := _words(answer_text(result.written))):
+            authors[tuple(words)].append(result)
+    for same in authors.values():
+        for result in same:
+            others = sorted(
+                f"{other.student} ({', '.join(other.variants)})"
+                for other in same
+                if set(result.variants).isdisjoint(other.variants)
             )
-            reasons.append(ReviewReason(ReasonKind.COPYING, text))
-        checked.append(replace(result, review=reasons))
-    return checked
+            if others:
+                text = (
+                    "the same written answer was given for a different fault; this student had "
+                    f"{', '.join(result.variants)}, unlike {abbreviate(others, _MAX_NAMED)}"
+                )
+                yield result, ReviewReason(ReasonKind.COPYING, text, source="classmate")
 
 
 def _words(text: str) -> list[str]:

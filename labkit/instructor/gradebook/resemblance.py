@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from functools import lru_cache
+from functools import cache
 from itertools import combinations
 
 from labkit.grading.reports.result import Result
@@ -115,7 +115,7 @@ def _pair(first: Result, second: Result, share: float, common: set[int], given: 
     return Pair((first, second), share, lines)
 
 
-@lru_cache(maxsize=1024)  # the review server compares the class again after each decision
+@cache  # each comparison needs them, and a long run compares the class many times
 def _own_runs(code: str, given: str) -> frozenset[int]:
     runs = frozenset(_runs(_tokens(code, given)))
     return runs - _own_runs(given, "") if given else runs

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import re
 from dataclasses import replace
 
@@ -30,15 +29,10 @@ _MAX_ANSWER = 8000
 
 def with_details(grader: Grader, result: Result, submission: Submission) -> Result:
     """Return a result with the facts about its submission that no points depend on."""
-    work = hashlib.sha256(submission.data)
-    for attachment in submission.attachments:
-        work.update(attachment.data)
     exercise = grader.exercise.for_notebook(submission.notebook)
     result = replace(
         result.with_hints(exercise.hint_texts),
-        origin=submission.origin,
         code=grader.own_code(submission)[:_MAX_CODE],
-        work=work.hexdigest(),
         levels=answered_levels(exercise, submission.notebook) if submission.notebook else [],
         written=grader.written_answers(submission),
         hints_read=submission.receipt.hints if submission.receipt else None,

@@ -1,42 +1,49 @@
 """`labkit gradebook review`: the review page with forms, served to this machine's user alone.
 
-It listens on the loopback address, and every path begins with a random token. The page has no
-scripts. Its referrer policy keeps the token from other sites, and a request for any host name but
-the local one is refused, which stops DNS rebinding.
+It listens on the loopback address, admits only its user, and every path begins with a random token.
+The page has no scripts. Its referrer policy keeps the token from other sites, and a request for any
+host name but the local one is refused, which stops DNS rebinding.
 """
 
 from __future__ import annotations
 
 import json
+import re
 import secrets
 import threading
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qs, unquote, urlsplit
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError
-from labkit.grading.reports.result import Result
+from labkit.base.network.local_peer import is_own_connection
+from labkit.grading.reports.result import slug
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
-from labkit.instructor.gradebook.marks import (
-    decide,
-    parse_mark,
-    parse_points,
-    read_marks,
-    write_marks,
-)
+from labkit.instructor.gradebook.marks.decisions import chosen, parse_points
+from labkit.instructor.gradebook.marks.grade import Grade, report_view
+from labkit.instructor.gradebook.marks.written import revised
+from labkit.instructor.gradebook.pages.html_report import render
 from labkit.instructor.gradebook.pages.marking_page import (
     AnswerGroup,
     answer_groups,
     render_marking,
 )
 from labkit.instructor.gradebook.pages.page import render_message
-from labkit.instructor.gradebook.pages.review_page import case_key, render_review
-from labkit.instructor.gradebook.written_marks import WrittenMarks
+from labkit.instructor.gradebook.pages.review_page import (
+    STUDENT_PAGE,
+    case_key,
+    render_review,
+    render_student,
+)
+from labkit.instructor.gradebook.publication import Publisher
+from labkit.instructor.gradebook.record.facts import Fact, Reversal, WrittenMark
+from labkit.instructor.gradebook.record.record import Record
 
 _MAX_FORM_BYTES = 1 << 20
 _HTML = "text/html; charset=utf-8"
-_FILES = {"reports": (".html", _HTML), "notebooks": (".ipynb", "application/x-ipynb+json")}
+_PAUSE_S = 3.0
 _HEADERS = {
     "Content-Security-Policy": "default-src 'none'; style-src 'unsafe-inline'; img-src data:; "
     "form-action 'self'; frame-ancestors 'none'",
@@ -47,64 +54,107 @@ _HEADERS = {
 
 
 class ReviewServer(ThreadingHTTPServer):
-    """The server of one directory of grades. Raises OSError if the port is taken."""
+    """The server of one directory of grades. Raises OSError if the port is taken.
+
+    A decision is in the record before its page returns. The directory's files follow when the
+    instructor pauses, and when the server is closed, so that no click waits for a whole class.
+    """
 
     def __init__(self, directory: GradeDirectory, port: int = 0) -> None:
-        super().__init__(("127.0.0.1", port), _Handler)
         self.directory = directory
+        self._publisher = Publisher(directory)
+        self._pause: threading.Timer | None = None
+        self._writing = threading.Lock()
+        super().__init__(("127.0.0.1", port), _Handler)
         self.token = secrets.token_urlsafe(24)
         self.url = f"http://127.0.0.1:{self.server_port}/{self.token}/"
-        self._writing = threading.Lock()
+        self._publish_after_pause()
+
+    def verify_request(self, request: Any, _: Any) -> bool:
+        return is_own_connection(request)
+
+    def server_close(self) -> None:
+        super().server_close()
+        if self._pause is not None:
+            self._pause.cancel()
+            self._pause.join()
+            self._publisher.catch_up()
+
+    def _publish_after_pause(self) -> None:
+        def publish() -> None:
+            with suppress(LabkitError, OSError):  # closing tries again, and reports it
+                self._publisher.catch_up()
+
+        with self._writing:
+            if self._pause is not None:
+                self._pause.cancel()
+            self._pause = threading.Timer(_PAUSE_S, publish)
+            self._pause.start()
+
+    def _amend(self, make: Callable[[], Sequence[Fact]]) -> None:
+        self.directory.amend(make)
+        self._publish_after_pause()
 
     def render(self) -> str:
         """Return the page for the grades as they are now."""
         directory = self.directory
-        results = sorted(directory.store.load_all(), key=lambda result: result.student)
-        grades, pairs = directory.grades(results), directory.pairs(results)
-        return render_review(
-            directory.settings.title, directory.path, grades, pairs, is_served=True
-        )
+        with directory.reading() as state:
+            grades, pairs = directory.grades(), state.comparison.pairs
+            return render_review(
+                directory.title, directory.path, grades, pairs, directory.record, is_served=True
+            )
+
+    def find(self, stem: str) -> Grade | None:
+        """Return the student whose files have this name."""
+        return next((row for row in self.directory.grades() if slug(row.student) == stem), None)
 
     def decide(self, form: Mapping[str, list[str]]) -> None:
-        """Store a form's decision for all of its cases, or for none. Raises LabkitError."""
+        """Record a form's decision for all of its cases, or for none. Raises LabkitError."""
         keys = dict.fromkeys(" ".join(form.get("case", ())).split())
-        choice, points, comment = (
-            form.get(name, [""])[0] for name in ("choice", "points", "comment")
+        choice, points, comment, undo = (
+            form.get(name, [""])[0] for name in ("choice", "points", "comment", "undo")
         )
         if not keys:
             raise InvalidParameter("no student is selected")
-        with self._writing, self.directory.locked() as files:
+
+        def decisions() -> Sequence[Fact]:
             cases = {case_key(row): row for row in self.directory.grades()}
             if keys.keys() - cases.keys():
                 raise Conflict("a case was decided or regraded since the page was loaded")
-            marks = read_marks(self.directory.path)
-            for row in map(cases.__getitem__, keys):
-                decide(marks, row.student, [row], _points(row, choice, points), comment or None)
-            write_marks(self.directory.path, marks)
-            self.directory.publish(files)
+            rows = [cases[key] for key in keys]
+            if undo:
+                return [_reversal(rows[0], undo, self.directory.record)]
+            is_bulk = "several" in form or len(rows) > 1
+            return [chosen(row, choice, points, comment or None, is_bulk=is_bulk) for row in rows]
+
+        self._amend(decisions)
 
     def render_answer(self, digest: str) -> str:
         """Return the page for marking one written answer. Raises LabkitError."""
-        groups, index = self._find_answer(digest)
-        settings, marks = self.directory.settings, WrittenMarks(self.directory.path)
-        solution = settings.solutions.get(groups[index].answer.id, "")
-        return render_marking(settings.title, groups, index, marks, solution)
+        with self.directory.reading():
+            groups, index = self._find_answer(digest)
+            return render_marking(self.directory.title, groups, index, self.directory.record)
 
     def mark_answer(self, digest: str, form: Mapping[str, list[str]]) -> str:
-        """Store a written answer's mark, and return the next address. Raises LabkitError."""
-        with self._writing, self.directory.locked() as files:
-            groups, index = self._find_answer(digest)
-            answer, marks = groups[index].answer, WrittenMarks(self.directory.path)
-            typed, comment = _typed_mark(form)
-            if not typed and answer.score is not None:
-                points = answer.score
-            else:
-                points = parse_points(typed, answer.points, "or the letter of a comment")
-            if "everywhere" in form:
-                marks.revise(answer, points, comment)
-            marks.set(groups[index].rows, answer, points, comment)
-            marks.save()
-            self.directory.publish(files)
+        """Record a written answer's mark, and return the next address. Raises LabkitError."""
+        groups, index = self._find_answer(digest)
+        answer, (typed, comment) = groups[index].answer, _typed_mark(form)
+        if not typed and answer.score is not None:
+            points = answer.score
+        else:
+            points = parse_points(typed, answer.points, "or the letter of a comment")
+
+        def marks() -> Sequence[Fact]:
+            record, is_everywhere = self.directory.record, "everywhere" in form
+            return [
+                *(revised(record, answer, points, comment) if is_everywhere else ()),
+                *(
+                    WrittenMark(row.student, answer.id, answer.digest, points, comment)
+                    for row in groups[index].rows
+                ),
+            ]
+
+        self._amend(marks)
         for group in groups[index + 1 :] + groups[:index]:
             if group.answer.score is None:
                 return group.key
@@ -131,17 +181,12 @@ def _typed_mark(form: Mapping[str, list[str]]) -> tuple[str, str]:
     return str(points), f"{reused} {comment}"
 
 
-def _points(row: Result, choice: str, typed: str) -> float | None:
-    """Return the points that a button stands for, or None to accept the row's own."""
-    if choice == "points":
-        return parse_mark(typed, row)
-    if choice == "saved" and row.saved_score is not None:
-        return row.saved_score
-    if choice == "zero":
-        return 0.0
-    if choice in ("replayed", "saved") and row.score is not None:  # the replay lost nothing
-        return None
-    raise InvalidParameter(f"{row.student} has no {choice} mark", hint="leave this student out")
+def _reversal(row: Grade, number: str, record: Record) -> Reversal:
+    for name in row.names:
+        for fact in (*record.decisions(name), *record.written_marks(name)):
+            if str(fact.number) == number:
+                return Reversal(name, fact.number)
+    raise Conflict("this decision was taken back since the page was loaded")
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -152,15 +197,19 @@ class _Handler(BaseHTTPRequestHandler):
         if (path := self._authorized_path()) is None:
             return
         folder, _, name = path.partition("/")
-        suffix, kind = _FILES.get(folder, ("/", ""))
-        file = self.server.directory.path / folder / name
+        server, directory = self.server, self.server.directory
+        notebook = directory.path / "notebooks" / name
         try:
             if not path:
-                self._respond(200, self.server.render())
+                self._respond(200, server.render())
             elif folder == "answers":
-                self._respond(200, self.server.render_answer(name))
-            elif "/" not in name and name.endswith(suffix) and file.is_file():
-                self._respond(200, file.read_bytes(), kind)
+                self._respond(200, server.render_answer(name))
+            elif path.startswith(STUDENT_PAGE) and (row := server.find(path[len(STUDENT_PAGE) :])):
+                self._respond(200, render_student(row, directory.path, directory.record))
+            elif folder == "reports" and (row := server.find(name.removesuffix(".html"))):
+                self._respond(200, render(report_view(row, directory.title)))
+            elif re.fullmatch(r"notebooks/[^/]+\.ipynb", path) and notebook.is_file():
+                self._respond(200, notebook.read_bytes(), "application/x-ipynb+json")
             else:
                 self._respond(404, render_message("Not found"))
         except (LabkitError, OSError) as error:
@@ -170,15 +219,16 @@ class _Handler(BaseHTTPRequestHandler):
         if (path := self._authorized_path()) is None:
             return
         length = self.headers.get("Content-Length", "")
-        is_form = path == "decide" or path.startswith("answers/")
+        is_student = re.fullmatch(rf"{STUDENT_PAGE}[\w.-]+", path, re.ASCII) is not None
+        is_form = path == "decide" or is_student or path.startswith("answers/")
         if not is_form or not length.isdecimal() or int(length) > _MAX_FORM_BYTES:
             self._respond(400, render_message("Bad request"))
             return
         try:
             form = parse_qs(self.rfile.read(int(length)).decode(errors="replace"))
-            if path == "decide":
+            if path == "decide" or is_student:
                 self.server.decide(form)
-                location = "./"
+                location = path if is_student else "./"
             else:
                 location = self.server.mark_answer(path.removeprefix("answers/"), form)
         except (LabkitError, OSError) as error:

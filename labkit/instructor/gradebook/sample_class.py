@@ -13,8 +13,6 @@ from labkit.base.errors import Conflict
 from labkit.base.files.written_files import WrittenFiles
 from labkit.base.output.sanitize import for_terminal
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
-from labkit.instructor.gradebook.pages.class_report import render_class_report
-from labkit.instructor.gradebook.term import GradedExercise
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.report import format_points
 from labkit.practice.drills.incident import drill_of
@@ -134,22 +132,20 @@ def _notebook(exercise: Exercise, answers: Mapping[str, str]) -> str:
 
 
 def show_results(out: Path) -> None:
-    """Print the marks, write the class report, and open it with the review and one feedback."""
+    """Print the marks, and open the class report with the review and one feedback."""
     directory = GradeDirectory.existing(out.resolve())
     grades = directory.grades()
     print()
     for row in grades:
         points = "no mark" if row.score is None else f"{format_points(row.score)} of {row.max:g}"
         print(for_terminal(f"{row.student:20} {points:>9}  {'; '.join(row.review)}".rstrip()))
-    exercise = GradedExercise(f"Sample class: {directory.settings.title}", grades)
-    with directory.locked() as files:
-        report = files.write(directory.path / "class-report.html", render_class_report([exercise]))
     pages = {
-        "class report": report,
+        "class report": directory.path / "exercise-report.html",
         "review": directory.path / "review.html",
         "a student's feedback": directory.path / "reports" / "sample-partly-right.html",
     }
     print()
+    pages = {title: path for title, path in pages.items() if path.exists()}
     for title, path in pages.items():
         print(f"{title}: {path.as_uri()}")
     print(f"to decide the cases: labkit gradebook review {quote(str(out))}", flush=True)

@@ -11,9 +11,9 @@ from pathlib import Path
 
 from labkit.base.output.sanitize import for_terminal
 from labkit.grading.reports.output_files import OutputFiles
-from labkit.grading.reports.result import MARKED, Result, private_folder, slug
-from labkit.grading.reports.student_view import UNMARKED, student_view
+from labkit.grading.reports.result import private_folder, slug
 from labkit.instructor.gradebook.check_points import decided_checks, incident_hints, incident_points
+from labkit.instructor.gradebook.marks.grade import MARKED, UNMARKED, Grade, report_view
 from labkit.instructor.gradebook.pages.html_report import render
 from labkit.instructor.gradebook.spreadsheet import spreadsheet
 from labkit.lessons.checks.report import format_points
@@ -37,21 +37,21 @@ class Gradebook:
         self._products = products or OutputFiles(out)
         private_folder(out / "reports")
 
-    def write_report(self, result: Result) -> None:
+    def write_report(self, result: Grade) -> None:
         """Write a student's JSON and HTML reports."""
-        view = student_view(result, self._title)
+        view = report_view(result, self._title)
         stem = self._out / "reports" / slug(result.student)
         self._products.write(stem.with_name(stem.name + ".json"), json.dumps(view, indent=1))
         self._products.write(stem.with_name(stem.name + ".html"), render(view))
 
-    def write_tables(self, results: Iterable[Result]) -> tuple[Path, Path]:
+    def write_tables(self, results: Iterable[Grade]) -> tuple[Path, Path]:
         """Write grades.csv and needs-review.csv, and return their paths."""
         ordered = sorted(results, key=_in_a_list_of_names)
         grades: list[tuple[str, ...]] = [
             (
                 result.student,
                 result.exercise,
-                "" if result.score is None else format_points(result.score),
+                _as_text(result.final_score),
                 format_points(result.max),
                 result.status,
                 result.attempt,
@@ -95,7 +95,7 @@ class Gradebook:
             self._products.write(self._out / "needs-review.csv", csv_text(_REVIEW_COLUMNS, review)),
         )
 
-    def write_spreadsheet(self, results: Iterable[Result]) -> Path:
+    def write_spreadsheet(self, results: Iterable[Grade]) -> Path:
         """Write grades.xlsx: one row per student, with the points of each check and the reasons."""
         ordered = sorted(results, key=_in_a_list_of_names)
         points = {result.student: _points(result) for result in ordered}
@@ -122,7 +122,8 @@ class Gradebook:
         )
         rows = [
             (
-                *(result.student, result.score, result.max, result.status, _flat(result.reason)),
+                *(result.student, result.final_score, result.max, result.status),
+                _flat(result.reason),
                 *(points[result.student].get(check) for check in checks),
                 *(_flat("; ".join(_open_matters(result))), _flat(result.attempt)),
                 *(_flat(result.origin.late), _flat(result.submitted_as), result.comment),
@@ -137,18 +138,20 @@ class Gradebook:
         )
 
 
-def _open_matters(result: Result) -> list[str]:
+def _open_matters(result: Grade) -> list[str]:
     return [*result.review, UNMARKED] if result.unmarked else list(result.review)
 
 
-def _policy(result: Result) -> tuple[float | None, float, float]:
+def _policy(result: Grade) -> tuple[float | None, float, float]:
     """Return the earned mark, the penalty and the bonus."""
     changes = result.adjustments.values()
     earned = result.score if result.earned is None else result.earned
+    if result.final_score is None:
+        earned = None
     return earned, sum(-min(n, 0) for n in changes), sum(max(n, 0) for n in changes)
 
 
-def _incident_columns(results: Sequence[Result]) -> tuple[str, ...]:
+def _incident_columns(results: Sequence[Grade]) -> tuple[str, ...]:
     """Return the headings for each incident. From the second on, they end with its number."""
     columns: tuple[str, ...] = ()
     for index in range(max((len(result.variants) for result in results), default=0)):
@@ -156,11 +159,11 @@ def _incident_columns(results: Sequence[Result]) -> tuple[str, ...]:
     return columns
 
 
-def _incident_cells(result: Result, count: int) -> list[str | float | None]:
+def _incident_cells(result: Grade, count: int) -> list[str | float | None]:
     """Return `count` cells with the variant, the points and the hints of each incident."""
     checks = decided_checks(result) if result.status == MARKED else result.checks
     cells: list[str | float | None] = []
-    for incident in result.incidents or ():
+    for incident in result.incidents:
         points = incident_points(checks, incident)
         score = points["score"] if points and result.score is not None else None
         cells += [incident["variant"], score, incident_hints(result, incident)]
@@ -173,11 +176,11 @@ def _as_text(cell: str | float | None) -> str:
     return cell if isinstance(cell, str) else format_points(cell)
 
 
-def _in_a_list_of_names(result: Result) -> tuple[str, str]:
+def _in_a_list_of_names(result: Grade) -> tuple[str, str]:
     return result.student.casefold(), result.student
 
 
-def _points(result: Result) -> dict[tuple[str, int], float]:
+def _points(result: Grade) -> dict[tuple[str, int], float]:
     """Return the score of each check, or nothing if the result needs manual review.
 
     The key is the title and the check's number among those with that title.

@@ -6,9 +6,8 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from labkit.grading.reports.result import Result
 from labkit.instructor.gradebook.lms.roster import fold
-from labkit.instructor.gradebook.merging import ABSENT
+from labkit.instructor.gradebook.marks.grade import ABSENT, Grade
 from labkit.lessons.checks.report import format_points
 
 
@@ -17,7 +16,7 @@ class GradedExercise:
     """An exercise's final grades, of which there is at least one."""
 
     title: str
-    grades: Sequence[Result]
+    grades: Sequence[Grade]
     progress: Mapping[str, bytes] = field(default_factory=dict)
     """The progress files that were handed in, unchecked, by student or group."""
 
@@ -26,7 +25,7 @@ class GradedExercise:
         return max(row.max for row in self.grades)
 
 
-def grades_by_student(exercises: Sequence[GradedExercise]) -> list[dict[int, Result]]:
+def grades_by_student(exercises: Sequence[GradedExercise]) -> list[dict[int, Grade]]:
     """Return each student's grades, by the index of the exercise."""
     accounts: dict[str, set[str]] = defaultdict(set)
     namesakes = set()
@@ -35,7 +34,7 @@ def grades_by_student(exercises: Sequence[GradedExercise]) -> list[dict[int, Res
         namesakes |= {name for name, count in counts.items() if count > 1}
         for row in exercise.grades:
             accounts[_name(row)].update(filter(None, [_account(row)]))
-    students: dict[str, dict[int, Result]] = defaultdict(dict)
+    students: dict[str, dict[int, Grade]] = defaultdict(dict)
     for column, exercise in enumerate(exercises):
         for row in exercise.grades:
             name, key = _name(row), _account(row)
@@ -60,11 +59,11 @@ def term_table(
     return headings, sorted(rows, key=lambda row: (fold(row[0]), row))
 
 
-def _name(row: Result) -> str:
+def _name(row: Grade) -> str:
     return fold(row.origin.name) or row.student
 
 
-def _account(row: Result) -> str:
+def _account(row: Grade) -> str:
     """Return what identifies a student in every exercise; Moodle's number does not."""
     origin = row.origin
     if origin.platform == "canvas":
@@ -73,19 +72,15 @@ def _account(row: Result) -> str:
     return origin.email.casefold() or origin.login or number
 
 
-def _row(grades: dict[int, Result], count: int) -> tuple[str, ...]:
+def _row(grades: dict[int, Grade], count: int) -> tuple[str, ...]:
     known = max(grades.values(), key=lambda row: (bool(_account(row)), len(row.origin.name)))
     name = known.origin.name or known.student
     account = _account(known) or (known.student if known.student != name else "")
-    total = sum(row.score or 0 for row in grades.values() if not _is_open(row))
+    total = sum(row.final_score or 0 for row in grades.values())
     return (name, account, *(_cell(grades.get(i)) for i in range(count)), format_points(total))
 
 
-def _cell(row: Result | None) -> str:
+def _cell(row: Grade | None) -> str:
     if row is None or row.reason == ABSENT:
         return "–"
-    return "?" if row.score is None or _is_open(row) else format_points(row.score)
-
-
-def _is_open(row: Result) -> bool:
-    return bool(row.unmarked) or row.is_undecided
+    return "?" if row.final_score is None else format_points(row.final_score)

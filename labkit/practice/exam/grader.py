@@ -169,7 +169,7 @@ class ExamGrader(Grader):
         checks: list[GradedCheck] = []
         for part in parts:
             task = part.exercise
-            result.review += [ReviewReason(r.kind, f"{task}: {r}") for r in part.review]
+            result.review += [ReviewReason(r.kind, f"{task}: {r}", task=task) for r in part.review]
             result.notes += [f"{task}: {note}" for note in part.notes]
             for cell in part.troubles:
                 result.troubles.append({**cell, "error": f"{task}: {cell['error']}"})

@@ -9,10 +9,10 @@ from decimal import ROUND_HALF_UP, Decimal
 from typing import NamedTuple
 
 from labkit.base.errors import InvalidParameter
-from labkit.grading.reports.result import Result
 from labkit.instructor.gradebook.lms.roster import MOODLE_NO, Person, Roster, fold
 from labkit.instructor.gradebook.lms.sheet import Field
-from labkit.instructor.gradebook.merging import ABSENT, DRAFT, assign
+from labkit.instructor.gradebook.marks.grade import ABSENT, MARKED, Grade
+from labkit.instructor.gradebook.marks.seats import Claim, assign
 
 _NUMBER = re.compile(r"\d+(?:([.,])(\d+))?")
 _GROUPED_NUMBER = re.compile(r"\d{1,3}(?:([., ])\d{3})+(?!\1)([.,]\d+)")
@@ -41,7 +41,7 @@ class FilledSheet:
 
 def fill_sheet(
     roster: Roster,
-    grades: Sequence[Result],
+    grades: Sequence[Grade],
     *,
     column: str = "",
     titles: Sequence[str] = (),
@@ -55,7 +55,10 @@ def fill_sheet(
     """
     index = _grade_column(roster, column, titles)
     grades = [row for row in grades if row.reason != ABSENT]
-    assigned, matches = assign(grades, roster)
+    rows = {row.student: row for row in grades}
+    claims = [Claim(row.student, row.origin, _weight(row)) for row in grades]
+    owners, matches = assign(claims, roster)
+    assigned = {label: rows[student] for label, student in owners.items()}
     if not assigned:
         raise InvalidParameter(
             f"cannot fill {roster.name}: none of its students has a submission here",
@@ -87,8 +90,6 @@ def fill_sheet(
             reason = "have a mark that you have not decided yet"
         elif _is_locked(roster, person):
             reason = "locked in Moodle"
-        elif row is not None and DRAFT in row.review:
-            reason = "a draft that is still to review"
         elif _is_same(cell.value, value := _scaled(share, roster, person.row, index)):
             reason = "have this grade already"
         elif cell.value and not replace:
@@ -102,6 +103,11 @@ def fill_sheet(
     unplaced = [row.student for row in grades if row.student not in placed]
     data = roster.sheet.with_values(values)
     return FilledSheet(data, roster.header[index], len(values), unchanged, unplaced, changes)
+
+
+def _weight(row: Grade) -> int:
+    """Of two rows for one student, a mark set by hand counts first, and a missing notebook last."""
+    return 2 if row.status == MARKED else int(row.status != "missing")
 
 
 def _is_locked(roster: Roster, person: Person) -> bool:

@@ -4,28 +4,26 @@ from __future__ import annotations
 
 from typing import Any
 
-from labkit.grading.reports.result import Result
 from labkit.grading.reports.result_json import GradedCheck
-from labkit.grading.reports.student_view import student_view
+from labkit.instructor.gradebook.marks.grade import Grade, report_view
 
 
-def gradescope_results(row: Result) -> dict[str, Any]:
-    """Return the document. Gradescope requires a score, so a missing mark is a provisional 0."""
-    view = student_view(row, "")
+def gradescope_results(row: Grade) -> dict[str, Any]:
+    """Return the document. Gradescope requires a score, so an open case gets a provisional 0."""
+    view = report_view(row, "")
     lines = [view["reason"], view["adjustments"], row.comment, *row.notes]
     lines += [f"cell {trouble['cell']}: {trouble['error']}" for trouble in row.troubles]
-    if row.score is None:
+    score = None if row.is_undecided else row.score
+    if score is None:
         lines.insert(0, "The 0 is provisional: an instructor must review this submission.")
-    elif row.is_undecided:
-        lines.insert(0, "The score is provisional: an instructor must review this submission.")
-    checks = row.checks if row.score is not None else []
+    checks = row.checks if score is not None else []
     tests = [_test(number, entry) for number, entry in enumerate(checks, 1)]
     for number, answer in enumerate(row.written, 1):
-        if row.score is not None and answer.score is not None:
+        if score is not None and answer.score is not None:
             points = {"score": answer.score, "max_score": answer.points}
             tests.append({"name": f"written question {number}", "output": answer.comment, **points})
     return {
-        "score": row.score or 0,
+        "score": score or 0,
         "execution_time": round(row.seconds),
         "output": "\n".join(filter(None, lines)),
         "output_format": "text",

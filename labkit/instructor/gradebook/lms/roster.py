@@ -11,6 +11,7 @@ from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
 from labkit.grading.submissions.origin import Origin
+from labkit.instructor.gradebook.lms.moodle_status import delay_text
 from labkit.instructor.gradebook.lms.sheet import Field, Sheet, parse_sheets
 
 # Folded headings in order of preference.
@@ -29,13 +30,12 @@ MOODLE_NO = frozenset(
 )
 """Moodle's word, folded, for a grade that cannot be changed."""
 _YES = frozenset(["yes", "ja", "oui", "si", "sim", "tak", "ano", "kylla", "да", "はい", "是"])
+_SUBMITTED = "lastmodifiedsubmission"
 _TITLE_ROWS = 10
 _PARTICIPANT = re.compile(r"(\D+?)\s*(\d+)")
 _DECIMAL = re.compile(r"\d+[.,]\d+")
 _INTEGER = re.compile(r"[1-9]\d{0,4}")
 _DRAFT = re.compile(r"(draft|entwurf|brouillon|borrador|bozza|kladwerk|rascunho)\b", re.IGNORECASE)
-_DASH = re.compile(r"\s[-–—]\s")
-_LATE = re.compile(r"\b(late|spät|verspätet|retard|tarde|retraso|ritardo|laat|atrasado)\b")
 
 
 @dataclass(frozen=True)
@@ -46,6 +46,8 @@ class Person:
     origin: Origin
     group: str = ""
     row: tuple[Field, ...] = field(default=(), repr=False, compare=False)
+    time: str = ""
+    """The time of the submission, in the words of Moodle's worksheet."""
 
 
 @dataclass(frozen=True)
@@ -143,23 +145,28 @@ def _moodle(roster: Roster, rows: Sequence[tuple[Field, ...]]) -> Roster | None:
     # With blind marking there is neither a name nor an address.
     name = columns.get("name", first + 1 if email is not None and email > first + 1 else None)
     status = [folded.index("status")] if "status" in folded else range(first, end)
+    times = folded.index(_SUBMITTED) if _SUBMITTED in folded else None
+    if not is_english and maximum is not None:
+        times = maximum + 2  # after "Grade can be changed"
     people = []
     for row, number in students:
         full_name = _value(row, name) or _value(row, first).removesuffix(number).strip()
         label = f"{full_name.replace('_', ' ').replace('/', ' ')}_{number}"
-        statuses = (part for i in status for part in _DASH.split(_value(row, i))[1:])
         origin = Origin(
             "moodle",
             number,
             full_name,
             _value(row, columns.get("login")),
             _value(row, email),
-            late=next((part for part in statuses if _LATE.search(part)), ""),
+            late=delay_text(
+                _value(row, i) for i in status if i not in (name, columns.get("group"))
+            ),
             # In an assignment for groups, Moodle would take this number for a group's.
             feedback_prefix="" if "group" in columns else f"{label}_assignsubmission_file/",
             is_draft=any(_DRAFT.match(_value(row, i)) for i in status if i != name),
         )
-        people.append(Person(label, origin, _value(row, columns.get("group")), row))
+        time = _value(row, times).strip("-")
+        people.append(Person(label, origin, _value(row, columns.get("group")), row, time))
     return replace(roster, platform="moodle", people=tuple(people), maximum_column=maximum)
 
 

@@ -9,13 +9,13 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from labkit.grading.handin.hint_counts import EXPLAIN
-from labkit.grading.reports.result import Result
 from labkit.grading.reports.result_json import GradedIncident
 from labkit.instructor.gradebook.check_points import (
     decided_checks,
     incident_hints,
     incident_points,
 )
+from labkit.instructor.gradebook.marks.grade import Grade
 from labkit.instructor.gradebook.pages.charts import BLUE, VERMILION, as_image, new_axes
 from labkit.instructor.gradebook.pages.page import render_page, shortened
 from labkit.instructor.gradebook.pages.progress_report import class_progress
@@ -75,7 +75,7 @@ def render_class_report(exercises: Sequence[GradedExercise], *, is_anonymous: bo
 
 def _section(exercise: GradedExercise, *, is_anonymous: bool) -> _ExerciseSection:
     grades = exercise.grades
-    scores = [row.score or 0 for row in grades if _is_final(row)]
+    scores = [row.final_score for row in grades if row.final_score is not None]
     counts = Counter(row.status for row in grades)
     section = _ExerciseSection(
         exercise.title,
@@ -97,19 +97,16 @@ def _section(exercise: GradedExercise, *, is_anonymous: bool) -> _ExerciseSectio
     return section
 
 
-def _is_final(row: Result) -> bool:
-    """Return whether a row has a mark that is not waiting for the instructor."""
-    return row.score is not None and not row.unmarked and not row.is_undecided
-
-
-def _hardest_checks(grades: Sequence[Result]) -> list[_CheckStatistics]:
+def _hardest_checks(grades: Sequence[Grade]) -> list[_CheckStatistics]:
     """Return the checks and questions that cost points, the costliest first.
 
     A group counts once.
     """
     checks: dict[str, _CheckStatistics] = {}
     for row in {row.submitted_as or row.student: row for row in grades}.values():
-        for entry in decided_checks(row):
+        # A mark for the whole does not make a check easier, unless the replay has lost its points.
+        is_replay_wrong = row.is_undecided or "scores" in row.evidence or row.score is None
+        for entry in decided_checks(row) if is_replay_wrong else row.checks:
             if entry["state"] not in ("broken", "ungradable"):
                 name, title = row.with_edition(entry["name"]), row.with_edition(entry["title"])
                 check = checks.setdefault(name, _CheckStatistics(title))
@@ -126,7 +123,7 @@ def _hardest_checks(grades: Sequence[Result]) -> list[_CheckStatistics]:
     return sorted(costly, key=lambda check: -check.lost)[:_HARDEST]
 
 
-def _where_hints_were_read(grades: Sequence[Result]) -> list[tuple[str, str]]:
+def _where_hints_were_read(grades: Sequence[Grade]) -> list[tuple[str, str]]:
     """Return the checks for which students read hints, the most needed first."""
     by_group = {row.submitted_as or row.student: row for row in grades}
     reporting = [row for row in by_group.values() if row.hints_read is not None]
@@ -138,11 +135,11 @@ def _where_hints_were_read(grades: Sequence[Result]) -> list[tuple[str, str]]:
     return [(title, f"{count} of {len(reporting)}") for title, count in students.most_common()]
 
 
-def _variant_rows(grades: Sequence[Result], min_students: int) -> list[tuple[str, int, str, str]]:
+def _variant_rows(grades: Sequence[Grade], min_students: int) -> list[tuple[str, int, str, str]]:
     """Return a row for each variant of the incidents. A group counts once, and no blank work."""
-    holders: dict[tuple[int, str], list[tuple[Result, GradedIncident]]] = defaultdict(list)
+    holders: dict[tuple[int, str], list[tuple[Grade, GradedIncident]]] = defaultdict(list)
     for row in {row.submitted_as or row.student: row for row in grades if row.report}.values():
-        for position, incident in enumerate(row.incidents or ()):
+        for position, incident in enumerate(row.incidents):
             holders[position, row.with_edition(incident["variant"])].append((row, incident))
     rows = []
     for (_, variant), students in sorted(holders.items()):

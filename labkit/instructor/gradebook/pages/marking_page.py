@@ -13,11 +13,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from string import ascii_lowercase
 
-from labkit.grading.reports.result import Result
 from labkit.grading.submissions.upgrade import CAUSE_QUESTION
 from labkit.grading.submissions.written import WrittenAnswer
+from labkit.instructor.gradebook.marks import written
+from labkit.instructor.gradebook.marks.grade import Grade
 from labkit.instructor.gradebook.pages.page import render_page
-from labkit.instructor.gradebook.written_marks import WrittenMarks
+from labkit.instructor.gradebook.record.record import Record
 from labkit.records.course.incident_question import ANSWER_ID
 from labkit.records.course.pictures import DATA_URL
 
@@ -27,7 +28,7 @@ class AnswerGroup:
     """An answer, and the students who gave it."""
 
     answer: WrittenAnswer
-    rows: list[Result] = field(default_factory=list)
+    rows: list[Grade] = field(default_factory=list)
 
     @property
     def key(self) -> str:
@@ -47,7 +48,7 @@ class AnswerGroup:
         return self.answer.score is not None
 
 
-def _key(row: Result, answer: WrittenAnswer) -> str:
+def _key(row: Grade, answer: WrittenAnswer) -> str:
     """Return what the answers that are marked together have in common."""
     if answer.id != ANSWER_ID or not answer.text:
         return answer.digest
@@ -55,7 +56,7 @@ def _key(row: Result, answer: WrittenAnswer) -> str:
     return hashlib.sha256(ascii(shared).encode()).hexdigest()[:24]
 
 
-def answer_groups(grades: Sequence[Result]) -> dict[str, list[AnswerGroup]]:
+def answer_groups(grades: Sequence[Grade]) -> dict[str, list[AnswerGroup]]:
     """Return the different answers to each question, by its ID."""
     questions: dict[str, dict[str, AnswerGroup]] = {}
     for row in grades:
@@ -74,16 +75,16 @@ def answer_groups(grades: Sequence[Result]) -> dict[str, list[AnswerGroup]]:
     return result
 
 
-def render_marking(
-    title: str, groups: Sequence[AnswerGroup], index: int, marks: WrittenMarks, reference: str
-) -> str:
-    """Return the page for the answer `groups[index]`. `reference` is the solution's answer."""
+def render_marking(title: str, groups: Sequence[AnswerGroup], index: int, record: Record) -> str:
+    """Return the page for the answer `groups[index]`."""
     group = groups[index]
     answer = group.answer
+    reference = record.checks.solutions.get(answer.id, "")
+    earlier = (written.marks_for(record, row.names, answer.id) for row in group.rows)
     is_on_incident = answer.id == ANSWER_ID
     if is_on_incident and answer.text:  # one variant has other names for each seed
         reference = "\n\n".join(dict.fromkeys(row.incident_answer for row in group.rows))
-    rubric = dict(zip(ascii_lowercase, marks.rubric(answer.id), strict=False))
+    rubric = dict(zip(ascii_lowercase, written.rubric(record, answer.id), strict=False))
     return render_page(
         "marking.html",
         title=f"Written answers: {title}",
@@ -92,7 +93,7 @@ def render_marking(
         number=index + 1,
         previous=groups[index - 1],
         following=groups[(index + 1) % len(groups)],
-        earlier=next(filter(None, (marks.get(row, answer) for row in group.rows)), None),
+        earlier=next((marks[-1] for marks in earlier if marks), None),
         is_on_incident=is_on_incident,
         asks_for_cause=CAUSE_QUESTION in answer.question,
         quoted_share=max(row.quoted_share for row in group.rows) if is_on_incident else 0,

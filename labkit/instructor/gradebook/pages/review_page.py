@@ -8,17 +8,24 @@ from dataclasses import dataclass
 from pathlib import Path
 from shlex import join
 
-from labkit.grading.reports.result import MARKED, Result, slug
+from labkit.grading.reports.result import slug
 from labkit.grading.reports.result_json import GradedCheck
-from labkit.grading.reports.student_view import describe_adjustments
-from labkit.grading.review_reason import ReasonKind, has_reason
-from labkit.instructor.gradebook.merging import ABSENT
+from labkit.instructor.gradebook.marks.decisions import choices
+from labkit.instructor.gradebook.marks.grade import ABSENT, MARKED, Grade, describe_adjustments
+from labkit.instructor.gradebook.marks.history import Event, history
 from labkit.instructor.gradebook.pages.marking_page import answer_groups
 from labkit.instructor.gradebook.pages.page import render_page
+from labkit.instructor.gradebook.record.facts import UngradedFile
+from labkit.instructor.gradebook.record.record import Record
 from labkit.instructor.gradebook.resemblance import Pair
-from labkit.lessons.checks.report import format_points
 
+STUDENT_PAGE = "student-"
+"""The beginning of the address of a student's own page on the server."""
 _MAX_PAIRS = 50
+_MAX_OPEN_CASES = 20
+"""The cases that the server shows in full. The next moves up when one is decided."""
+_MAX_ROWS = 100
+"""The rows of each table on the server, which renders its page after every click."""
 
 
 @dataclass
@@ -34,7 +41,7 @@ class _Level:
 class _Case:
     """A row on the page. `report` and `notebook` are paths relative to the page."""
 
-    row: Result
+    row: Grade
     key: str
     adjustments: str
     report: str
@@ -42,58 +49,77 @@ class _Case:
     command: str
     choices: dict[str, str]
     levels: list[_Level]
+    history: list[Event]
 
 
-def case_key(row: Result) -> str:
+def case_key(row: Grade) -> str:
     """Return a case's ID in a form. It changes with the case, so a stale form matches none."""
-    shown = (row.student, row.work, row.checks_score, row.saved_score, row.review)
+    basis = row.basis
+    shown = (row.student, basis.work, basis.newest, basis.replayed, row.score, *row.review)
     return hashlib.sha256(ascii(shown).encode()).hexdigest()[:24]
 
 
 def render_review(
     title: str,
     out: Path,
-    grades: Sequence[Result],
+    grades: Sequence[Grade],
     pairs: Sequence[Pair],
+    record: Record,
     *,
     is_served: bool = False,
 ) -> str:
     """Return the page, with forms if it `is_served`. Cases without a mark come first."""
-    cases = sorted((row for row in grades if row.review), key=lambda row: row.score is not None)
+    listed = sorted((row for row in grades if row.review), key=lambda row: row.score is not None)
+    others = [row for row in grades if not row.review]
+    shown = listed[:_MAX_OPEN_CASES] if is_served else listed
     return render_page(
         "review.html",
         title=f"Review: {title}",
         is_served=is_served,
         grades=grades,
         questions=answer_groups(grades),
-        cases=[_case(row, out) for row in cases],
-        others=[_case(row, out) for row in grades if not row.review],
+        listed=listed,
+        all_keys=" ".join(case_key(row) for row in listed if not row.is_set_by_hand),
+        cases=[_case(row, out, record) for row in shown],
+        other_cases=[] if is_served else [_case(row, out, record) for row in others],
+        links=[(STUDENT_PAGE + slug(row.student), row.student) for row in grades],
+        max_rows=_MAX_ROWS if is_served else len(record.facts) + len(grades),
         changed=[row for row in grades if row.changes],
         command=join(["labkit", "gradebook", "review", str(out)]),
         pairs=pairs,
         max_pairs=_MAX_PAIRS,
         absent=[row for row in grades if row.reason == ABSENT],
+        ungraded=[fact for fact in record.facts if isinstance(fact, UngradedFile)],
         decided=[row for row in grades if row.status == MARKED or row.comment or row.adjustments],
         describe_adjustments=describe_adjustments,
+        case_key=case_key,
+        address=lambda row: STUDENT_PAGE + slug(row.student),
     )
 
 
-def _case(row: Result, out: Path) -> _Case:
-    notebook = f"notebooks/{slug(row.submitted_as or row.student)}.ipynb"
+def render_student(row: Grade, out: Path, record: Record) -> str:
+    """Return the server's page for one student."""
+    case, address = _case(row, out, record), STUDENT_PAGE + slug(row.student)
+    return render_page("review_student.html", title=row.student, case=case, address=address)
+
+
+def _case(row: Grade, out: Path, record: Record) -> _Case:
+    notebook = f"notebooks/{row.notebook}"
     separator = ["--"] if row.student.startswith("-") else []
     return _Case(
         row,
         key=case_key(row),
         adjustments=describe_adjustments(row),
         report=f"reports/{slug(row.student)}.html",
-        notebook=notebook if row.report is not None and (out / notebook).exists() else None,
+        notebook=notebook if row.notebook and (out / notebook).exists() else None,
         command=join(["labkit", "gradebook", "mark", str(out), *separator, row.student]),
-        choices=_choices(row),
+        choices=choices(row),
         levels=_levels(row),
+        history=history(row, record),
     )
 
 
-def _levels(row: Result) -> list[_Level]:
+def _levels(row: Grade) -> list[_Level]:
     checks, levels = row.checks, []
     for level in row.levels:
         own = [check for check in checks if check["name"] in level["checks"]]
@@ -102,20 +128,3 @@ def _levels(row: Result) -> list[_Level]:
     if rest := [check for check in checks if check.get("name") not in placed]:
         levels.append(_Level("Other checks" if levels else "", None, rest))
     return levels
-
-
-def _choices(row: Result) -> dict[str, str]:
-    """Return the label of each button that decides a case, by the value that it sends."""
-    choices = {}
-    if row.saved_score is not None:
-        is_earlier = has_reason(row.review, ReasonKind.EARLIER_MARK)
-        kind = "earlier" if is_earlier else "saved"
-        choices["saved"] = f"Give the {kind} mark: {format_points(row.saved_score)}"
-    if row.checks_score is not None:
-        action = (
-            "Keep the mark"
-            if row.status == MARKED or not row.review
-            else "Accept the replayed mark"
-        )
-        choices["replayed"] = f"{action}: {format_points(row.checks_score)}"
-    return choices or {"zero": "Give 0"}

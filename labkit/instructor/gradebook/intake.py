@@ -1,0 +1,144 @@
+"""The facts that a download adds to the record, and the submissions that then need a mark."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from labkit.grading.submissions.attempts import Submission
+from labkit.grading.submissions.discovery import Download
+from labkit.instructor.gradebook.lms.roster import Roster
+from labkit.instructor.gradebook.marks.marking import ClassState
+from labkit.instructor.gradebook.marks.seats import Claim, assign
+from labkit.instructor.gradebook.record.contents import Contents, work_digest
+from labkit.instructor.gradebook.record.facts import ClassList, Fact, Status, UngradedFile, Upload
+from labkit.instructor.gradebook.record.record import Record
+from labkit.instructor.gradebook.record.upgrade import earlier_work_digest
+from labkit.lessons.checks.exercise import Exercise
+
+
+@dataclass(frozen=True)
+class Job:
+    """Work that needs a mark. Unless it `is_newest`, the student has handed in other work since."""
+
+    work: str
+    submission: Submission
+    is_newest: bool
+
+
+def download_facts(
+    download: Download,
+    roster: Roster | None,
+    exercise: Exercise,
+    record: Record,
+    contents: Contents,
+) -> tuple[list[Fact], set[str]]:
+    """Store a download's files. Return what the record does not know yet, and the students."""
+    names = _recorded_names(download.submissions, record)
+    with_files = {file.student for file in download.left_out}
+    facts: list[Fact] = []
+    last: dict[str, Upload] = {}
+    for latest in download.submissions:
+        student = names[latest.student]
+        known = record.uploads.get(student, [])
+        for submission in (*latest.earlier, latest):
+            upload = _upload(replace(submission, student=student), exercise, known, contents)
+            upload = replace(
+                upload, is_empty=upload.is_missing and latest.student not in with_files
+            )
+            if upload not in known:
+                facts.append(upload)
+            last[student] = upload
+    for file in download.left_out:
+        fact = UngradedFile(names.get(file.student, file.student), file.path, file.reason)
+        if fact not in record.about(fact.student):
+            facts.append(fact)
+    if roster is not None:
+        if roster.sheet.text != record.class_list.text:
+            facts.append(ClassList(roster.sheet.text))
+        facts += worksheet_facts(roster, last, record)
+    return facts, set(last)
+
+
+def _recorded_names(submissions: Sequence[Submission], record: Record) -> dict[str, str]:
+    """Return each student's name in the record, so one who was renamed counts once."""
+    current = {submission.student for submission in submissions}
+    names = {
+        (upload.origin.platform, upload.origin.id): student
+        for student, uploads in record.uploads.items()
+        for upload in uploads
+        if upload.origin.id and student not in current
+    }
+    return {
+        s.student: s.student
+        if s.student in record.uploads
+        else names.pop((s.origin.platform, s.origin.id), s.student)
+        for s in submissions
+    }
+
+
+def _upload(
+    submission: Submission, exercise: Exercise, known: Sequence[Upload], contents: Contents
+) -> Upload:
+    work = work_digest(submission)
+    if (earlier := earlier_work_digest(submission)) in {upload.work for upload in known}:
+        work = earlier
+    problem = submission.unreadable if submission.notebook is None else ""
+    if submission.notebook is not None and submission.is_blank(exercise):
+        problem = "no code was written"
+    return Upload(
+        submission.student,
+        work,
+        submission.origin,
+        submission.modified,
+        submission.attempt,
+        problem,
+        submission.is_missing,
+        content=contents.put_submission(submission),
+        progress=contents.put(submission.progress) if submission.progress else "",
+    )
+
+
+def worksheet_facts(sheet: Roster, uploads: Mapping[str, Upload], record: Record) -> list[Status]:
+    """Return the statuses in Moodle's worksheet that are news. It came with these `uploads`."""
+    if sheet.platform != "moodle":
+        return []
+    claims = [Claim(student, u.origin, not u.is_missing) for student, u in uploads.items()]
+    owners, news = assign(claims, sheet)[0], []
+    for person in sheet.people:
+        work = uploads[owners[person.label]].work if person.label in owners else ""
+        origin = person.origin
+        status = Status(person.label, origin.late, origin.is_draft, person.time, work)
+        known = [fact for fact in record.about(person.label) if isinstance(fact, Status)]
+        if known[-1:] != [status]:
+            news.append(status)
+    return news
+
+
+def jobs(
+    record: Record,
+    contents: Contents,
+    exercise: Exercise,
+    with_doubts: Callable[[list[Submission]], list[Submission]],
+) -> Iterator[Job]:
+    """Yield all stored work whose mark decides a grade, whichever download it came from.
+
+    `with_doubts` compares the class, in which each student has one submission.
+    """
+    state = ClassState(record)
+    works: dict[str, dict[str, Submission]] = defaultdict(dict)
+    for upload in state.needed():
+        if upload.work not in works[upload.student]:
+            readings = (u for u in record.uploads[upload.student] if u.work == upload.work)
+            stored = (contents.submission(u, exercise) for u in (upload, *readings))
+            if submission := next(filter(None, stored), None):
+                works[upload.student][upload.work] = submission
+    queues = {student: list(own.items()) for student, own in sorted(works.items()) if own}
+    # The first round has everybody's newest work. A later one puts older work in its place.
+    for index in range(max(map(len, queues.values()), default=0)):
+        turn = [queue[index] if queue[index:] else queue[0] for queue in queues.values()]
+        compared = with_doubts([submission for _, submission in turn])
+        for (work, _), submission in zip(turn, compared, strict=True):
+            if queues[submission.student][index:]:
+                yield Job(work, submission, work == state.newest[submission.student].work)

@@ -1,0 +1,108 @@
+"""The files of each upload, kept so that a corrected exercise can judge them without the download.
+
+A file's name is the digest of its content, so what many students have is stored once.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from dataclasses import asdict
+from pathlib import Path
+
+from labkit.base.files.stored_file import replace_file
+from labkit.grading.reports.result import private_folder
+from labkit.grading.review_reason import ReviewReason
+from labkit.grading.submissions.attempts import Submission
+from labkit.grading.submissions.given_cells import restore_given_cells
+from labkit.grading.submissions.receipt import Receipt
+from labkit.grading.submissions.variants import encode_variants, parse_variants
+from labkit.instructor.gradebook.record.facts import Upload
+from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.notebook_file import Attachment, Notebook, parse_notebook
+
+
+class Contents:
+    """The directory of stored files. Methods raise OSError."""
+
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+
+    def put(self, data: bytes) -> str:
+        """Store a file, and return its name."""
+        name = hashlib.sha256(data).hexdigest()
+        path = self._folder / name
+        if not path.exists() or path.read_bytes() != data:
+            # `get` notices what a power cut has damaged, and the next download restores it.
+            replace_file(private_folder(self._folder) / name, data, durable=False)
+        return name
+
+    def get(self, name: str) -> bytes:
+        """Return a stored file. Raises FileNotFoundError also for a damaged one."""
+        data = (self._folder / name).read_bytes()
+        if hashlib.sha256(data).hexdigest() != name:
+            raise FileNotFoundError(name)
+        return data
+
+    def put_submission(self, submission: Submission) -> str:
+        """Store what `submission` needs to be graded again, and return its name."""
+        receipt = submission.receipt and asdict(submission.receipt)
+        fields = {
+            "label": submission.label,
+            "data": self.put(submission.data),
+            "has_notebook": submission.notebook is not None,
+            "unreadable": submission.unreadable,
+            "notes": submission.notes,
+            "doubts": [doubt.to_json() for doubt in submission.doubts],
+            "files": [(f.path, self.put(f.data), f.is_executable) for f in submission.attachments],
+            "discarded": submission.discarded,
+            "receipt": receipt and receipt | receipt.pop("judged_by"),
+            "variants": encode_variants(submission.variants),
+        }
+        return self.put(json.dumps(fields).encode())
+
+    def submission(self, upload: Upload, exercise: Exercise) -> Submission | None:
+        """Return an upload as today's exercise reads it, or None if its files are not here."""
+        if not upload.content:
+            return None
+        try:
+            fields = json.loads(self.get(upload.content))
+            data = self.get(fields["data"])
+            files = [Attachment(path, self.get(name), mode) for path, name, mode in fields["files"]]
+        except FileNotFoundError:
+            return None
+        receipt = fields["receipt"]
+        return Submission(
+            upload.student,
+            fields["label"],
+            upload.attempt,
+            data,
+            _notebook(data, exercise) if fields["has_notebook"] else None,
+            fields["unreadable"],
+            notes=tuple(fields["notes"]),
+            is_missing=upload.is_missing,
+            doubts=tuple(map(ReviewReason.from_json, fields["doubts"])),
+            attachments=tuple(files),
+            origin=upload.origin,
+            discarded=tuple(fields["discarded"]),
+            receipt=receipt and Receipt.parse(json.dumps(receipt).encode()),
+            variants=parse_variants(fields["variants"]),
+        )
+
+
+def _notebook(data: bytes, exercise: Exercise) -> Notebook:
+    if not data:  # a project's files came without one
+        return exercise.notebook
+    notebook = parse_notebook(data)
+    if not exercise.recognises(notebook):
+        return notebook
+    return restore_given_cells(notebook, exercise.editions(notebook))[0]
+
+
+def work_digest(submission: Submission) -> str:
+    """Return the digest of a submission's notebook and files."""
+    files = sorted(submission.attachments, key=lambda file: file.path)
+    digest = hashlib.sha256(ascii([(file.path, file.is_executable) for file in files]).encode())
+    for data in (submission.data, *(file.data for file in files)):
+        digest.update(hashlib.sha256(data).digest())
+    return digest.hexdigest()

@@ -1,0 +1,229 @@
+"""The facts that a gradebook records, and their JSON."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass, field
+from enum import StrEnum, auto
+from typing import Any
+
+from labkit.grading.reports.result import Result
+from labkit.grading.review_reason import ReviewReason
+from labkit.grading.submissions.origin import Origin
+from labkit.grading.submissions.written import WrittenAnswer
+from labkit.records.course.judged_by import JudgedBy
+
+
+@dataclass(frozen=True, kw_only=True)
+class Fact:
+    """Something that has happened. It gets its `number` and its time `at` when it is recorded."""
+
+    number: int = field(default=0, compare=False)
+    at: str = field(default="", compare=False)
+
+
+@dataclass(frozen=True)
+class Checks(Fact):
+    """The exercise and the options with which the class is graded from now on."""
+
+    exercise: str = ""
+    title: str = ""
+    conditions: str = ""
+    """The `conditions_digest`. A replay with another one is outdated."""
+    editions: dict[str, str] = field(default_factory=dict)
+    """The digest of each earlier edition of the exercise."""
+    solutions: dict[str, str] = field(default_factory=dict)
+    """The solution's written answers, by the ID of the question."""
+    given_code: str = ""
+    solution_code: list[str] = field(default_factory=list)
+
+
+@dataclass(frozen=True)
+class Deadline(Fact):
+    """The last second that is on time, as the course's clocks show it, or "" for no deadline."""
+
+    due: str = ""
+    utc_offset: str = ""
+    """The offset of those clocks then, such as "-0600". Without it, times count as written."""
+    timezone: str = ""
+    is_from_course: bool = False
+    """Whether it came from course.toml, so that it follows a change there."""
+
+
+@dataclass(frozen=True)
+class Upload(Fact):
+    """What a student or group handed in, as one download had it."""
+
+    student: str
+    work: str
+    """The digest of the files. The same work may be uploaded, and downloaded, many times."""
+    origin: Origin = field(default_factory=Origin)
+    modified: float = 0.0
+    attempt: str = ""
+    problem: str = ""
+    """Why there is nothing to replay, such as a wrong file or a blank notebook."""
+    is_missing: bool = False
+    """Whether it has no notebook at all."""
+    is_empty: bool = False
+    """Whether it has no file at all."""
+    content: str = ""
+    """Its name among the stored `contents`, or "" if its files were not kept."""
+    progress: str = ""
+    """The name of the progress file that came with it."""
+
+
+@dataclass(frozen=True)
+class Replay(Fact):
+    """The result of a student's `work`. It names the checks that judged it."""
+
+    work: str
+    result: Result
+    cause: str = ""
+    """What had changed since the same work last got a mark, such as the exercise."""
+    notebook: str = ""
+    """The name of the executed notebook, which a later replay may replace."""
+    is_rewording: bool = False
+    """Whether nothing was run, and only hints or other texts differ from the replay before."""
+
+    @property
+    def student(self) -> str:
+        return self.result.student
+
+
+class Action(StrEnum):
+    """What a decision does to a mark."""
+
+    POINTS = auto()
+    """Set the points by hand."""
+    OFFER = auto()
+    """Give the mark that a reason offered, as one of many students."""
+    REPLAYED = auto()
+    """Let the checks' points count."""
+    KEEP = auto()
+    """Confirm the mark as it is."""
+    COMMENT = auto()
+    """Decide nothing."""
+
+
+@dataclass(frozen=True)
+class Basis:
+    """The facts that a decision was about."""
+
+    work: str = ""
+    """The work that counted."""
+    newest: str = ""
+    """The work that was handed in last."""
+    replayed: float | None = None
+    maximum: float = 0.0
+    reasons: list[str] = field(default_factory=list)
+    """The `key` of each reason for review."""
+
+
+@dataclass(frozen=True)
+class Decision(Fact):
+    """The instructor's decision on a student or group. A `comment` of None keeps the last one."""
+
+    student: str
+    action: Action
+    points: float | None = None
+    comment: str | None = None
+    basis: Basis = field(default_factory=Basis)
+
+
+@dataclass(frozen=True)
+class WrittenMark(Fact):
+    """The mark of a student's written answer. It counts for the answer with this `digest`."""
+
+    student: str
+    question: str
+    digest: str
+    points: float
+    comment: str = ""
+
+
+@dataclass(frozen=True)
+class Reversal(Fact):
+    """The `Decision` or the `WrittenMark` with the number `of` is taken back."""
+
+    student: str
+    of: int
+
+
+@dataclass(frozen=True)
+class Status(Fact):
+    """What Moodle's worksheet says about a student, who is named by their label in it."""
+
+    student: str
+    late: str = ""
+    is_draft: bool = False
+    time: str = ""
+    """The time of the submission, in the worksheet's words."""
+    work: str = ""
+    """The work that came with the worksheet, or else was the student's newest."""
+
+
+@dataclass(frozen=True)
+class ClassList(Fact):
+    """The roster from now on, as the text of its CSV file."""
+
+    text: str
+
+
+@dataclass(frozen=True)
+class Rules(Fact):
+    """The policy from now on, as the text of its TOML file."""
+
+    text: str
+
+
+@dataclass(frozen=True)
+class UngradedFile(Fact):
+    """A file of a download that is part of no upload. `student` is "" if it is nobody's."""
+
+    student: str
+    path: str
+    reason: str
+
+
+_KINDS: dict[str, type[Fact]] = {
+    "checks": Checks,
+    "deadline": Deadline,
+    "upload": Upload,
+    "replay": Replay,
+    "decision": Decision,
+    "written-mark": WrittenMark,
+    "reversal": Reversal,
+    "status": Status,
+    "roster": ClassList,
+    "policy": Rules,
+    "ungraded-file": UngradedFile,
+}
+_NAMES = {kind: name for name, kind in _KINDS.items()}
+
+
+def fact_to_json(fact: Fact) -> dict[str, Any]:
+    fields = {"fact": _NAMES[type(fact)], **asdict(fact)}
+    if isinstance(fact, Replay):
+        fields["result"]["review"] = [reason.to_json() for reason in fact.result.review]
+    return fields
+
+
+def fact_from_json(stored: dict[str, Any]) -> Fact:
+    """Return the fact that `fact_to_json` wrote. Raises LookupError, TypeError or ValueError."""
+    fields = dict(stored)
+    kind = _KINDS[fields.pop("fact")]
+    if kind is Upload:
+        fields["origin"] = Origin(**fields["origin"])
+    elif kind is Replay:
+        fields["result"] = result_from_json(fields["result"])
+    elif kind is Decision:
+        fields |= {"action": Action(fields["action"]), "basis": Basis(**fields["basis"])}
+    return kind(**fields)
+
+
+def result_from_json(fields: dict[str, Any]) -> Result:
+    nested: dict[str, Any] = {
+        "review": [ReviewReason.from_json(reason) for reason in fields["review"]],
+        "written": [WrittenAnswer(**answer) for answer in fields["written"]],
+        "judged_by": JudgedBy(**fields["judged_by"]),
+    }
+    return Result(**fields | nested)
