@@ -62,6 +62,16 @@ class Field:
         return [self.newest, *self.rivals, *self.unsure]
 
 
+@dataclass(frozen=True)
+class Choice:
+    """The attempt that counts, and the doubts about that."""
+
+    counted: Contender
+    reasons: list[ReviewReason]
+    floor: float
+    """What less late work is worth. No penalty takes the mark below it."""
+
+
 def terms_of(seat: Seat, origin: Origin, record: Record) -> Terms:
     group = seat.source if seat.is_member else ""
     return record.policy.terms(policy_names(seat.label, seat.listed_as, origin, group))
@@ -118,10 +128,8 @@ def _is_less_late(other: Contender, head: Contender) -> bool:
     return head.late.days is None or other.late.days < head.late.days
 
 
-def choose(
-    field: Field, seat: Seat, record: Record, decided: Standing
-) -> tuple[Contender, list[ReviewReason]] | None:
-    """Return the attempt that counts and the doubts about that, or None before any replay."""
+def choose(field: Field, seat: Seat, record: Record, decided: Standing) -> Choice | None:
+    """Return the attempt that counts, or None before the newest has been replayed."""
 
     def worth(contender: Contender) -> float:
         """Return the most that an attempt can come to, once all that is open has been marked."""
@@ -136,7 +144,12 @@ def choose(
     if not field.newest.replays:
         return None
     replayed = [each for each in (field.newest, *field.rivals) if each.replays]
-    counted = max(replayed, key=lambda each: (worth(each), each.late.days == 0))
+    # Points that were given in view of all uploads stay with the work that they were for.
+    has_seen_all = decided.last and decided.last.basis.newest == field.newest.upload.work
+    judged = [each for each in replayed if decided.points_for(each.upload.work) is not None]
+    possible = judged if has_seen_all and judged else replayed
+    counted = max(possible, key=lambda each: (worth(each), each.late.days == 0))
+    floor = max((worth(each) for each in replayed if _is_less_late(each, counted)), default=0)
     reasons = [
         ReviewReason(ReasonKind.UPLOADS, f"a later upload was not graded: {u.problem}", work=u.work)
         for u in field.unusable
@@ -150,4 +163,4 @@ def choose(
             )
             offer = {"offer": score} if score > (counted.replays[-1].result.score or 0) else {}
             reasons.append(ReviewReason(ReasonKind.UPLOADS, text, work=other.upload.work, **offer))
-    return counted, reasons
+    return Choice(counted, reasons, floor)

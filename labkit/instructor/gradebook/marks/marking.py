@@ -122,14 +122,14 @@ def grade(seat: Seat, record: Record, state: ClassState) -> Grade | None:
         field = field_of(seat, record)
         if (choice := choose(field, seat, record, decided)) is None:
             return None
-        counted, reasons = choice
+        counted, floor = choice.counted, choice.floor
         row, late, terms = _replayed(seat, counted, record, decided), counted.late, field.terms
-        row.review += [*reasons, *_outdated(field, counted, record.checks)]
+        row.review += [*choice.reasons, *_outdated(field, counted, record.checks)]
         row.review += state.comparison.doubts.get(seat.source, ())
         works = counted.upload.work, field.newest.upload.work
         _note_choice(row, counted, field)
     elif state.model is not None:
-        row, late, works = _absent(seat, state.model), Lateness(), ("", "")
+        row, late, works, floor = _absent(seat, state.model), Lateness(), ("", ""), 0
         terms = terms_of(seat, row.origin, record)
     else:
         return None
@@ -137,7 +137,7 @@ def grade(seat: Seat, record: Record, state: ClassState) -> Grade | None:
     row.basis = Basis(*works, row.score, row.max)
     _apply_decisions(row, decided)
     _add_written_answers(row, record)
-    _apply_terms(row, late, terms)
+    _apply_terms(row, late, terms, floor)
     row.basis = replace(row.basis, reasons=[reason.key for reason in row.review])
     unsettled = decided.unsettled(row.review, row.basis)
     row.review = decided.changed_facts(row.basis) + _with_one_earlier_mark(unsettled)
@@ -238,9 +238,10 @@ def _add_written_answers(row: Grade, record: Record) -> None:
         row.status = "unmarked"
 
 
-def _apply_terms(row: Grade, late: Lateness, terms: Terms) -> None:
+def _apply_terms(row: Grade, late: Lateness, terms: Terms, floor: float) -> None:
     """Apply the policy, and keep the earned mark and each adjustment beside the score."""
-    deducted = penalty(late, terms.late, row.score or 0, row.max)
+    score = row.score or 0
+    deducted = min(penalty(late, terms.late, score, row.max), round(max(score - floor, 0), 6))
     row.review += late_reasons(late, terms.late, row.origin.platform, deducted)
     if row.score is None:
         return
