@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from labkit.base.polling import wait_until
-from labkit.grading.reports.result import Result
+from labkit.instructor.gradebook.marks.grade import Grade
 from labkit.instructor.gradebook.pages.class_report import render_class_report
 from labkit.instructor.gradebook.term import GradedExercise
 from labkit.lessons.checks.exercise import Exercise
@@ -122,7 +122,7 @@ MISTAKES_OF_THE_CLASS = {
 }
 
 
-def invented_result(exercise: Exercise, number: int, chance: random.Random) -> Result:
+def invented_result(exercise: Exercise, number: int, chance: random.Random) -> Grade:
     rows, hints_read = [], {}
     for check in exercise.checks:
         rate, wrong = MISTAKES_OF_THE_CLASS[check.name]
@@ -132,7 +132,7 @@ def invented_result(exercise: Exercise, number: int, chance: random.Random) -> R
         rows.append({**row, "score": score, "max": check.points, "losses": losses})
         if chance.random() < rate:
             hints_read[check.name] = 1
-    return Result(
+    return Grade(
         student=f"student-{number:02}",
         exercise=exercise.name,
         status="graded",

@@ -3,9 +3,11 @@
 import threading
 
 from labkit.grading.submissions.written import WrittenAnswer
-from labkit.instructor.gradebook.grade_directory import GradeDirectory, RunSettings
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.record.facts import Checks
 from labkit.instructor.gradebook.review_server import ReviewServer
 from tests.browser.conftest import ARTIFACTS
+from tests.unit.instructor.gradebook.records import save
 from tests.unit.instructor.gradebook.test_gradebook import result
 
 QUESTION = "Why does the data survive `docker rm`?"
@@ -14,10 +16,10 @@ ANSWERS = {"ada": "It is in a volume.", "bo": "Docker keeps\n<b>everything</b>."
 
 def test_a_question_is_marked_across_the_class_with_the_keyboard(browser, tmp_path):
     directory = GradeDirectory(tmp_path)
-    directory.save_settings(RunSettings("Volumes", solutions={"why": "A volume outlives it."}))
+    directory.add(Checks(title="Volumes", solutions={"why": "A volume outlives it."}))
     for student, text in ANSWERS.items():
         answer = WrittenAnswer("why", QUESTION, 3.0, text)
-        directory.store.save(result(student=student, written=[answer]))
+        save(directory, result(student=student, written=[answer]))
     with ReviewServer(directory) as server, browser.new_page() as page:
         threading.Thread(target=server.serve_forever, args=[0.01]).start()
         try:

@@ -76,7 +76,7 @@ def test_a_course_asks_for_an_explanation(tmp_path):
     assert "What to look for" in page
     assert app in page
     assert "Cause:" not in (term / "grades/reports/late.html").read_text()
-    report = (term / "grades/class-report.html").read_text()
+    report = (term / "grades/exercise-report.html").read_text()
     assert "Where hints were needed" in report
     assert "Explain, during an incident" in report
     assert "1 of 2" in report

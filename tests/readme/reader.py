@@ -81,7 +81,7 @@ def teach_a_class(hand_in):
     terminal(grade, course)
     grades = course / grade.split()[-1]
     assert list(scores(grades).values()) == [("10", "ok")]
-    assert "Class report" in (grades / "class-report.html").read_text()
+    assert "Class report" in (grades / "exercise-report.html").read_text()
     assert list(grades.glob("reports/*.html"))
 
 

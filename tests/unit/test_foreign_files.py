@@ -15,10 +15,12 @@ from labkit.instructor.authoring.course.cli import main
 from labkit.instructor.authoring.exercise.release import release_exercise
 from labkit.instructor.gradebook import cli as gradebook_cli
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.publication import Publisher
 from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.project.files import catch_up
 from labkit.records.course import course_config
 from labkit.records.course.course_copy import MARK
+from tests.unit.instructor.gradebook.records import save
 from tests.unit.instructor.gradebook.test_gradebook import result
 
 COURSE = 'id = "cs"\ntitle = "CS"\nfiles = {}\n[[weeks]]\nchapters = ["30-a"]\n'
@@ -76,9 +78,8 @@ def update():
 
 def grade(score):
     directory = GradeDirectory(Path("out"))
-    with directory.locked() as files:
-        directory.store.save(result(student="ann", score=score))
-        directory.publish(files)
+    save(directory, result(student="ann", score=score))
+    Publisher(directory).publish()
     assert gradebook_cli.main(["gradescope", "out"]) == 0
 
 

@@ -83,7 +83,7 @@ class Room:
         self.run("labkit grade midterm --submissions in --out grades", ".")
         rows = csv.DictReader((self.root / "grades/grades.csv").read_text("utf-8-sig").splitlines())
         review = (self.root / "grades/needs-review.csv").read_text()
-        print((self.root / "grades/grader/ada.json").read_text())
+        print((self.root / "grades/grader/record.jsonl").read_text())
         return {row["student"]: row["score"] for row in rows}, review
 
 

@@ -12,18 +12,20 @@ from labkit.base.version import __version__
 from labkit.grading.handin import instant, rehearsal
 from labkit.grading.handin.hand_in import hand_in
 from labkit.grading.handin.last_check import last_check, remember_check
-from labkit.grading.reports.result import ResultStore
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.original import original_exercise
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
 from labkit.instructor.authoring.exercise.release import release_exercise
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.course_location import exercise_files
 from labkit.records.course.editions import Editions
 from labkit.records.course.judged_by import JudgedBy, notebook_records, with_record
 from labkit.records.course.notebook_file import parse_notebook
 from tests.system.grading import tiny
+from tests.unit.grading.results import replayed
 from tests.unit.instructor.authoring.test_own_course import change
+from tests.unit.instructor.gradebook.records import save
 
 NOTEBOOK = f"{tiny.NAME}.ipynb"
 
@@ -125,13 +127,9 @@ def test_the_record_outlasts_the_comment_and_the_texts(classroom, editions):
         assert family.of(parse_notebook(packed)) == name
 
 
-def test_a_reason_keeps_its_kind_when_it_is_stored_copied_or_sent(classroom):
+def test_a_reason_keeps_its_kind_when_it_is_stored_copied_or_sent(tmp_path):
     reason = ReviewReason(ReasonKind.SEED, "the receipt shows nothing")
     assert copy.deepcopy(reason).kind == pickle.loads(pickle.dumps(reason)).kind == ReasonKind.SEED
-    classroom.hand_in("ada")
-    classroom.grade()
-    store = ResultStore(Path("grades"))
-    [result] = store.load_all()
-    result.review = [reason]
-    store.save(result)
-    assert [(r, r.kind) for r in store.load_all()[0].review] == [(reason, ReasonKind.SEED)]
+    save(GradeDirectory(tmp_path), replayed(review=[reason]))
+    [row] = GradeDirectory(tmp_path).grades()
+    assert [(r, r.kind) for r in row.review] == [(reason, ReasonKind.SEED)]

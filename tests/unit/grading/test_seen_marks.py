@@ -14,6 +14,7 @@ from labkit.records.course.judged_by import JudgedBy
 from tests.support.tables import table
 from tests.unit.grading.results import BEFORE_CORRECTION as OLD
 from tests.unit.grading.results import TODAY, UNRECORDED, replayed, saw
+from tests.unit.instructor.gradebook.records import Book
 
 MISMATCH, EARLIER = ReasonKind.MISMATCH, ReasonKind.EARLIER_MARK
 CELL = {"cells": [{"cell": 4, "is_failure": False}]}
@@ -69,7 +70,7 @@ def test_what_is_reviewed_and_which_mark_is_offered(visible, seen, reasons, offe
     assert result.score == visible + 1
     assert [reason.kind for reason in result.review] == reasons
     assert result.saved_score == offered
-    assert result.is_undecided == (offered is not None)
+    assert Book(result).grades()[0].is_undecided == (offered is not None)
     assert replay == replayed(visible)
 
 
@@ -103,7 +104,6 @@ def test_a_replay_without_a_mark_is_compared_with_nothing(seen):
     },
 )
 def test_the_student_and_the_instructor_read_both_figures(seen, note):
-    """marks.json stores a settled reason as this text, so other words would open it again."""
     result = compare_with_seen(replayed(2, notes=["another"]), seen)
     assert (result.notes, result.review) == (["another", note], [note])
 

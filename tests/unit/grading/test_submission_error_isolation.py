@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import csv
 import io
-import json
 import os
 import stat
 import zipfile
-from dataclasses import asdict
 
 import pytest
 
 from labkit.grading.reports.result import (
-    ResultStore,
     private_file,
     private_folder,
     slug,
@@ -21,10 +18,12 @@ from labkit.grading.reports.result import (
 )
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.attempts import Submission
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.pages.html_report import render
 from labkit.instructor.gradebook.tables import Gradebook
 from labkit.records.course.notebook_file import parse_notebook
 from tests.unit.grading.test_submissions import NAME, by_student, exercise, notebook, put
+from tests.unit.instructor.gradebook.records import save
 from tests.unit.instructor.gradebook.test_gradebook import result
 
 __all__ = ["exercise"]  # the fixture
@@ -146,11 +145,11 @@ def test_a_name_or_an_error_that_is_no_text_can_be_reported(tmp_path, exercise):
         notes=["\ud800"],
         troubles=[{"cell": 1, "error": "Exception: \ud800"}],
     )
-    book, store = Gradebook(tmp_path, "Walls"), ResultStore(tmp_path)
+    book, directory = Gradebook(tmp_path, "Walls"), GradeDirectory(tmp_path)
     book.write_report(graded)
     book.write_tables([graded, result()])
-    store.save(graded)
-    assert store.load(graded.student, graded.fingerprint) == graded
+    save(directory, graded)
+    assert vars(GradeDirectory(tmp_path).record.facts[-1].result).items() <= vars(graded).items()
     assert render({**vars(graded), "title": "t", "checks": [], "cells": graded.troubles})
     data = notebook("x = 1")
     assert submission_digest(Submission(graded.student, "", "", data, parse_notebook(data)), "")
@@ -201,10 +200,10 @@ def test_ordinary_names_stay_as_they_are(tmp_path):
 def test_output_files_are_readable_only_by_the_instructor(tmp_path):
     before = os.umask(0)
     try:
-        book, store = Gradebook(tmp_path / "out", "Walls"), ResultStore(tmp_path / "out")
+        book, directory = Gradebook(tmp_path / "out", "Walls"), GradeDirectory(tmp_path / "out")
         book.write_report(result())
         book.write_tables([result()])
-        store.save(result())
+        save(directory, result())
         target = private_folder(tmp_path / "out" / "notebooks") / "ann.ipynb"
         target.write_text("from an earlier run, open to all")
         private_file(target)
@@ -214,12 +213,3 @@ def test_output_files_are_readable_only_by_the_instructor(tmp_path):
         os.umask(before)
     for path in (tmp_path / "out").rglob("*"):
         assert stat.S_IMODE(path.stat().st_mode) & 0o077 == 0, path
-
-
-def test_a_damaged_result_of_an_earlier_run_is_graded_again(tmp_path):
-    store = ResultStore(tmp_path)
-    store.save(result())
-    stored_file = tmp_path / "grader" / "ann.json"
-    for field, value in (("score", "many"), ("seconds", None), ("status", 3), ("student", None)):
-        stored_file.write_text(json.dumps({**asdict(result()), field: value}))
-        assert store.load("ann", "f") is None

@@ -11,6 +11,7 @@ from labkit.practice.exam.left_state import compare_with_state, judge_state, pac
 from labkit.records.course.notebook_file import notebook_cell, notebook_text
 from tests.system.grading import tiny
 from tests.unit.grading.fake_labs import SOLVED, submission, tiny_grader
+from tests.unit.instructor.gradebook.records import Book
 
 
 @pytest.fixture
@@ -57,7 +58,8 @@ def test_a_state_withholds_a_mark_and_earns_none(grader, tmp_path, passed):
     compare_with_state(result, left(grader.exercise, verdicts(passed=passed)), "")
     assert (result.score, result.saved_score) == (None if passed else replayed, None)
     result.review = [ReviewReason(ReasonKind.OTHER, result.reason)]
-    assert "As the student left it" in render_review("", tmp_path, [result], [])
+    book = Book(result)
+    assert "As the student left it" in render_review("", tmp_path, book.grades(), [], book.record)
 
 
 def test_a_damaged_or_copied_state_is_no_evidence(grader):
@@ -72,7 +74,8 @@ def test_a_hostile_state_is_bounded_and_escaped(grader, tmp_path):
     result = grader.grade(submission("pass"))
     compare_with_state(result, left(grader.exercise, pack_state({"verdicts": [forged] * 999})), "")
     result.review = [ReviewReason(ReasonKind.OTHER, "listed")]
-    page = render_review("", tmp_path, [result], []).encode()
+    book = Book(result)
+    page = render_review("", tmp_path, book.grades(), [], book.record).encode()
     assert (page.count(b"<script>"), page.count(b"&lt;script")) == (0, 50)
 
 

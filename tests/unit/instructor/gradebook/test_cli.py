@@ -14,9 +14,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.grading.reports.result import ResultStore
 from labkit.instructor.gradebook import grade_class, grading_run
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.record.facts import Replay
 from tests.system.grading import tiny
 from tests.unit.instructor.gradebook.test_grade_sheets import MOODLE
 
@@ -100,13 +100,23 @@ def test_an_empty_directory_does_not_replace_an_earlier_mark(classroom):
     assert classroom.scores == {"ada": "5", "bo": "5"}
 
 
-def test_a_mark_from_a_run_with_other_options_is_listed_for_review(classroom):
+def test_a_run_with_other_options_also_grades_earlier_downloads_again(classroom):
     classroom.hand_in("ada")
     classroom.grade()
     shutil.rmtree("handed-in")
     classroom.hand_in("bo")
     classroom.grade("--timeout", 2)
-    assert list(classroom.review) == ["ada"]
+    assert (classroom.graded, classroom.review) == (["ada", "bo"], {})
+
+
+def test_a_mark_from_other_options_is_undecided_if_its_files_are_gone(classroom):
+    classroom.hand_in("ada")
+    classroom.grade()
+    for folder in ("handed-in", "grades/grader/uploads"):
+        shutil.rmtree(folder)
+    classroom.hand_in("bo")
+    classroom.grade("--timeout", 2)
+    assert classroom.scores == {"ada": "", "bo": "5"}
     assert "grade this submission again" in classroom.review["ada"]
 
 
@@ -125,9 +135,11 @@ def test_the_deadline_is_stored_and_a_new_time_of_submission_needs_no_regrade(cl
     assert classroom.review == {}
     (path,) = Path("handed-in").iterdir()
     path.rename(str(path).replace("-10-", "-13-"))
+    classroom.write(f"handed-in/Sums_bo_attempt_2026-11-03-13-00-00_{tiny.NAME}.ipynb", "pass")
     classroom.grade()
-    assert (classroom.graded, classroom.scores) == ([], {"ada": "3"})
-    assert "late, at 2026-11-03 13:00:00" in classroom.review["ada"]
+    assert (classroom.graded, classroom.scores["ada"]) == (["bo"], "3")
+    assert list(classroom.review) == ["bo"]  # her work was on time once
+    assert "late, at 2026-11-03 13:00:00" in classroom.review["bo"]
 
 
 def test_the_deadline_follows_the_course_until_one_is_given(classroom):
@@ -164,6 +176,7 @@ def test_a_time_in_utc_is_converted_to_the_zone_of_the_course(classroom):
     ):
         Path("cs/course.toml").write_text(f'id = "cs"\ntitle = "cs"\ntimezone = "{zone}"\n{week}')
         Path(f"handed-in/ada/{tiny.NAME}/timestamp.txt").write_text(timestamp)
+        shutil.rmtree("grades", ignore_errors=True)  # work that was on time once stays so
         classroom.grade()
         assert reason in classroom.review["ada"] if reason else not classroom.review
 
@@ -202,7 +215,8 @@ def test_a_new_file_after_a_mark_by_hand_returns_the_case_to_the_review(classroo
     classroom.labkit("gradebook", "mark", "grades", "ada", 4)
     Path("handed-in/ada/notes.txt").write_text("second")
     classroom.grade()
-    assert (classroom.graded, classroom.scores) == (["ada"], {"ada": "4"})
+    assert (classroom.graded, classroom.scores) == (["ada"], {"ada": ""})
+    assert GradeDirectory(Path("grades")).grades()[0].score == 4
     assert "other files were handed in" in classroom.review["ada"]
 
 
@@ -318,8 +332,10 @@ def test_a_full_disk_stops_the_run_and_is_not_blamed_on_a_notebook(classroom, mo
 
 
 def test_a_result_that_cannot_be_saved_ends_the_other_notebooks(classroom, monkeypatch):
-    def save(*_):
-        raise OSError(errno.EIO, "Input/output error")
+    def add(directory, *facts, original=GradeDirectory.add):
+        if any(isinstance(fact, Replay) for fact in facts):
+            raise OSError(errno.EIO, "Input/output error")
+        original(directory, *facts)
 
     classroom.hand_in("ada")
     wait = (
@@ -327,22 +343,24 @@ def test_a_result_that_cannot_be_saved_ends_the_other_notebooks(classroom, monke
     )
     classroom.hand_in("bo", wait)
     classroom.labs.ended = True
-    monkeypatch.setattr(ResultStore, "save", save)
+    monkeypatch.setattr(GradeDirectory, "add", add)
     assert classroom.grade("--jobs", 2) == 2
     assert "Input/output error" in classroom.err
     assert classroom.labs.ended
-    assert list(GradeDirectory(Path("grades")).settings.pending) == ["ada", "bo"]
+    with GradeDirectory(Path("grades")).reading() as state:
+        assert state.pending == ["ada", "bo"]
 
 
 def test_a_result_that_cannot_be_reported_concerns_its_student_alone(classroom, monkeypatch):
-    def save(store, result, original=ResultStore.save):
-        if (result.student, result.status) == ("ada", "ok"):
+    def add(directory, *facts, original=GradeDirectory.add):
+        results = [fact.result for fact in facts if isinstance(fact, Replay)]
+        if [(result.student, result.status) for result in results] == [("ada", "ok")]:
             raise TypeError("not JSON")
-        original(store, result)
+        original(directory, *facts)
 
     classroom.hand_in("ada")
     classroom.hand_in("bo")
-    monkeypatch.setattr(ResultStore, "save", save)
+    monkeypatch.setattr(GradeDirectory, "add", add)
     assert (classroom.grade(), classroom.scores) == (0, {"ada": "", "bo": "5"})
     assert "the grader failed" in classroom.review["ada"]
 
@@ -414,8 +432,8 @@ def test_its_own_kernel_runs_one_notebook_at_a_time_and_says_so(classroom):
 def test_a_run_writes_the_class_report(classroom):
     classroom.hand_in("ada")
     assert classroom.grade() == 0
-    assert "class-report.html" in classroom.out
-    assert "ada" in Path("grades/class-report.html").read_text()
+    assert "exercise-report.html" in classroom.out
+    assert "ada" in Path("grades/exercise-report.html").read_text()
 
 
 def test_the_gradescope_recipe_writes_its_results_when_the_grader_cannot_run(tmp_path):

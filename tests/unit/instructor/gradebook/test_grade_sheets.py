@@ -16,12 +16,12 @@ from labkit.grading.submissions.origin import Origin
 from labkit.instructor.gradebook.cli import main
 from labkit.instructor.gradebook.exports.feedback import feedback_zip
 from labkit.instructor.gradebook.exports.grade_sheet import fill_sheet
-from labkit.instructor.gradebook.grade_directory import GradeDirectory, RunSettings
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.lms.roster import parse_roster
-from labkit.instructor.gradebook.marks import Mark, read_marks
-from labkit.instructor.gradebook.merging import merge
+from labkit.instructor.gradebook.record.facts import Deadline, Upload
 from labkit.instructor.gradebook.resemblance import similar_pairs
 from labkit.instructor.gradebook.term import GradedExercise, term_table
+from tests.unit.instructor.gradebook.records import Book, mark, save, save_roster
 from tests.unit.instructor.gradebook.test_gradebook import result, rows
 
 MOODLE = """\ufeffIdentifier,"Full name","Email address",Status,Grade,"Maximum grade","Grade can be changed","Last modified (grade)","Feedback comments"\r
@@ -69,7 +69,7 @@ ADAS = [submitted("moodle", 1, "Ada Quill"), submitted("moodle", 2, "Ada Quill",
 def test_only_the_grades_of_a_worksheet_change(text, encoding, grades):
     sheet = roster(text.format("", "", ""), encoding)
     assert fill_sheet(sheet, ADAS).data == text.format(*grades).encode(encoding)
-    final = merge(ADAS, sheet, {})
+    final = Book(*ADAS, roster=sheet).grades()
     assert [(row.student, row.status, bool(row.origin.late)) for row in final] == [
         ("Ada Quill_1", "partial", False),
         ("Ada Quill_2", "partial", True),
@@ -132,7 +132,7 @@ def test_an_unfit_sheet_is_refused(text, message):
 
 def test_a_name_that_two_students_have_is_given_to_neither():
     sheet = roster("name,email\nAda Quill,a@example.edu\nAda Quill,b@example.edu\n")
-    final = merge([result(student="Ada Quill")], sheet, {})
+    final = Book(result(student="Ada Quill"), roster=sheet).grades()
     assert [row.score for row in final] == [1.5, None, None]
     assert all(row.review for row in final)
 
@@ -145,7 +145,7 @@ def test_a_group_is_not_the_participant_with_its_number():
         "Participant 77,Cy,c@example.edu,,Team 4,,4.00\n"
     )
     sheet, results = roster(text.format("")), [submitted("moodle", 77, "Team 3")]
-    final = merge(results, sheet, {})
+    final = Book(*results, roster=sheet).grades()
     assert {row.student: row.score for row in final} == {"Ada_1": 1.5, "Bo_2": 1.5, "Cy_77": None}
     for grades in (results, final):
         assert fill_sheet(sheet, grades).data == text.format("1.50").encode()
@@ -156,7 +156,7 @@ def test_clones_are_found_on_github_classrooms_roster():
         "identifier,github_username,github_id,name\n"
         "ada@example.edu,a-quill,9,Ada Quill\nbo@example.edu,,,\n"
     )
-    final = merge([result(student="03-walls-a-quill")], sheet, {})
+    final = Book(result(student="03-walls-a-quill"), roster=sheet).grades()
     assert {row.student: row.origin.email for row in final} == {
         "03-walls-a-quill": "ada@example.edu",
         "bo@example.edu": "bo@example.edu",
@@ -167,22 +167,22 @@ def test_a_deadline_makes_a_recorded_time_late():
     results = [
         result(student=t, origin=Origin(submitted=f"2026-11-03 {t}:00")) for t in ("09:59", "10:01")
     ]
-    final = merge(results, None, {}, due="2026-11-03 10:00:59")
-    assert [bool(row.review) for row in final] == [False, True]
+    book = Book(*results)
+    book.add(Deadline("2026-11-03 10:00:59"))
+    assert [bool(row.review) for row in book.grades()] == [False, True]
 
 
 @pytest.fixture
 def directory(tmp_path):
     directory = GradeDirectory(tmp_path / "grades")
-    directory.store.save(ADAS[0])
+    save(directory, ADAS[0])
     hostile = {
         "status": "unreadable",
         "review": [ReviewReason(ReasonKind.OTHER, "<script>")],
         "code": "<script>",
-        "work": "1",
     }
-    directory.store.save(submitted("moodle", 2, "Ada Quill", **hostile))
-    directory.save_roster(roster(MOODLE.format("", "", "")))
+    save(directory, submitted("moodle", 2, "Ada Quill", **hostile))
+    save_roster(directory, roster(MOODLE.format("", "", "")))
     return directory
 
 
@@ -193,10 +193,12 @@ def run(command, directory, *args):
 def test_a_mark_by_hand_reaches_every_output_and_survives_new_results(directory, tmp_path):
     run("mark", directory, "aq@example.edu", "3,5", "--comment", "<b>oral exam</b>")
     assert rows(directory.path / "needs-review.csv") == []
-    directory.store.save(submitted("moodle", 2, "Ada Quill", score=1.0, work="2"))
+    save(directory, submitted("moodle", 2, "Ada Quill", score=1.0), work="others")
     run("mark", directory, "Gil Hart_3", "1")
-    assert [row["score"] for row in rows(directory.path / "grades.csv")] == ["1.5", "3.5", "1"]
+    assert [row["score"] for row in rows(directory.path / "grades.csv")] == ["1.5", "", "1"]
     assert "other files were handed in" in (directory.path / "review.html").read_text()
+    run("mark", directory, "Ada Quill_2")
+    assert rows(directory.path / "grades.csv")[1]["score"] == "3.5"
     (tmp_path / "sheet.csv").write_bytes(MOODLE.format("", "", "").encode())
     run("fill", directory, str(tmp_path / "sheet.csv"))
     filled = (directory.path / "sheet.filled.csv").read_bytes()
@@ -216,25 +218,31 @@ def test_a_mark_by_hand_reaches_every_output_and_survives_new_results(directory,
 def test_an_ambiguous_student_or_invalid_mark_is_refused(directory, args):
     with pytest.raises(LabkitError):
         run("mark", directory, *args)
-    assert not (directory.path / "marks.json").exists()
+    assert GradeDirectory(directory.path).record.facts == directory.record.facts
 
 
-def test_a_damaged_file_of_marks_is_not_overwritten(directory):
-    (directory.path / "marks.json").write_text('{"Ada Quill_1": {"poi')
-    with pytest.raises(InvalidParameter, match=r"marks\.json"):
+def test_a_damaged_record_is_not_overwritten(directory):
+    path = directory.folder / "record.jsonl"
+    path.write_bytes(damaged := path.read_bytes().replace(b'"replay"', b'"repl', 1))
+    with pytest.raises(InvalidParameter, match=r"record\.jsonl is damaged"):
         run("mark", directory, "1", "2")
+    assert path.read_bytes() == damaged
 
 
 def test_an_unfinished_run_is_not_exported_and_marks_no_student_absent(directory):
-    directory.save_settings(RunSettings(pending={"Gil Hart_3": {"platform": "moodle", "id": "3"}}))
+    directory.add(Upload("Gil Hart_3", "files", Origin("moodle", "3")))
     assert [row.student for row in directory.grades()] == ["Ada Quill_1", "Ada Quill_2"]
     with pytest.raises(Conflict, match="has not finished"):
         run("feedback", directory)
 
 
-def test_a_directory_has_one_writer(directory):
-    with directory.locked(), pytest.raises(Conflict, match="another labkit command"):
+def test_a_directory_has_one_run_at_a_time_and_takes_decisions_meanwhile(directory):
+    with directory.grading():
+        other = GradeDirectory(directory.path)
+        with pytest.raises(Conflict, match="another labkit command"), other.grading():
+            pass
         run("mark", directory, "1", "2")
+    assert directory.grades()[0].score == 2
 
 
 def test_gradescope_gets_the_points_but_not_the_hidden_checks(directory):
@@ -255,9 +263,9 @@ def test_the_instructors_pages_keep_students_text_as_text(directory, tmp_path):
 
 
 def test_the_term_joins_students_whose_numbers_differ_between_assignments():
-    first = merge(ADAS, roster(MOODLE.format("", "", "")), {})
+    first = Book(*ADAS, roster=roster(MOODLE.format("", "", ""))).grades()
     renumbered = roster(MOODLE.format("", "", "").replace("Participant ", "Participant 1"))
-    second = merge([submitted("moodle", 12, "Ada Quill", score=2.0)], renumbered, {})
+    second = Book(submitted("moodle", 12, "Ada Quill", score=2.0), roster=renumbered).grades()
     _, table = term_table([GradedExercise("a", first), GradedExercise("b", second)])
     assert table == [
         ("Ada Quill", "ada@example.edu", "1.5", "–", "1.5"),
@@ -311,12 +319,11 @@ def test_a_translated_worksheet_whose_maximum_has_no_decimals_is_read():
 
 def test_the_drafts_and_the_lateness_of_a_newer_worksheet_count(tmp_path, capsys):
     directory = GradeDirectory(tmp_path)
-    directory.save_roster(roster(MOODLE.format("", "", "").replace(" - 1 day 2 hours late", "")))
-    for row in ADAS:
-        directory.store.save(row)
+    save(directory, *ADAS)
+    save_roster(directory, roster(MOODLE.format("", "", "").replace(" - 1 day 2 hours late", "")))
     newer = MOODLE.replace('"Submitted for grading",', '"Draft (not submitted)",')
     (tmp_path / "newer.csv").write_text(newer.format("", "", ""), newline="")
-    (tmp_path / "policy.toml").write_text("[late]\npercent_per_day = 10")
+    (tmp_path / "policy.toml").write_text("[late]\npercent_per_day = 10\ndeducted_by = 'labkit'")
     main(["policy", str(tmp_path), str(tmp_path / "policy.toml")])
     main(["fill", str(tmp_path), str(tmp_path / "newer.csv")])
     assert (tmp_path / "newer.filled.csv").read_bytes() == newer.format("", "80.00", "").encode()
@@ -330,19 +337,14 @@ def test_moodle_gets_one_report_for_each_group_under_the_groups_number():
         "Identifier,Full name,Group,Grade,Maximum grade\n"
         "Participant 8,Ada,Red,,4.00\nParticipant 9,Bo,Red,,4.00\nParticipant 10,Cy,Blue,,4.00\n"
     )
-    groups = [submitted("moodle", 7, "Red"), submitted("moodle", 8, "Blue")]
+    book = Book(submitted("moodle", 7, "Red"), submitted("moodle", 8, "Blue"), roster=sheet)
 
-    def reports(marks):
-        data, _, left_out = feedback_zip(merge(groups, sheet, marks), "")
+    def reports():
+        data, _, left_out = feedback_zip(book.grades(), "")
         return [
             name.split("_")[1] for name in zipfile.ZipFile(io.BytesIO(data)).namelist()
         ], left_out
 
-    assert reports({}) == (["7", "8"], [])
-    assert reports({"Bo_9": Mark(0, "Private.")}) == (["8"], ["Ada_8", "Bo_9"])
-
-
-def test_an_empty_file_of_marks_is_an_error(tmp_path):
-    (tmp_path / "marks.json").write_text("\n")
-    with pytest.raises(InvalidParameter, match="is empty"):
-        read_marks(tmp_path)
+    assert reports() == (["7", "8"], [])
+    mark(book, "Bo_9", 0, "Private.")
+    assert reports() == (["8"], ["Ada_8", "Bo_9"])

@@ -8,16 +8,18 @@ from typing import Any
 
 import pytest
 
-from labkit.grading.reports.result import Result, ResultStore, slug
+from labkit.grading.reports.result import slug
 from labkit.grading.reports.status import RunEvidence, Suspicions, decide
-from labkit.grading.reports.student_view import student_view
 from labkit.grading.review_reason import ReasonKind, ReviewReason
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.marks.grade import Grade, report_view
 from labkit.instructor.gradebook.pages.html_report import render
 from labkit.instructor.gradebook.tables import GRADES_COLUMNS, Gradebook
 from labkit.lessons.checks.exercise import Limits
+from tests.unit.instructor.gradebook.records import save
 
 
-def result(**changes: Any) -> Result:
+def result(**changes: Any) -> Grade:
     values: dict[str, Any] = {
         "student": "ann",
         "exercise": "03-walls",
@@ -56,7 +58,7 @@ def result(**changes: Any) -> Result:
             ]
         },
     }
-    return Result(**{**values, **changes})
+    return Grade(**{**values, **changes})
 
 
 def rows(path: Path) -> list[dict[str, str]]:
@@ -91,7 +93,7 @@ def test_a_name_cannot_become_a_formula_or_a_new_row(tmp_path: Path, name: str) 
 
 
 def test_a_report_escapes_everything_and_hides_hidden_checks() -> None:
-    page = render(student_view(result(student="<b>ann</b>"), "Walls & co"))
+    page = render(report_view(result(student="<b>ann</b>"), "Walls & co"))
     assert "<script>" not in page
     assert "<img" not in page
     assert "<b>ann" not in page
@@ -103,7 +105,7 @@ def test_a_report_escapes_everything_and_hides_hidden_checks() -> None:
 
 
 def test_a_report_for_review_shows_no_points() -> None:
-    view = student_view(result(status="not-gradable-here", reason="/secret/path broke"), "Walls")
+    view = report_view(result(status="not-gradable-here", reason="/secret/path broke"), "Walls")
     assert view["checks"] == []
     assert view["score"] is None
     assert "/secret/path" not in render(view)
@@ -117,12 +119,10 @@ def test_two_students_never_share_a_file_name() -> None:
 
 
 def test_a_stored_result_is_used_again_only_for_the_same_files(tmp_path: Path) -> None:
-    store = ResultStore(tmp_path)
-    store.save(result())
-    assert store.load("ann", "f") == result()
-    assert store.load("ann", "other") is None
-    (tmp_path / "grader" / "ann.json").write_text("{broken")
-    assert store.load("ann", "f") is None
+    save(GradeDirectory(tmp_path), result(), work="files")
+    record = GradeDirectory(tmp_path).record
+    assert vars(record.last_replay("ann", "files").result).items() <= vars(result()).items()
+    assert record.last_replay("ann", "others") is None
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,7 @@ from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.instructor.gradebook import cli as gradebook_cli
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.review_server import ReviewServer
+from tests.unit.instructor.gradebook.records import save, save_roster
 from tests.unit.instructor.gradebook.test_grade_sheets import ADAS, MOODLE, roster, submitted
 from tests.unit.instructor.gradebook.test_gradebook import result
 
@@ -22,8 +23,7 @@ def grades(tmp_path, monkeypatch):
     """Provide the grades of two Adas, with 1.5 and 4 of 4 points."""
     monkeypatch.chdir(tmp_path)
     directory = GradeDirectory(Path("grades"))
-    for row in ADAS:
-        directory.store.save(row)
+    save(directory, *ADAS)
     return directory
 
 
@@ -42,10 +42,11 @@ def write(name, text):
 
 
 def test_mark_prints_the_new_mark_and_what_is_left(grades, gradebook):
-    grades.store.save(
+    save(
+        grades,
         result(
             student="bo", status="unreadable", review=[ReviewReason(ReasonKind.OTHER, "damaged")]
-        )
+        ),
     )
     assert gradebook("mark", "bo", "--comment", "Send it again.") == [
         "bo: no mark of 4 (unreadable)",
@@ -65,15 +66,15 @@ def test_mark_names_a_table_that_it_could_not_update(gradebook):
 def test_a_mark_from_before_the_submission_can_be_cleared_or_accepted(
     grades, gradebook, args, score
 ):
-    grades.save_roster(roster("name,login\nZoe Reed,zreed\n"))
+    save_roster(grades, roster("name,login\nZoe Reed,zreed\n"))
     gradebook("mark", "zreed", "3")
-    grades.store.save(result(student="Zoe Reed", work="late files"))
+    save(grades, result(student="Zoe Reed"))
     gradebook("mark", "Zoe Reed", *args)
     assert (grades.grades()[-1].score, grades.grades()[-1].review) == (score, [])
 
 
 def test_policy_prints_each_adjusted_mark_and_the_open_cases(grades, gradebook):
-    grades.store.save(result(student="bo", review=[ReviewReason(ReasonKind.OTHER, "a reason")]))
+    save(grades, result(student="bo", review=[ReviewReason(ReasonKind.OTHER, "a reason")]))
     assert gradebook("policy", write("policy.toml", '[bonus]\n"Ada Quill_1" = 0.5')) == [
         "Ada Quill_1: 2 (earned: 1.5, bonus: +0.5)",
         "1 marks adjusted",
@@ -84,11 +85,11 @@ def test_policy_prints_each_adjusted_mark_and_the_open_cases(grades, gradebook):
 def test_a_policy_that_names_nobody_is_not_stored(grades, gradebook):
     with pytest.raises(InvalidParameter, match=r"'Adda' in \[bonus\] fits 0 students"):
         gradebook("policy", write("policy.toml", "[bonus]\nAdda = 1"))
-    assert grades.policy is None
+    assert not GradeDirectory(grades.path).record.rules.text
 
 
 def test_fill_lists_every_change_and_every_student_whom_it_left_unchanged(grades, gradebook):
-    grades.store.save(submitted("moodle", 9, "Eve"))
+    save(grades, submitted("moodle", 9, "Eve"))
     gradebook("policy", write("policy.toml", '[bonus]\n"Ada Quill_2" = 1'))
     sheet = write("sheet.csv", MOODLE.format("10.00", "", ""))
     assert gradebook("fill", sheet, "--replace") == [
@@ -105,15 +106,15 @@ def test_fill_lists_every_change_and_every_student_whom_it_left_unchanged(grades
 
 
 def test_the_newest_worksheet_says_who_is_late(grades, gradebook):
-    grades.save_roster(roster(MOODLE.format("", "", "")))
+    save_roster(grades, roster(MOODLE.format("", "", "")))
     gradebook("fill", write("extended.csv", ON_TIME.format("", "", "")))
     assert not grades.grades()[1].origin.late
-    grades.save_roster(roster(MOODLE.format("", "", "")))
+    save_roster(grades, roster(MOODLE.format("", "", "")))
     assert grades.grades()[1].origin.late
 
 
 def test_feedback_names_the_students_whom_the_platform_cannot_reach(grades, gradebook):
-    grades.store.save(result(student="bo"))
+    save(grades, result(student="bo"))
     written, left_out = gradebook("feedback")
     assert written == "grades/feedback.zip: 2 reports"
     assert (left_out.startswith("1 left out"), left_out.endswith(": bo")) == (True, True)
@@ -130,7 +131,7 @@ def test_gradescope_needs_the_student_if_there_are_several(gradebook):
 
 
 def test_gradescope_gets_a_provisional_zero_for_a_case_that_needs_a_person(grades, gradebook):
-    grades.store.save(result(student="bo", status="forbidden"))
+    save(grades, result(student="bo", status="forbidden"))
     gradebook("gradescope", "bo")
     document = json.loads(Path("grades/results.json").read_text())
     assert (document["score"], document["tests"]) == (0, [])
@@ -139,7 +140,7 @@ def test_gradescope_gets_a_provisional_zero_for_a_case_that_needs_a_person(grade
 
 def test_report_names_its_two_files(grades, gradebook):
     for number in (1, 2):
-        grades.store.save(submitted("moodle", number, "Ada Quill", status="unreadable"))
+        save(grades, submitted("moodle", number, "Ada Quill", status="unreadable"))
     assert gradebook("report") == ["class-report.html", "class-report.term.csv"]
     assert "No marks yet" in Path("class-report.html").read_text()
 
@@ -152,7 +153,7 @@ def test_review_prints_the_address_and_serves_until_ctrl_c(grades, gradebook, mo
         raise KeyboardInterrupt
 
     monkeypatch.setattr(ReviewServer, "serve_forever", serve_forever)
-    grades.store.save(result(student="bo", review=[ReviewReason(ReasonKind.OTHER, "a reason")]))
+    save(grades, result(student="bo", review=[ReviewReason(ReasonKind.OTHER, "a reason")]))
     summary, address = gradebook("review")
     assert summary.startswith("1 to review")
     assert addresses == [address]

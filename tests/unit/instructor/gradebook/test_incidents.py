@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 from copy import deepcopy
 from dataclasses import asdict, replace
 from pathlib import Path
@@ -11,12 +12,15 @@ import pytest
 
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.runner import Grader
+from labkit.grading.submissions.discovery import find_submissions
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
 from labkit.grading.submissions.upgrade import CAUSE_QUESTION
 from labkit.instructor.gradebook import grade_class
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.pages.marking_page import answer_groups
 from labkit.instructor.gradebook.pages.review_page import case_key
+from labkit.instructor.gradebook.record.facts import Replay
+from labkit.instructor.gradebook.record.upgrade import earlier_work_digest
 from labkit.instructor.gradebook.review_server import ReviewServer
 from labkit.lessons.checks.checks import expect
 from labkit.lessons.checks.exercise import Exercise
@@ -212,7 +216,7 @@ def test_the_tables_and_the_report_show_each_variant(course):
         ["volumes-mount-point", "1", ""],
         ["volumes-owner", "4", "0"],
     ]
-    report = text(parse(Path("grades/class-report.html").read_text()))
+    report = text(parse(Path("grades/exercise-report.html").read_text()))
     assert "volumes-mount-point 2 2.5 of 4 3 (for 1 of them) volumes-owner 1 4 of 4 0" in report
     course.labkit("gradebook", "report", "--anonymous", "grades")
     assert "volumes-owner" not in Path("class-report.html").read_text()
@@ -250,23 +254,26 @@ def test_earlier_work_that_fails_only_a_newer_goal_is_listed_with_that_goal(cour
     assert results["new"].review == results["wrong"].review == []
 
 
+def as_stored_by_0_9_0(room, **changes):
+    """Leave only the results in the directory, as 0.9.0 stored them. Return the last `work`."""
+    facts = GradeDirectory(Path("grades")).record.facts
+    results = {fact.student: fact.result for fact in facts if isinstance(fact, Replay)}
+    shutil.rmtree("grades")
+    Path("grades/grader").mkdir(parents=True)
+    for submission in find_submissions(Path("handed-in"), Exercise.load(room.exercise)):
+        work = earlier_work_digest(submission)
+        stored = asdict(results[submission.student]) | {"work": work} | changes
+        for key in ("judged_by", "version", "correction", "incidents", "quoted_share"):
+            del stored[key]
+        stored["review"] = list(map(str, stored["review"]))
+        Path(f"grades/grader/{submission.student}.json").write_text(json.dumps(stored))
+    return work
+
+
 def test_a_regrade_in_place_never_lowers_a_mark_of_the_release_silently(course):
     hand_in(course, "ada", MOUNT[0], unmet=[OLD_GOAL])
     grades(course)
-    path = Path("grades/grader/ada.json")
-    stored = json.loads(path.read_text()) | {"score": 4}
-    added = (
-        "judged_by",
-        "version",
-        "changes",
-        "last_score",
-        "last_cause",
-        "was_reproduced",
-        "review_kinds",
-    )
-    for key in ("incidents", "quoted_share", "is_zeroed", *added):
-        del stored[key]
-    path.write_text(json.dumps(stored))
+    as_stored_by_0_9_0(course, score=4)
     ada = grades(course)["ada"]
     assert (ada.score, ada.variants, ada.review) == (4, ["volumes-mount-point"], [])
     for _ in range(2):
@@ -277,26 +284,18 @@ def test_a_regrade_in_place_never_lowers_a_mark_of_the_release_silently(course):
         ]
 
 
-def test_a_fall_that_was_decided_with_0_9_0_stays_decided(course):
+@pytest.mark.parametrize("was_decided", [False, True])
+def test_a_fall_that_was_decided_with_0_9_0_stays_decided(course, was_decided):
     hand_in(course, "ada", MOUNT[0], unmet=[OLD_GOAL])
-    work = grades(course)["ada"].work
-    path = Path("grades/grader/ada.json")
-    stored = json.loads(path.read_text()) | {"earlier_score": 4}
-    for key in (
-        "judged_by",
-        "version",
-        "changes",
-        "last_score",
-        "last_cause",
-        "was_reproduced",
-        "review_kinds",
-    ):
-        del stored[key]
-    path.write_text(json.dumps(stored))
-    assert grades()["ada"].review == ["the same files got 4 before; labkit was upgraded from 0.8.0"]
+    grades(course)
+    work = as_stored_by_0_9_0(course, earlier_score=4)
     reviewed = ["earns less than with labkit 0.8.0, which gave 4 to the same files"]
-    Path("grades/marks.json").write_text(json.dumps({"ada": {"work": work, "reviewed": reviewed}}))
-    assert grades(course)["ada"].review == []
+    marks = {"ada": {"work": work, "reviewed": reviewed}} if was_decided else {}
+    Path("grades/marks.json").write_text(json.dumps(marks))
+    expected = (
+        [] if was_decided else ["the same files got 4 before; labkit was upgraded from 0.8.0"]
+    )
+    assert grades()["ada"].review == grades(course)["ada"].review == expected
 
 
 def test_a_goal_that_the_next_release_adds_is_held_against_no_earlier_work(course, monkeypatch):
@@ -362,9 +361,10 @@ def test_the_question_of_the_release_and_its_stored_mark_still_count(course):
     hand_in(course, "bo", MOUNT[1], is_old=True)
     hand_in(course, "cy", MOUNT[2], answer="Other words.")
     assert grades(course)["bo"].written[0].text == ""
+    as_stored_by_0_9_0(course)
     entry = {"points": 1.5, "comment": "", "digest": "0166fee6ac84c6a67e00255e"}
     Path("grades/written-marks.json").write_text(json.dumps({ANSWER_ID: {"ada": entry}}))
-    assert grades()["ada"].score == 5.5
+    assert grades()["ada"].score == grades(course)["ada"].score == 5.5
     pages = marking_pages()
     assert CAUSE_QUESTION in pages["ada"]
     assert "What to look for" not in pages["ada"]

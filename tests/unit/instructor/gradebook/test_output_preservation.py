@@ -7,14 +7,15 @@ from dataclasses import replace
 import pytest
 
 from labkit.grading.reports.output_files import OutputFiles
-from labkit.grading.reports.result import ResultStore
 from labkit.grading.reports.student_view import student_view
 from labkit.grading.runner import Grader
 from labkit.grading.submissions.attempts import Submission
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.tables import Gradebook
 from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.notebook_file import Attachment, Cell, Notebook
-from tests.unit.grading.test_submissions import NAME, exercise
+from tests.unit.grading.test_submissions import exercise
+from tests.unit.instructor.gradebook.record.test_upgrade import store
 from tests.unit.instructor.gradebook.test_gradebook import result
 
 __all__ = ["exercise"]  # the fixture
@@ -41,18 +42,17 @@ def test_a_preexisting_file_is_not_overwritten(tmp_path):
 
 
 def test_the_files_of_an_earlier_version_are_ours(tmp_path):
-    ResultStore(tmp_path).save(result())
+    store(tmp_path)
     (tmp_path / "grades.csv").write_text("as it wrote them")
+    GradeDirectory(tmp_path)
     assert OutputFiles(tmp_path).write(tmp_path / "grades.csv", "new").name == "grades.csv"
 
 
-def test_another_exercises_results_are_noticed(tmp_path):
-    store = ResultStore(tmp_path)
-    OutputFiles(tmp_path).write(tmp_path / "a", "b")
-    assert store.other_exercise(NAME) == ""
-    store.save(result(exercise="05-other"))
-    assert store.other_exercise(NAME) == "05-other"
-    assert store.other_exercise("05-other") == ""
+def test_a_directory_of_an_earlier_version_knows_its_exercise(tmp_path):
+    OutputFiles(tmp_path / "new").write(tmp_path / "new/a", "b")
+    assert GradeDirectory(tmp_path / "new").record.checks.exercise == ""
+    store(tmp_path, exercise="05-other")
+    assert GradeDirectory(tmp_path).record.checks.exercise == "05-other"
 
 
 def test_hidden_checks_that_cost_points_are_mentioned():

@@ -16,6 +16,7 @@ from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.pages.review_page import case_key
 from labkit.instructor.gradebook.review_server import ReviewServer
 from labkit.records.course.notebook_file import parse_notebook
+from tests.unit.instructor.gradebook.records import offering, save
 from tests.unit.instructor.gradebook.test_gradebook import result
 
 MARKUP = '"><script>alert(1)</script>'
@@ -24,15 +25,15 @@ MARKUP = '"><script>alert(1)</script>'
 def case(student, detail="cell 3 fails"):
     cell = {"cell": 3, "source": MARKUP, "saved": MARKUP, "replay": MARKUP, "is_failure": True}
     evidence = {"cells": [cell], "warnings": [MARKUP]}
-    review = [ReviewReason(ReasonKind.OTHER, f"the saved %check shows more; {detail}")]
-    return result(student=student, score=1.0, saved_score=3.0, review=review, evidence=evidence)
+    review = [offering(3, f"the saved %check shows more; {detail}")]
+    return result(student=student, score=1.0, review=review, evidence=evidence)
 
 
 @pytest.fixture
 def server(tmp_path):
     directory = GradeDirectory(tmp_path)
     for student in ("ada", "bo", MARKUP):
-        directory.store.save(case(student))
+        save(directory, case(student))
     with ReviewServer(directory) as running:
         thread = threading.Thread(target=running.serve_forever, args=[0.01])
         thread.start()
@@ -62,12 +63,12 @@ def marks(server):
 
 def test_only_the_holder_of_the_token_reads_or_decides(server):
     assert server.server_address[0] == "127.0.0.1"
-    form = {"case": case_key(case("ada")), "choice": "saved"}
+    form = {"case": case_key(server.directory.grades()[1]), "choice": "saved"}
     assert send(server, "/")[0] == send(server, "/wrong/decide", form)[0] == 403
     assert send(server, f"/{server.token}/", Host="example.org")[0] == 403
     assert send(server, f"/{server.token}/decide", form, Origin="http://example.org")[0] == 403
     assert send(server, f"/{server.token}/reports/..%2Freview.html")[0] == 404
-    assert send(server, f"/{server.token}/grader/ada.json")[0] == 404
+    assert send(server, f"/{server.token}/grader/record.jsonl")[0] == 404
     assert marks(server)["ada"] == (1, True)
 
 
@@ -83,14 +84,15 @@ def test_decisions_are_taken_for_many_at_once_and_survive_a_regrade(server):
     assert decide(server, ["bo"], choice="points", points="9") == 409
     assert decide(server, ["bo"], choice="replayed", comment="See me.") == 303
     for student in ("ada", "bo"):
-        server.directory.store.save(case(student, "cell 2 has another output"))
+        save(server.directory, case(student, "cell 2 has another output"))
     assert marks(server) == {"ada": (3, False), "bo": (1, False), MARKUP: (3, False)}
     assert "See me." in send(server, f"/{server.token}/reports/bo.html")[1]
 
 
 def test_saved_marks_are_given_although_one_student_lost_nothing(server):
-    server.directory.store.save(
-        result(student="bo", score=2.0, review=[ReviewReason(ReasonKind.OTHER, "handed in late")])
+    save(
+        server.directory,
+        result(student="bo", score=2.0, review=[ReviewReason(ReasonKind.OTHER, "handed in late")]),
     )
     assert decide(server, ["ada", "bo"], choice="saved") == 303
     assert marks(server) == {"ada": (3, False), "bo": (2, False), MARKUP: (1, True)}
@@ -98,7 +100,7 @@ def test_saved_marks_are_given_although_one_student_lost_nothing(server):
 
 def test_a_page_that_is_out_of_date_decides_nothing(server):
     keys = [case_key(row) for row in server.directory.grades()]
-    server.directory.store.save(case("bo", "something else"))
+    save(server.directory, case("bo", "something else"))
     assert send(server, f"/{server.token}/decide", {"case": keys, "choice": "saved"})[0] == 409
     assert set(marks(server).values()) == {(1, True)}
 
@@ -116,10 +118,13 @@ def test_only_the_forms_address_takes_a_decision(server):
     assert send(server, f"/{server.token}/", {"choice": "saved"})[0] == 400
 
 
-def test_a_damaged_file_of_marks_is_named_on_the_page(server):
-    (server.directory.path / "marks.json").write_text("{")
+def test_a_damaged_record_is_named_on_the_page(server):
+    record = server.directory.folder / "record.jsonl"
+    intact = record.read_bytes()
+    record.write_bytes(intact + b"{\n")
     status, html = send(server, f"/{server.token}/")
-    assert (status, "marks.json" in html) == (500, True)
+    assert (status, "record.jsonl" in html) == (500, True)
+    record.write_bytes(intact)  # closing the server reads it
 
 
 def test_the_first_difference_ignores_ids_and_times():

@@ -4,9 +4,10 @@ import io
 import zipfile
 from xml.etree import ElementTree
 
-from labkit.grading.reports.result import ResultStore
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.spreadsheet import spreadsheet
 from labkit.instructor.gradebook.tables import Gradebook
+from tests.unit.instructor.gradebook.record.test_upgrade import store
 from tests.unit.instructor.gradebook.test_gradebook import result
 
 MAIN = "{http://schemas.openxmlformats.org/spreadsheetml/2006/main}"
@@ -68,8 +69,9 @@ def test_checks_with_the_same_title_have_a_column_each(tmp_path):
 
 
 def test_a_spreadsheet_from_before_the_digests_is_replaced(tmp_path):
-    ResultStore(tmp_path).save(result())
+    store(tmp_path)
     (tmp_path / "grades.xlsx").write_bytes(b"as an earlier version wrote it")
+    GradeDirectory(tmp_path)
     assert Gradebook(tmp_path, "Walls").write_spreadsheet([result()]).name == "grades.xlsx"
 
 

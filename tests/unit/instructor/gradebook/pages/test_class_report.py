@@ -6,12 +6,12 @@ from xml.etree import ElementTree
 
 import pytest
 
-from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.written import WrittenAnswer
 from labkit.instructor.gradebook.pages.class_report import render_class_report
 from labkit.instructor.gradebook.term import GradedExercise, term_table
 from tests.unit.instructor.gradebook.pages.pages import parse, table, text
+from tests.unit.instructor.gradebook.records import offering
 from tests.unit.instructor.gradebook.test_gradebook import result
 
 LONG_TITLE = "the data survives the removal of the container that wrote it"
@@ -81,9 +81,9 @@ def test_the_hardest_checks_are_shown_before_written_answers_are_marked():
 
 def test_the_report_counts_decisions_and_not_accidents_of_the_replay():
     evidence = {"scores": {"端口": 1, LONG_TITLE: 0}}
-    disputed = graded("ada", "accident", "empty", saved_score=2, evidence=evidence)
+    disputed = graded("ada", "accident", "empty", evidence=evidence)
     grades = [
-        replace(disputed, review=[ReviewReason(ReasonKind.OTHER, "the saved %check shows more")]),
+        replace(disputed, review=[offering(2, "the saved %check shows more")]),
         replace(disputed, student="given the saved mark", status="marked", score=2),
         replace(disputed, student="given full marks", status="marked", score=3),
         replace(disputed, student="given other points", status="marked", score=2.5),

@@ -2,14 +2,14 @@
 
 import pytest
 
-from labkit.grading.reports.student_view import student_view
+from labkit.instructor.gradebook.marks.grade import report_view
 from labkit.instructor.gradebook.pages.html_report import render
 from tests.unit.instructor.gradebook.pages.pages import parse, text, texts
 from tests.unit.instructor.gradebook.test_gradebook import result
 
 
 def page(**changes):
-    return parse(render(student_view(result(**changes), "Walls")))
+    return parse(render(report_view(result(**changes), "Walls")))
 
 
 def test_a_failed_check_shows_its_verdicts_and_the_students_cell():

@@ -5,21 +5,25 @@ from pathlib import Path
 
 import pytest
 
-from labkit.grading.reports.result import MARKED
 from labkit.grading.review_reason import ReasonKind, ReviewReason
-from labkit.instructor.gradebook.merging import ABSENT
+from labkit.instructor.gradebook.marks.grade import ABSENT, MARKED
 from labkit.instructor.gradebook.pages.review_page import render_review
+from labkit.instructor.gradebook.record.facts import Basis
+from labkit.instructor.gradebook.record.record import Record
 from labkit.instructor.gradebook.resemblance import Pair
 from tests.unit.instructor.gradebook.pages.pages import parse, table, text, texts
+from tests.unit.instructor.gradebook.records import offering
 from tests.unit.instructor.gradebook.test_gradebook import result
 
 
 def case(**changes):
-    return result(**{"review": [ReviewReason(ReasonKind.OTHER, "a reason")], **changes})
+    row = result(**{"review": [ReviewReason(ReasonKind.OTHER, "a reason")], **changes})
+    row.basis = Basis(replayed=row.checks_score)
+    return row
 
 
 def page(*grades, pairs=(), out=Path("/grades"), is_served=False):
-    return parse(render_review("Walls", out, grades, pairs, is_served=is_served))
+    return parse(render_review("Walls", out, grades, pairs, Record(), is_served=is_served))
 
 
 def article(row, **options):
@@ -27,7 +31,7 @@ def article(row, **options):
 
 
 def test_cases_without_a_mark_come_first_and_each_leads_to_the_next():
-    review = page(case(saved_score=3.0), case(student="bo", status="unreadable"), result())
+    review = page(case(review=[offering(3.0)]), case(student="bo", status="unreadable"), result())
     assert table(review.find(".//table")) == [
         ["bo", "no mark", "", "a reason"],
         ["ann", "1.5 of 4, undecided", "3", "a reason"],
@@ -38,7 +42,9 @@ def test_cases_without_a_mark_come_first_and_each_leads_to_the_next():
 
 
 def test_saved_marks_are_offered_only_if_a_case_has_one():
-    assert "Give the saved or earlier marks" in text(page(case(saved_score=0.0), is_served=True))
+    assert "Give the saved or earlier marks" in text(
+        page(case(review=[offering(0.0)]), is_served=True)
+    )
     assert "Give the saved or earlier marks" not in text(page(case(), is_served=True))
 
 
@@ -75,7 +81,7 @@ def test_a_mark_below_the_saved_check_shows_the_warnings_and_both_outputs():
 def test_a_member_of_a_group_links_to_the_groups_notebook(tmp_path):
     (tmp_path / "notebooks").mkdir()
     (tmp_path / "notebooks/red.ipynb").touch()
-    links = article(case(submitted_as="red"), out=tmp_path).iterfind("p/a")
+    links = article(case(submitted_as="red", notebook="red.ipynb"), out=tmp_path).iterfind("p/a")
     assert [link.get("href") for link in links] == ["reports/ann.html", "notebooks/red.ipynb"]
 
 
@@ -84,18 +90,22 @@ def test_a_member_of_a_group_links_to_the_groups_notebook(tmp_path):
     [
         ({}, {"replayed": "Accept the replayed mark: 1.5"}),
         (
-            {"saved_score": 3.0},
+            {"review": [offering(3)]},
             {"saved": "Give the saved mark: 3", "replayed": "Accept the replayed mark: 1.5"},
         ),
         ({"earned": 2.0}, {"replayed": "Accept the replayed mark: 2"}),
-        ({"status": MARKED}, {"replayed": "Keep the mark: 1.5"}),
+        (
+            {"status": MARKED},
+            {"keep": "Keep the mark: 1.5", "replayed": "Give the replayed mark: 1.5"},
+        ),
         ({"status": "unreadable"}, {"zero": "Give 0"}),
     ],
     ids=["replayed", "saved", "before a penalty", "set by hand", "no mark"],
 )
 def test_the_buttons_offer_the_marks_that_a_case_has(changes, buttons):
-    first, *others = article(case(**changes), is_served=True).iter("button")
+    first, *others, last = article(case(**changes), is_served=True).iter("button")
     assert first.get("value") == "points"  # the one that Enter presses
+    assert last.get("value") == "comment"
     assert {button.get("value"): text(button) for button in others} == buttons
 
 

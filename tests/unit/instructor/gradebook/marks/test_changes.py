@@ -4,10 +4,10 @@ import pytest
 
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.seen_marks import compare_with_seen
-from labkit.instructor.gradebook.mark_changes import with_change_recorded, with_fall_listed
 from labkit.records.course.judged_by import JudgedBy
 from tests.support.tables import table
 from tests.unit.grading.results import BEFORE_CORRECTION, UNRECORDED, replayed, saw
+from tests.unit.instructor.gradebook.records import Book, save
 
 MISMATCH, EARLIER = ReasonKind.MISMATCH, ReasonKind.EARLIER_MARK
 CORRECTED = "the exercise was corrected"
@@ -16,17 +16,15 @@ CORRECTED = "the exercise was corrected"
 def run(score, version="v1", seen=None, **fields):
     """Return a run that gives `score` with a version of the exercise. None is no mark."""
     status = "not-gradable-here" if score is None else None
-    fields = {"work": "files", "conditions": version, **fields}
+    fields = {"conditions": version, **fields}
     result = replayed((score or 1) - 1, status=status, version=version, **fields)
     return compare_with_seen(result, seen) if seen else result
 
 
 def after(*runs):
-    """Return the result that the gradebook shows after these runs."""
-    stored = None
-    for result in runs:
-        stored = with_change_recorded(result, stored)
-    return with_fall_listed(stored)
+    """Return the grade after these runs of the same files."""
+    [row] = Book(*runs).grades()
+    return row
 
 
 @table(
@@ -43,7 +41,6 @@ def after(*runs):
         "a fall across runs without a mark": ([run(4), run(None), run(None), run(3)], [(4, 3)], 4),
         "no mark after a fall": ([run(4), run(3), run(None)], [(4, 3)], None),
         "a mark at last": ([run(None), run(3)], [], None),
-        "other files": ([run(5), run(4), run(3, work="others")], [], None),
     },
 )
 def test_every_change_is_recorded_and_a_fall_is_reviewed(runs, changes, offered):
@@ -54,8 +51,16 @@ def test_every_change_is_recorded_and_a_fall_is_reviewed(runs, changes, offered)
     assert [reason.kind for reason in result.review] == [EARLIER] * bool(offered)
 
 
+def test_a_lower_mark_for_other_files_is_no_change():
+    book = Book(run(5), run(4))
+    save(book, run(3), work="others")
+    [row] = book.grades()
+    assert (row.score, row.changes, row.review) == (3, [], [])
+
+
 def of_0_9_0(score, conditions="v1", **fields):
-    return run(score, "", conditions=conditions, judged_by=JudgedBy(), **fields)
+    judged_by = JudgedBy(labkit="0.9.0 or earlier")
+    return run(score, "", conditions=conditions, judged_by=judged_by, **fields)
 
 
 @table(
@@ -109,8 +114,8 @@ def test_the_higher_of_the_earlier_mark_and_the_seen_one_is_offered(before, seen
 
 
 def test_an_earlier_mark_below_one_point_is_offered_as_it_was():
-    before = replayed(0.5, 0, work="files", version="v1")
-    assert after(before, replayed(0, 0, work="files", version="v2")).saved_score == 0.5
+    before = replayed(0.5, 0, version="v1")
+    assert after(before, replayed(0, 0, version="v2")).saved_score == 0.5
 
 
 def test_no_more_than_todays_maximum_is_offered():
@@ -149,5 +154,5 @@ def test_a_correction_does_not_make_a_receipt_of_0_9_0_suspect(runs, reasons):
 
 def test_only_a_mark_that_the_grader_gave_is_offered_once_the_receipt_is_explained():
     """The first run gave all that the receipt shows, but not the hidden check's point."""
-    first = compare_with_seen(replayed(3, 0, work="files", version="v1"), OLD_RECEIPT)
+    first = compare_with_seen(replayed(3, 0, version="v1"), OLD_RECEIPT)
     assert after(first, replay(2, "v2")).saved_score == 3
