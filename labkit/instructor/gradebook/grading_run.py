@@ -67,9 +67,11 @@ class GradingRun:
         if earlier := len(self._directory.record.uploads.keys() - given):
             print(f"{earlier} graded earlier and not among these submissions stay in the tables")
         ungraded = [job for job in jobs if not self._is_finished(job, given)]
-        self._done = len(jobs) - len(ungraded)
+        # An older upload that has its mark is no submission of today's class.
+        self._done = sum(job.is_newest for job in jobs) - sum(job.is_newest for job in ungraded)
         if self._done:
-            print(f"{self._done} of {len(jobs)} are graded already and have not changed")
+            total = self._done + len(ungraded)
+            print(f"{self._done} of {total} are graded already and have not changed")
         start = time.monotonic()
         try:
             self._grade_all(ungraded)

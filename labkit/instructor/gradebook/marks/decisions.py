@@ -33,6 +33,8 @@ class Standing:
     last: Decision | None = None
     """The last decision that confirmed or set the mark."""
     commented: Decision | None = None
+    seen: frozenset[tuple[str, str]] = frozenset()
+    """The work and the `key` of each reason that was decided since the mark was last changed."""
 
     @property
     def comment(self) -> str:
@@ -66,20 +68,24 @@ class Standing:
             reasons = [reason for reason in reasons if reason.kind not in _ABOUT_THE_REPLAY]
         elif now.replayed is None:
             return list(reasons)
-        return [reason for reason in reasons if reason.key not in self.last.basis.reasons]
+        return [reason for reason in reasons if (now.work, reason.key) not in self.seen]
 
 
 def standing(record: Record, group: str, own_names: Sequence[str]) -> Standing:
     """Add up the decisions on a student. Their own count before their group's, whenever made."""
     own = [decision for name in own_names for decision in record.decisions(name)]
     given, last, commented = None, None, None
+    seen: set[tuple[str, str]] = set()
     for decision in (*record.decisions(group), *sorted(own, key=lambda fact: fact.number)):
         commented = commented if decision.comment is None else decision
+        reasons = {(decision.basis.work, key) for key in decision.basis.reasons}
         if decision.action is Action.KEEP:
+            seen |= reasons
             last = decision if last is None or last.number < decision.number else last
         elif decision.action is not Action.COMMENT:
             given, last = (None if decision.points is None else decision), decision
-    return Standing(given, last, commented)
+            seen = reasons
+    return Standing(given, last, commented, frozenset(seen))
 
 
 def decide(

@@ -105,10 +105,13 @@ def _stored_results(folder: Path) -> list[dict[str, Any]]:
     for path in sorted(folder.glob("*.json")):
         try:
             stored = json.loads(path.read_text("utf-8"))
-            float(_result(stored).score or 0)
+            result = _result(stored)
+            for number in (result.score or 0, result.max, result.seconds):
+                float(number)
         except (OSError, ValueError, TypeError, LookupError, AttributeError):
             continue
-        results.append(stored)
+        if isinstance(result.status, str) and isinstance(result.student, str):
+            results.append(stored)
     return results
 
 
