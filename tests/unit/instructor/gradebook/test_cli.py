@@ -198,7 +198,7 @@ def test_the_notebooks_own_seed_counts_unless_one_is_given(classroom):
     classroom.grade()
     assert classroom.scores == {"ada": "5"}
     classroom.grade("--seed", 7)
-    assert classroom.scores == {"ada": "3"}
+    assert "ada: 5 → 3, undecided" in classroom.out
 
 
 def test_seed_each_lists_default_and_shared_seeds_for_review(classroom):

@@ -327,7 +327,7 @@ def test_the_drafts_and_the_lateness_of_a_newer_worksheet_count(tmp_path, capsys
     main(["policy", str(tmp_path), str(tmp_path / "policy.toml")])
     main(["fill", str(tmp_path), str(tmp_path / "newer.csv")])
     assert (tmp_path / "newer.filled.csv").read_bytes() == newer.format("", "80.00", "").encode()
-    assert "a draft that is still to review: Ada Quill_1" in capsys.readouterr().out
+    assert "undecided, Ada Quill_1: Moodle calls the submission a draft" in capsys.readouterr().out
     late = rows(tmp_path / "grades.csv")[1]
     assert (late["score"], late["earned"], late["penalty"]) == ("3.2", "4", "0.8")
 
