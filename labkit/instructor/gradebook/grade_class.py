@@ -112,7 +112,7 @@ def grade_class(options: Options) -> int:
         # Nothing is recorded unless the self-check passes.
         planned = record.with_facts(news)
         compare = partial(_with_class_doubts, exercise, exam, course, planned.roster, options)
-        work = list(jobs(planned, contents, exercise, compare))
+        work = list(jobs(planned, contents, exercise, given, compare))
         if cluster:
             options = replace(options, jobs=cluster.threads)
         elif grader.factory.in_own_kernel:
@@ -135,7 +135,7 @@ def grade_class(options: Options) -> int:
                 grader.lock = RunLock(capacity.has_room)
             grader = replace(grader, executed=out / "notebooks", products=products)
             run = GradingRun(grader, directory, options, cancel, cluster)
-            return run.run(news, work, given)
+            return run.run(news, work, {student for student, _ in given})
         except Cancelled:
             print("interrupted before any submission was graded", file=sys.stderr)
             return INTERRUPTED

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from labkit.grading.submissions.attempts import Submission
@@ -33,12 +33,13 @@ def download_facts(
     exercise: Exercise,
     record: Record,
     contents: Contents,
-) -> tuple[list[Fact], set[str]]:
-    """Store a download's files. Return what the record does not know yet, and the students."""
+) -> tuple[list[Fact], set[tuple[str, str]]]:
+    """Store a download's files. Return what is news, and the student and work of each upload."""
     names = _recorded_names(download.submissions, record)
     with_files = {file.student for file in download.left_out}
     facts: list[Fact] = []
     last: dict[str, Upload] = {}
+    given = set()
     for latest in download.submissions:
         student = names[latest.student]
         known = record.uploads.get(student, [])
@@ -50,6 +51,7 @@ def download_facts(
             if upload not in known:
                 facts.append(upload)
             last[student] = upload
+            given.add((student, upload.work))
     for file in download.left_out:
         fact = UngradedFile(names.get(file.student, file.student), file.path, file.reason)
         if fact not in record.about(fact.student):
@@ -58,7 +60,7 @@ def download_facts(
         if roster.sheet.text != record.class_list.text:
             facts.append(ClassList(roster.sheet.text))
         facts += worksheet_facts(roster, last, record)
-    return facts, set(last)
+    return facts, given
 
 
 def _recorded_names(submissions: Sequence[Submission], record: Record) -> dict[str, str]:
@@ -120,16 +122,20 @@ def jobs(
     record: Record,
     contents: Contents,
     exercise: Exercise,
+    given: Collection[tuple[str, str]],
     with_doubts: Callable[[list[Submission]], list[Submission]],
 ) -> Iterator[Job]:
     """Yield all stored work whose mark decides a grade, whichever download it came from.
 
-    `with_doubts` compares the class, in which each student has one submission.
+    Older work that no run has finished is left out unless it is `given` again: it may be what
+    ended that run. `with_doubts` compares the class, in which each student has one submission.
     """
     state = ClassState(record)
     works: dict[str, dict[str, Submission]] = defaultdict(dict)
     for upload in state.needed():
-        if upload.work not in works[upload.student]:
+        key = upload.student, upload.work
+        is_wanted = key in given or upload == state.newest[upload.student] or record.replays(*key)
+        if is_wanted and upload.work not in works[upload.student]:
             readings = (u for u in record.uploads[upload.student] if u.work == upload.work)
             stored = (contents.submission(u, exercise) for u in (upload, *readings))
             if submission := next(filter(None, stored), None):

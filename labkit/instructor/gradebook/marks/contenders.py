@@ -84,8 +84,6 @@ def field_of(seat: Seat, record: Record) -> Field:
     terms = terms_of(seat, seat.identity(last.upload.origin), record)
     usable = [attempt for attempt in ordered if attempt is last or not attempt.upload.problem]
     *older, head = _with_lateness(seat, usable, terms, record)
-    # An upload that an interrupted run never reached has no mark to lose.
-    older = [other for other in older if other.replays or _is_less_late(other, head)]
     last_by_days = {other.late.days: other for other in older if _is_less_late(other, head)}
     rivals, unsure = list(last_by_days.values()), []
     for other in older:
@@ -154,7 +152,7 @@ def choose(field: Field, seat: Seat, record: Record, decided: Standing) -> Choic
         ReviewReason(ReasonKind.UPLOADS, f"a later upload was not graded: {u.problem}", work=u.work)
         for u in field.unusable
     ]
-    for other in field.unsure:
+    for other in (each for each in field.unsure if each.replays):
         score = other.replays[-1].result.score
         if score is not None and worth(other) > worth(counted):
             text = (

@@ -184,7 +184,9 @@ def _absent(seat: Seat, model: Result) -> Grade:
 
 def _outdated(field: Field, counted: Contender, checks: Checks) -> list[ReviewReason]:
     """Return a reason if an attempt that may count lacks a replay with today's checks."""
-    for contender in (field.newest, *field.rivals):
+    has_lost_points = counted.replays[-1].result.status != "ok"
+    unjudged = [other for other in field.unsure if has_lost_points and not other.replays]
+    for contender in (field.newest, *field.rivals, *unjudged):
         result = contender.replays[-1].result if contender.replays else None
         if result is None or (result.score is not None and not _is_current(result, checks)):
             text = (
