@@ -479,6 +479,38 @@ def test_the_home_and_an_exercise_of_every_release_open_whole(version, tmp_path)
     assert_full_marks(tmp_path, sys.executable, exercise)
 
 
+def scores(out="grades"):
+    rows = csv.DictReader(Path(out, "grades.csv").read_text("utf-8-sig").splitlines())
+    return {row["student"]: row["score"] for row in rows}
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("version", EVERY_RELEASE)
+def test_the_grades_and_decisions_of_every_release_open_whole(version, tmp_path):
+    clone = clone_at(EVERY_RELEASE[version], tmp_path / "clone")
+    python = install(clone)
+    exercise = shutil.copytree(clone / "exercises/07-volumes", tmp_path / "exercises/07-volumes")
+    for student, source in (("ada", "solution"), ("bo", "07-volumes"), ("cy", "07-volumes")):
+        Path("in", student).mkdir(parents=True)
+        shutil.copy(exercise / f"{source}.ipynb", f"in/{student}/07-volumes.ipynb")
+    Path("in/cy/07-volumes.ipynb").write_text("{")
+    grading = f"grade {exercise} --submissions in --out grades"
+    labkit(grading, python)
+    if "gradebook" in labkit("--help", python):
+        for decision in ("ada", "bo 3.5 --comment Come.", "cy 0"):
+            labkit(f"gradebook mark grades {decision}", python)
+        assert (scores()["bo"], scores()["cy"]) == ("3.5", "0")
+    before, review = scores(), Path("grades/needs-review.csv").read_text("utf-8-sig")
+    labkit("down")
+
+    labkit("gradebook report grades")
+    assert scores() == before
+    assert Path("grades/needs-review.csv").read_text("utf-8-sig") == review
+    assert not list(Path("grades").glob("**/*.new.*"))
+    assert "changed" not in labkit(grading).replace("have not changed", "")
+    assert scores() == before
+
+
 def parts_on_route(folder, name):
     """Return the IDs of the single parts that a course's route takes."""
     course, ids = load_course(folder), []

@@ -299,7 +299,8 @@ def _finished(directory: GradeDirectory) -> GradedExercise:
 
 def _find(grades: Sequence[Grade], name: str) -> tuple[str, list[Grade]]:
     """Return the student or group that `name` identifies, and its rows. Raises LabkitError."""
-    name = unicodedata.normalize("NFC", name)
+    typed = name.encode(errors="surrogateescape").decode(errors="replace")  # in an ASCII locale
+    name = unicodedata.normalize("NFC", typed)
     if rows := [row for row in grades if name and name in (row.student, row.submitted_as)]:
         return name, rows
     rows = [

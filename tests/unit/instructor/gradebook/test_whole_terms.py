@@ -246,7 +246,9 @@ class Term(RuleBasedStateMachine):
         for row in grades:
             student = row.student.split("_")[0]
             report = json.loads(Path(f"grades/reports/{slug(row.student)}.json").read_text())
-            shown = [float(text) if text else None for text in (entered[student], listed[row.student])]
+            shown = [
+                float(text) if text else None for text in (entered[student], listed[row.student])
+            ]
             assert [*shown, report["score"]] == [row.final_score] * 3
             if row.is_undecided:
                 assert (row.final_score, student in returned) == (None, False)
