@@ -25,7 +25,28 @@ from labkit.instructor.gradebook.record.facts import Checks, Replay, Upload
 from labkit.instructor.gradebook.review_server import ReviewServer
 
 CLICKS = 9
-WORDS = "run volume network exec logs inspect stop build -d -v -p --rm --name | ( ) = [ ] :".split()
+WORDS = [
+    "run",
+    "volume",
+    "network",
+    "exec",
+    "logs",
+    "inspect",
+    "stop",
+    "build",
+    "-d",
+    "-v",
+    "-p",
+    "--rm",
+    "--name",
+    "|",
+    "(",
+    ")",
+    "=",
+    "[",
+    "]",
+    ":",
+]
 
 
 def result(student, score, rng):
@@ -42,7 +63,7 @@ def result(student, score, rng):
 
 
 def write_class(out, count):
-    rng, facts = random.Random(count), [Checks("07-volumes", "Volumes", "now")]  # noqa: S311
+    rng, facts = random.Random(count), [Checks("07-volumes", "Volumes", "now")]
     for number in range(count):
         last = result(f"student-{number}", rng.randrange(9), rng)
         before = replace(last, score=last.score + (number % 3 == 0))
@@ -80,8 +101,8 @@ def main():
         files, opening, click, cpu = measure(count)
         first = first or cpu
         print(
-            f"{count:5} students: a click {click:.3f} s ({cpu:.3f} s of CPU, {cpu / first:.1f} × the "
-            f"first), the first page {opening:.1f} s, all files {files:.1f} s"
+            f"{count:5} students: a click {click:.3f} s ({cpu:.3f} s of CPU, {cpu / first:.1f} × "
+            f"the first), the first page {opening:.1f} s, all files {files:.1f} s"
         )
 
 
