@@ -200,5 +200,5 @@ def test_a_class_is_graded_by_variant_also_after_a_new_edition(own_lab, tmp_path
     }
     assert all("not marked yet" in reason for row in rows.values() for reason in row.review)
     assert "renamed-file" in Path("grades/exercise-report.html").read_text()
-    stored = "".join(path.read_text() for path in Path("grades").rglob("*.json"))
+    stored = "".join(path.read_text() for path in Path("grades").rglob("*.json*"))
     assert "The other variants' causes" in stored

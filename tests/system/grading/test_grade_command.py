@@ -103,7 +103,7 @@ def test_a_class_gets_the_expected_statuses_scores_and_review_list(
         "ben": ("partial", "4"),
         "cat": ("blank", "0"),
         "dan": ("unreadable", ""),
-        "eve": ("timeout", "0"),
+        "eve": ("timeout", ""),
         "'=fox": ("ok", "5"),
     }
     # dan's file cannot be read, and eve ran out of time. So short a solution proves no copying.
