@@ -13,7 +13,7 @@ EXEMPT_PACKAGES = {"base", "cluster", "daemon", "host", "sandbox", "trash", "wor
 # These write the files that the programs of the same names write.
 EXEMPT_PACKAGES |= {"compose", "docker", "kubectl"}
 DESTRUCTIVE = re.compile(
-    r"\b(unlink|rmtree|remove_tree|rename|write_text|write_bytes|replace_file|write_atomically"
+    r"\b(unlink|rmtree|remove_tree|rename|write_text|write_bytes|replace_file"
     r"|replacing|copy_file|private_file|os\.(remove|replace)|shutil\.(move|copy|copy2|copyfile))\("
     r"""|\.replace\([^,=()"'*\n]+\)|open\(.*"wb?"|O_TRUNC|dirs_exist_ok"""
 )
@@ -65,18 +65,18 @@ ALLOWED = {
     "the file is one of labkit's records": """
         supervised.start copy_seed.ensure_seed
         chapter.leave journal.write open_notebook.keep_deleted chapter_state._build
-        answers._write answers_directory._inherit grade_directory.save_policy
-        grade_directory.save_progress grade_directory.save_roster grade_directory.save_settings
-        grade_directory.save_statuses learner_copy.set_machine_notice origin.take_course
-        origin.update_copy publish.publish_changes result.save result.write_atomically
+        answers._write answers_directory._inherit contents.put publication.publish
+        upgrade.upgrade_directory upgrade._write_record
+        learner_copy.set_machine_notice origin.take_course
+        origin.update_copy publish.publish_changes
         build.write run.keep_run
         manifest.write_manifest upgrade_hint_counts.upgrade_hint_counts
     """,
     "it reads the file, and keeps what the user put there": """
         edition_archive.pack editions.label_handouts new_edition.begin_edition
         editions.record_edition generated_page._keep_earlier generated_page.write_page
-        learner_copy._sync_notebook learner_copy._write marks.write_marks released_ids._write
-        scaffold._append_entry scaffold.take_over written_marks.save
+        learner_copy._sync_notebook learner_copy._write released_ids._write
+        scaffold._append_entry scaffold.take_over
     """,
     "it has checked that the path is free or labkit's, or moved it to the trash": """
         cleanup.remove_drill files.clear_directory hand_in._write learner_copy._remove_if_untouched

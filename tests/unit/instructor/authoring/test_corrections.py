@@ -15,7 +15,7 @@ from labkit.instructor.authoring.exercise.undefined_names import undefined_names
 from labkit.instructor.authoring.toml_text import toml_lines
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.pages.page import render_page
-from labkit.instructor.gradebook.pages.review_page import case_key
+from labkit.instructor.gradebook.pages.review_page import STUDENT_PAGE, case_key, render_student
 from labkit.instructor.gradebook.result_details import answered_levels
 from labkit.instructor.gradebook.review_server import ReviewServer
 from labkit.lessons.checks.exercise import Exercise
@@ -240,7 +240,8 @@ def test_a_mark_that_was_set_by_hand_stays_and_the_list_says_so(room):
     room.labkit("gradebook", "mark", "grades", "ada", "4.5")
     correct(room)
     room.grade()
-    assert "ada: 4 → 5, but the 4.5 that you gave stays" in room.out
+    assert "ada: 4 → 5, and you gave 4.5, undecided until you review it" in room.out
+    assert (grades()["ada"].score, room.scores["ada"]) == (4.5, "")
 
 
 def test_an_undecided_mark_is_undecided_in_every_table(room):
@@ -272,7 +273,9 @@ def test_any_students_answers_can_be_read_and_marked_on_the_review_page(room):
     hand_in_three(room)
     room.grade()
     with ReviewServer(GradeDirectory(Path("grades"))) as server:
-        ada, _, _ = parse(server.render()).findall(".//details[@class='student']")
+        ada, _, _ = parse(server.render()).findall(".//p[@class='students']/a")
+        row = server.find(ada.get("href").removeprefix(STUDENT_PAGE))
+        ada = parse(render_student(row, server.directory.path, server.directory.record))
         assert "both words are there: 1 of 2" in text(ada)
         assert "['cat', 'hen']" in text(ada.find(".//div/pre"))
         server.decide({"case": [case_key(grades()["ada"])], "choice": ["points"], "points": ["5"]})
