@@ -25,28 +25,7 @@ from labkit.instructor.gradebook.record.facts import Checks, Replay, Upload
 from labkit.instructor.gradebook.review_server import ReviewServer
 
 CLICKS = 9
-WORDS = [
-    "run",
-    "volume",
-    "network",
-    "exec",
-    "logs",
-    "inspect",
-    "stop",
-    "build",
-    "-d",
-    "-v",
-    "-p",
-    "--rm",
-    "--name",
-    "|",
-    "(",
-    ")",
-    "=",
-    "[",
-    "]",
-    ":",
-]
+WORDS = "run volume network exec logs inspect stop build -d -v -p --rm --name | ( ) = [ ] :"
 
 
 def result(student, score, rng):
@@ -57,7 +36,7 @@ def result(student, score, rng):
         | {"losses": [] if n < score else [loss]}
         for n in range(10)
     ]
-    code = "\n".join("%docker " + " ".join(rng.choices(WORDS, k=10)) for _ in range(30))
+    code = "\n".join("%docker " + " ".join(rng.choices(WORDS.split(), k=10)) for _ in range(30))
     fields = {"report": {"checks": checks}, "code": code, "conditions": "now"}
     return Result(student, "07-volumes", "partial", "", score, 10, "1 of 1", 1, "f", **fields)
 

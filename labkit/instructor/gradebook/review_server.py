@@ -38,7 +38,7 @@ from labkit.instructor.gradebook.pages.review_page import (
     render_student,
 )
 from labkit.instructor.gradebook.publication import Publisher
-from labkit.instructor.gradebook.record.facts import Fact, Reversal, WrittenMark
+from labkit.instructor.gradebook.record.facts import Action, Fact, Reversal, WrittenMark
 from labkit.instructor.gradebook.record.record import Record
 
 _MAX_FORM_BYTES = 1 << 20
@@ -125,7 +125,11 @@ class ReviewServer(ThreadingHTTPServer):
             if undo:
                 return [_reversal(rows[0], undo, self.directory.record)]
             is_bulk = "several" in form or len(rows) > 1
-            return [chosen(row, choice, points, comment or None, is_bulk=is_bulk) for row in rows]
+            # One student's field shows their comment, so an empty one there removes it.
+            unchanged = "" if is_bulk or "comment" not in form else rows[0].comment
+            text = None if comment == unchanged else comment
+            made = (chosen(row, choice, points, text, is_bulk=is_bulk) for row in rows)
+            return [d for d in made if d.action is not Action.COMMENT or text is not None]
 
         self._amend(decisions)
 
@@ -225,7 +229,8 @@ class _Handler(BaseHTTPRequestHandler):
             self._respond(400, render_message("Bad request"))
             return
         try:
-            form = parse_qs(self.rfile.read(int(length)).decode(errors="replace"))
+            body = self.rfile.read(int(length)).decode(errors="replace")
+            form = parse_qs(body, keep_blank_values=True)
             if path == "decide" or is_student:
                 self.server.decide(form)
                 location = path if is_student else "./"

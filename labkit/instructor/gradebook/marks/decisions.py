@@ -145,17 +145,24 @@ def chosen(row: Grade, choice: str, typed: str, comment: str | None, *, is_bulk:
             hint="press “Set these points”, or empty the field",
         )
     elif choice == "comment":
-        action, comment = Action.COMMENT, comment or ""
+        action = Action.COMMENT
     elif choice not in ("saved", "replayed", "keep"):
         raise InvalidParameter(f"there is no choice {choice!r}")
     elif choice == "saved" and row.saved_score is not None:
         action, points = Action.OFFER if is_bulk else Action.POINTS, row.saved_score
-    elif row.score is None:
+    elif row.score is None and not (is_bulk and choice == "saved"):
         raise InvalidParameter(f"{row.student} has no {choice} mark", hint="leave this student out")
     elif choice == "replayed" and row.status == MARKED and (is_stale or not is_bulk):
         action = Action.REPLAYED
     elif choice == "saved" and (row.basis.replayed or 0) > (row.checks_score or 0):
         action = Action.REPLAYED  # the checks now give more than the earlier mark
+    if is_bulk and choice == "saved":
+        # This button says nothing about a case's other reasons, such as an unknown delay.
+        unseen = {reason.key for reason in row.review if "offer" not in reason.facts}
+        reasons = [key for key in row.basis.reasons if key not in unseen]
+        row = replace(row, basis=replace(row.basis, reasons=reasons))
+        if action is Action.KEEP and not (is_stale and row.status == MARKED):
+            action = Action.COMMENT
     return decide(row.student, [row], action, points, comment)
 
 

@@ -118,7 +118,8 @@ def late_reasons(
         text = f"handed in {late.text or 'late'}; no points were deducted"
         return [ReviewReason(ReasonKind.LATE, text, days=late.days)]
     if late.days is None:
-        text = f"late by an unknown time; give it in the policy's [days_late] ({late.text})"
+        words = "" if late.text == "late" else f" ({late.text})"
+        text = f"late by an unknown time; give it in the policy's [days_late]{words}"
         return [ReviewReason(ReasonKind.PENALTY, text, days=None)]
     if deducted and not rule.deducted_by and platform in _DEDUCTING_PLATFORMS:
         text = (

@@ -95,7 +95,7 @@ def test_saved_marks_are_given_although_one_student_lost_nothing(server):
         result(student="bo", score=2.0, review=[ReviewReason(ReasonKind.OTHER, "handed in late")]),
     )
     assert decide(server, ["ada", "bo"], choice="saved") == 303
-    assert marks(server) == {"ada": (3, False), "bo": (2, False), MARKUP: (1, True)}
+    assert marks(server) == {"ada": (3, False), "bo": (2, True), MARKUP: (1, True)}
 
 
 def test_a_page_that_is_out_of_date_decides_nothing(server):

@@ -138,6 +138,16 @@ def test_a_second_fall_is_measured_from_the_accepted_one(classroom):
     assert (classroom.scores, row().saved_score) == ({"ada": ""}, 4)
 
 
+def test_giving_everybody_their_earlier_mark_does_not_decide_an_unknown_delay(classroom):
+    download(classroom, "ada_LATE_41_9001_", FIVE)
+    policy(classroom, RULE)
+    click("saved", is_bulk=True)
+    assert row().is_undecided
+    correct(classroom, "dog", "emu")
+    click("saved", is_bulk=True)
+    assert (row().score, row().final_score) == (5, None)
+
+
 def test_earlier_marks_that_all_were_given_give_way_to_a_higher_replay(classroom):
     download(classroom, "ada/", FOUR)
     correct(classroom, "cat", "emu")
