@@ -1,28 +1,26 @@
-"""Zip files among the submissions, listed as directories of the same name."""
+"""Zip and tar files among the submissions, listed as directories of the same name."""
 
 from __future__ import annotations
 
-import io
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import partial
 from zipfile import ZipFile
 
 from labkit.base.errors import InvalidParameter
-from labkit.grading.submissions.uploads import Upload, list_entries, open_zip
+from labkit.grading.submissions.file_kinds import ARCHIVE_SUFFIX
+from labkit.grading.submissions.tar_files import MAX_FILES, MAX_UNPACKED_BYTES
+from labkit.grading.submissions.uploads import Upload, list_entries, open_archive
 
 _MAX_DEPTH = 3
-_MAX_ENTRIES = 100_000
-_MAX_BYTES = 2 << 30
-"""The limit on the notebooks and zip files in one archive, at all depths."""
 
 
 @dataclass
 class _Budget:
-    """The remaining limits on unpacking one archive."""
+    """The remaining limits on unpacking one archive, at all depths."""
 
-    entries: int = _MAX_ENTRIES
-    size: int = _MAX_BYTES
+    entries: int = MAX_FILES
+    size: int = MAX_UNPACKED_BYTES
 
 
 class _Opener:
@@ -34,15 +32,15 @@ class _Opener:
     def open(self, archive: Upload, depth: int) -> ZipFile:
         cached = self._open.get(depth)
         if cached is None or cached[0] is not archive:
-            source = archive.path or io.BytesIO(archive.read())
-            cached = self._open[depth] = archive, open_zip(source, archive.parts[-1])
+            source = archive.path or archive.read()
+            cached = self._open[depth] = archive, open_archive(source, archive.parts[-1])
         return cached[1]
 
 
 def expand_archives(uploads: Iterable[Upload], *, every: bool = False) -> list[Upload]:
-    """Return `uploads`, with each zip file that holds a notebook followed by its entries.
+    """Return `uploads`, with each archive that holds a notebook followed by its entries.
 
-    With `every`, all zip files are expanded. An archive that is damaged or too large gets one
+    With `every`, all archives are expanded. An archive that is damaged or too large gets one
     unreadable notebook, which gives the reason.
     """
     opener, expanded = _Opener(), []
@@ -61,13 +59,15 @@ def expand_archives(uploads: Iterable[Upload], *, every: bool = False) -> list[U
 def _entries(archive: Upload, opener: _Opener, budget: _Budget, depth: int) -> Iterator[Upload]:
     name = archive.parts[-1]
     if depth > _MAX_DEPTH:
-        raise InvalidParameter(f"{name} is nested in more than {_MAX_DEPTH} zip files")
+        raise InvalidParameter(f"{name} is nested in more than {_MAX_DEPTH} archives")
     for entry in list_entries(partial(opener.open, archive, depth), name):
         budget.entries -= 1
-        budget.size -= entry.size if entry.is_notebook or entry.is_archive else 0
+        # A tar file was unpacked as a whole, and of a zip file only these entries are.
+        is_unpacked = entry.is_notebook or entry.is_archive or not name.lower().endswith(".zip")
+        budget.size -= entry.size if is_unpacked else 0
         if budget.entries < 0 or budget.size < 0:
             raise InvalidParameter(
-                f"{name} unpacks to more than {_MAX_ENTRIES} files or {_MAX_BYTES >> 30} GiB"
+                f"{name} unpacks to more than {MAX_FILES} files or {MAX_UNPACKED_BYTES >> 30} GiB"
             )
         path = (*archive.parts, *entry.parts)
         upload = replace(entry, parts=path, source=path)
@@ -83,5 +83,5 @@ def _unreadable(archive: Upload, error: InvalidParameter) -> Upload:
     def read() -> bytes:
         raise error
 
-    name = f"{archive.parts[-1][:-4]}.ipynb"
+    name = ARCHIVE_SUFFIX.sub(".ipynb", archive.parts[-1])
     return Upload((*archive.parts, name), archive.modified, 0, 0, read, source=archive.source)

@@ -12,8 +12,15 @@ from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
 from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
-from labkit.grading.submissions.attempts import Submission, choose_submission
+from labkit.grading.submissions.attempts import (
+    CandidateFile,
+    Submission,
+    choose_submission,
+    is_attempt,
+    is_recognised,
+)
 from labkit.grading.submissions.downloads import common_directories
+from labkit.grading.submissions.file_kinds import ARCHIVE_SUFFIX
 from labkit.grading.submissions.git_clone import last_commit_time
 from labkit.grading.submissions.origin import Origin, Parts
 from labkit.grading.submissions.receipt import (
@@ -22,14 +29,15 @@ from labkit.grading.submissions.receipt import (
     RECEIPT_FILE,
     Receipt,
 )
-from labkit.grading.submissions.students import EXPORTS, StudentFiles, candidate_files
-from labkit.grading.submissions.uploads import Upload, read_attachments
+from labkit.grading.submissions.students import COURSE_FOLDERS, StudentFiles, candidate_files
+from labkit.grading.submissions.uploads import Upload, names_of, read_attachments
 from labkit.grading.submissions.variants import saved_variants
-from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.exercise import OWN_FILES, Exercise
 from labkit.lessons.checks.solution_calls import solution_call
 from labkit.records.course.notebook_file import Attachment, Notebook
 
 _TIMESTAMP = re.compile(rb"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:\.\d+)?( UTC)?")
+_RECORDS = (RECEIPT_FILE, PROGRESS_FILE, "timestamp.txt")
 
 
 @dataclass(frozen=True)
@@ -43,9 +51,9 @@ class Assembly:
 
     def reason_for(self, path: Parts) -> str:
         """Return why one of the student's files is not used."""
-        graded = self.submission.label or "the project"
-        elsewhere = f"it is not beside {graded}, which was graded"
-        return self.reasons.get(path) or self.submission.unreadable or elsewhere
+        graded = "/".join(self.submission.source) or "the project"
+        default = self.submission.unreadable or f"it is no part of {graded}, which was graded"
+        return self.reasons.get(path, default)
 
 
 def assemble(student: str, files: StudentFiles, source: Path, exercise: Exercise) -> Assembly:
@@ -54,41 +62,82 @@ def assemble(student: str, files: StudentFiles, source: Path, exercise: Exercise
     candidates = candidate_files(student, files, exercise)
     submission = choose_submission(student, candidates, exercise) if candidates else None
     if submission is not None and submission.notebook is not None:
-        graded = [upload for upload in uploads if "/".join(upload.parts) == submission.label][-1]
-        beside = _beside(graded, uploads)
+        graded = {upload.source: upload for upload in uploads}[submission.source]
+        beside = _beside(graded, uploads, candidates, exercise)
         exercise = exercise.for_notebook(submission.notebook)
-    elif exercise.files_only and (beside := _bare_files(files, exercise)):
+    elif exercise.files_only and (beside := _bare_files(uploads, exercise)):
         graded = max(beside.values(), key=lambda upload: upload.order)
         submission = Submission(student, "", "files without a notebook", b"", exercise.notebook)
-    elif submission is not None:
-        doubts = (*_file_doubts(files.doubts), *submission.doubts)
-        return Assembly(replace(submission, doubts=doubts, modified=uploads[-1].modified))
     else:
-        folder = source / student
-        is_closed = os.path.isdir(folder) and not os.access(folder, os.R_OK | os.X_OK)
-        reason = "the directory is not readable" if is_closed else "no notebook was handed in"
-        missing = Submission(student, "", "none", b"", None, reason, is_missing=True)
-        latest = uploads[-1]
-        missing = replace(missing, origin=latest.origin, modified=latest.modified)
-        return Assembly(replace(missing, doubts=_file_doubts(files.doubts)))
-    used = {upload.source for upload in (graded, *beside.values())}
-    origin = _origin(graded, beside, source / student)
-    submission = _with_variants(_with_records(submission, beside))
-    attachments, problems = read_attachments(
-        [(path, upload) for path, upload in beside.items() if not exercise.provides(path)]
+        submission = submission or _missing(student, uploads, source / student)
+        doubts = _file_doubts(files.doubts)
+        return Assembly(replace(submission, doubts=doubts, modified=uploads[-1].modified))
+    submission = replace(
+        submission,
+        doubts=(*_file_doubts(files.doubts), *submission.doubts),
+        origin=_origin(graded, beside, source / student),
+        modified=graded.modified,
     )
-    attachments = tuple(_with_mode(file, submission.receipt, exercise) for file in attachments)
-    doubts = (*_file_doubts(files.doubts), *submission.doubts, *_file_doubts(problems))
+    used = {upload.source for upload in (graded, *beside.values())}
+    submission, reasons = _with_files(submission, beside, exercise)
+    is_zero = submission.is_blank(exercise) and not has_reason(submission.doubts, ReasonKind.FILES)
+    if is_zero and (others := _possible_work(graded, uploads, candidates, exercise)):
+        text = f"the notebook is untouched, so the work may be in {names_of(others)}"
+        submission = submission.with_doubt(ReasonKind.FILES, text)
+    return Assembly(submission, used - set(reasons) | {graded.source}, reasons)
+
+
+def _missing(student: str, uploads: Sequence[Upload], folder: Path) -> Submission:
+    reason = "no notebook was handed in"
+    if os.path.isdir(folder) and not os.access(folder, os.R_OK | os.X_OK):
+        reason = "the directory is not readable"
+    elif files := [upload for upload in uploads if not (upload.is_folder or upload.is_receipt)]:
+        reason += f", only {names_of(files)}"
+    origin = uploads[-1].origin
+    return Submission(student, "", "none", b"", None, reason, is_missing=True, origin=origin)
+
+
+def _with_files(
+    submission: Submission, beside: dict[str, Upload], exercise: Exercise
+) -> tuple[Submission, dict[Parts, str]]:
+    """Add the files beside the notebook. Also return why the replay lacks any of the student's."""
+    submission = _with_variants(_with_records(submission, beside))
+    given = {path: upload for path, upload in sorted(beside.items()) if exercise.provides(path)}
+    attached = read_attachments({path: beside[path] for path in beside if path not in given})
+    attachments = tuple(_with_mode(file, submission.receipt, exercise) for file in attached.files)
+    doubts = (*submission.doubts, *_file_doubts(attached.problems))
     # The solution calls labkit's solver itself, so a copy of it would be listed twice.
     if not has_reason(submission.doubts, ReasonKind.SOLUTION):
         doubts += _solution_calls(submission.notebook, attachments, exercise)
-    discarded = tuple(
-        path
-        for path, upload in sorted(beside.items())
-        if exercise.provides(path) and _is_edited(path, upload, exercise)
-    )
-    submission = replace(submission, attachments=attachments, doubts=doubts, discarded=discarded)
-    return Assembly(replace(submission, origin=origin, modified=graded.modified), used)
+    discarded = tuple(path for path, upload in given.items() if _is_edited(path, upload, exercise))
+    reasons = {beside[path].source: reason for path, reason in attached.left_out.items()}
+    for path, upload in given.items():
+        if path not in OWN_FILES and not os.path.isfile(exercise.folder / path):
+            reasons[upload.source] = "the exercise takes no file of this name from a student"
+    return replace(submission, attachments=attachments, doubts=doubts, discarded=discarded), reasons
+
+
+def _possible_work(
+    blank: Upload,
+    uploads: Sequence[Upload],
+    candidates: Sequence[CandidateFile],
+    exercise: Exercise,
+) -> list[Upload]:
+    """Return the files beside an untouched notebook that may hold the work in another form."""
+    folder = blank.parts[:-1]
+    if not set(COURSE_FOLDERS).isdisjoint(folder):  # the rest is the student's copy of the course
+        uploads = [upload for upload in uploads if upload.parts[: len(folder)] == folder]
+    known = {candidate.source for candidate in candidates if is_recognised(candidate, exercise)}
+    known |= {parent for upload in uploads for parent in upload.parents}
+    for path, upload in _below(folder, uploads).items():
+        if path in _RECORDS or path in OWN_FILES or os.path.isfile(exercise.folder / path):
+            known.add(upload.source)
+    return [
+        upload
+        for upload in uploads
+        if not (upload.is_folder or upload.is_hidden or upload.is_receipt or upload is blank)
+        and upload.source not in known
+    ]
 
 
 def _origin(graded: Upload, beside: dict[str, Upload], folder: Path) -> Origin:
@@ -104,18 +153,37 @@ def _origin(graded: Upload, beside: dict[str, Upload], folder: Path) -> Origin:
     return _nbgrader_origin(beside["timestamp.txt"]) if "timestamp.txt" in beside else Origin()
 
 
-def _beside(notebook: Upload, uploads: Sequence[Upload]) -> dict[str, Upload]:
-    """Return the last version of each file in and below a notebook's directory, by its path."""
-    folder, beside = notebook.parts[:-1], {}
+def _beside(
+    notebook: Upload, uploads: Sequence[Upload], found: Sequence[CandidateFile], exercise: Exercise
+) -> dict[str, Upload]:
+    """Return the files in and below a notebook's directory, apart from its rivals."""
+    folder = notebook.parts[:-1]
+    if _is_in_archive(notebook.parts):  # an archive of the same name is another attempt
+        uploads = [upload for upload in uploads if notebook.source[:-1] in upload.parents]
+    rivals = {candidate.source: candidate for candidate in found}
+    beside = {}
+    for path, upload in _below(folder, uploads).items():
+        rival = rivals.get(upload.source) if upload.is_notebook else None
+        if upload is notebook or (rival and is_attempt(rival, exercise)):
+            continue
+        if path not in _RECORDS or upload.attempt >= notebook.attempt:
+            beside[path] = upload
+    return beside
+
+
+def _below(folder: Parts, uploads: Sequence[Upload]) -> dict[str, Upload]:
+    """Return the last version of each file below a directory. An archive counts as one file."""
+    files = {}
     for upload in uploads:
         parts = upload.parts[len(folder) :]
-        if upload.is_folder or upload.is_notebook or upload.parts[: len(folder)] != folder:
-            continue
-        if any(part.lower().endswith(".zip") for part in parts[:-1]):
-            continue  # the zip file itself is attached
-        if parts and parts[-1].strip(".") and not parts[-1].lower().endswith(".pdf"):
-            beside["/".join(parts)] = upload
-    return beside
+        is_below = upload.parts[: len(folder)] == folder and parts and parts[-1].strip(".")
+        if is_below and not upload.is_folder and not _is_in_archive(parts):
+            files["/".join(parts)] = upload
+    return files
+
+
+def _is_in_archive(parts: Parts) -> bool:
+    return any(ARCHIVE_SUFFIX.search(part) for part in parts[:-1])
 
 
 def _file_doubts(texts: Sequence[str]) -> tuple[ReviewReason, ...]:
@@ -183,21 +251,20 @@ def _read_record(upload: Upload) -> bytes:
     return upload.read()
 
 
-def _bare_files(files: StudentFiles, exercise: Exercise) -> dict[str, Upload]:
+def _bare_files(uploads: Sequence[Upload], exercise: Exercise) -> dict[str, Upload]:
     """Return a project that came without the exercise's notebook, by its paths in the exercise."""
-    uploads = [u for u in files.uploads if not (u.is_folder or u.is_archive or u.is_notebook)]
-    sources = [u for u in uploads if u.parts[1:] and not u.parts[-1].lower().endswith(EXPORTS)]
+    sources = [u for u in uploads if u.parts[1:] and not (u.is_folder or u.is_archive)]
+    sources = [upload for upload in sources if not upload.is_document]
     if not sources:
         return {}
-    # Of several zip files, the newest is the last attempt.
-    newest = max(sources, key=lambda upload: upload.order)
-    if newest.parts[1].lower().endswith(".zip"):
-        sources = [upload for upload in sources if upload.parts[:2] == newest.parts[:2]]
-    root = common_directories(sources)
-    paths = {}
-    for upload in sorted(uploads, key=lambda upload: upload.order):
-        if upload.parts[: len(root)] == root and upload.parts != root:
-            paths["/".join(upload.parts[len(root) :])] = upload
+    # Of several archives, the newest is the last attempt, unless it is a part of the project.
+    newest = sources[-1]
+    is_unpacked = any(exercise.is_editable(upload.parts[1]) for upload in sources)
+    if _is_in_archive(newest.parts[1:3]) and not is_unpacked:
+        top = newest.source[: 2 - len(newest.parts)]
+        uploads = [upload for upload in uploads if top in upload.parents]
+        sources = [upload for upload in sources if top in upload.parents]
+    paths = _below(common_directories(sources), [u for u in uploads if not u.is_notebook])
     if any(map(exercise.is_editable, paths)):
         return paths
     folders = [name for name in exercise.editable if (exercise.folder / name).is_dir()]

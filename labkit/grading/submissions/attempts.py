@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from labkit.base.errors import InvalidParameter
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.given_cells import restore_given_cells
-from labkit.grading.submissions.origin import Origin
+from labkit.grading.submissions.origin import Origin, Parts
 from labkit.grading.submissions.receipt import Receipt
 from labkit.grading.submissions.upgrade import Provenance, upgrade_hand_in
 from labkit.lessons.checks.exercise import Exercise
@@ -38,6 +38,7 @@ class CandidateFile:
     in_exercise_folder: bool
     read: Callable[[], bytes]
     origin: Origin = field(default_factory=Origin)
+    source: Parts = ()
 
 
 @dataclass(frozen=True)
@@ -73,6 +74,8 @@ class Submission:
     """The untrusted progress file that came with the notebook. No mark depends on it."""
     variants: dict[str, VariantRecord] = field(default_factory=dict)
     """The untrusted record of the student's variants, by incident."""
+    source: Parts = ()
+    """The notebook's path in the download."""
     modified: float = 0.0
     """The modification time of the notebook, on disk or in its archive."""
     earlier: tuple[Submission, ...] = field(default=(), repr=False)
@@ -134,6 +137,12 @@ class _ParsedCandidate:
         return self.source.label.rpartition("/")[0]
 
     @property
+    def named_problem(self) -> str:
+        if not self.problem or self.problem.startswith("cannot ") or self.file in self.problem:
+            return self.problem
+        return f"{self.file}: {self.problem}"
+
+    @property
     def belongs(self) -> bool:
         return self.is_ours or (self.is_ours is None and self.is_named)
 
@@ -182,6 +191,26 @@ def _parse_candidate(candidate: CandidateFile, exercise: Exercise) -> _ParsedCan
     )
 
 
+def is_attempt(candidate: CandidateFile, exercise: Exercise) -> bool:
+    """Return whether the grader could take a file for the submission, and not for a part of it."""
+    return _parse_candidate(candidate, exercise).belongs
+
+
+def is_recognised(candidate: CandidateFile, exercise: Exercise) -> bool:
+    """Return whether a file is a readable notebook, which is surely this exercise or surely not."""
+    return _parse_candidate(candidate, exercise).is_ours is not None
+
+
+def distinct_work(found: Sequence[CandidateFile], exercise: Exercise) -> list[CandidateFile]:
+    """Return one file for each different piece of work on the exercise."""
+    work = {}
+    for candidate in found:
+        attempt = _parse_candidate(candidate, exercise)
+        if attempt.notebook is not None and attempt.belongs and not attempt.is_blank:
+            work[exercise.own_code(attempt.notebook)] = candidate
+    return list(work.values())
+
+
 def _has_exercise_name(candidate: CandidateFile, exercise: Exercise) -> bool:
     name = candidate.label.rpartition("/")[2]
     subject = exercise.name.partition("-")[2] or exercise.name
@@ -220,10 +249,11 @@ def choose_submission(
         f"{attempts.index(selected) + 1} of {len(attempts)} ({selected.file})",
         selected.data,
         notebook,
-        selected.problem,
+        selected.named_problem,
         (*_notes(selected, attempts), *edits),
         doubts=tuple(reasons),
         origin=selected.source.origin,
+        source=selected.source.source,
     )
 
 
@@ -239,8 +269,8 @@ def _rejected_submission(
         if attempt.source.in_exercise_folder or attempt.is_named or attempt.notebook is None
     ]
     selected = (solutions or likely or parsed)[-1]
-    reason = selected.problem or (
-        f"this notebook does not belong to {exercise.name}: it shares too few of its cells"
+    reason = selected.named_problem or (
+        f"{selected.file} does not belong to {exercise.name}: it shares too few of its cells"
     )
     if solutions:
         reason = (
@@ -303,6 +333,12 @@ def _doubts(
             f"{selected.file} is untouched, and {attempt.file} has the solution's code"
             for attempt in attempts
             if attempt.is_solution
+        ]
+    else:
+        doubts += [
+            f"{selected.file} was graded, because a newer file is unusable: {attempt.named_problem}"
+            for attempt in attempts[attempts.index(selected) + 1 :]
+            if attempt.notebook is None
         ]
     code = exercise.own_code(selected.notebook)
     doubts += [

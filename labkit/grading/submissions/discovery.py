@@ -6,7 +6,6 @@ are unusable, and every file is either part of a submission or named as left out
 
 from __future__ import annotations
 
-import zipfile
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -19,7 +18,7 @@ from labkit.grading.submissions.downloads import platform_files
 from labkit.grading.submissions.origin import Parts
 from labkit.grading.submissions.students import StudentFiles, attribute_files
 from labkit.grading.submissions.twins import mark_twins
-from labkit.grading.submissions.uploads import Upload, list_folder, list_zip
+from labkit.grading.submissions.uploads import Upload, list_archive, list_folder, names_of
 from labkit.lessons.checks.exercise import Exercise
 
 
@@ -48,8 +47,10 @@ def read_download(source: Path, exercise: Exercise) -> Download:
     uploads = expand_archives(_list(source), every=exercise.files_only)
     students = attribute_files(uploads, exercise)
     if not students:
+        files = [upload for upload in uploads if not upload.is_folder]
         raise InvalidParameter(
-            f"no submission found in {source.name}",
+            f"no submission found in {source.name}"
+            + (f", only {names_of(files)}" if files else ""),
             hint="expected STUDENT/EXERCISE/NAME.ipynb, NAME.ipynb files, or a platform's zip file",
         )
     assemblies = {
@@ -74,10 +75,8 @@ def submission_of(directory: Path, uploads: Sequence[Upload], exercise: Exercise
 def _list(source: Path) -> Iterator[Upload]:
     if source.is_dir():
         return list_folder(source)
-    if zipfile.is_zipfile(source):
-        return list_zip(source)
-    if source.exists():
-        raise InvalidParameter(f"{source.name} is neither a directory nor a zip file")
+    if source.is_file():
+        return list_archive(source)
     raise InvalidParameter(f"there is no {source} with submissions")
 
 
@@ -103,17 +102,13 @@ def _left_out(
 ) -> Iterator[LeftOut]:
     owners = {upload.source: name for name, files in students.items() for upload in files.uploads}
     used = {path for found in assemblies.values() for path in found.used}
-    # An archive that was opened is accounted for by its entries.
-    opened = {parent for upload in uploads for parent in _parents(upload.source)}
-    files = {upload.source for upload in uploads if not upload.is_folder}
-    for path in files - used - opened - platform_files(uploads):
-        if not used.isdisjoint(_parents(path)):
-            continue  # its archive is attached as a whole
+    # An opened archive is accounted for by its entries, and an attached one accounts for them.
+    accounted = used | {parent for upload in uploads for parent in upload.parents}
+    accounted |= platform_files(uploads)
+    for path, upload in {upload.source: upload for upload in uploads}.items():
+        if upload.is_folder or path in accounted or not used.isdisjoint(upload.parents):
+            continue
         if student := owners.get(path, ""):
             yield LeftOut("/".join(path), assemblies[student].reason_for(path), student)
         else:
             yield LeftOut("/".join(path), "it is no notebook, and no student has its name")
-
-
-def _parents(path: Parts) -> list[Parts]:
-    return [path[:length] for length in range(1, len(path))]

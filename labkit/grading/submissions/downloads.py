@@ -31,7 +31,8 @@ def split_download(uploads: Sequence[Upload]) -> tuple[dict[str, list[Upload]], 
         else:
             others.append(upload)
     if students:  # the platform's index, and the directories around a class
-        others = [u for u in others if not _is_index(u, prefix)]
+        platform = next(iter(students.values()))[0].origin.platform
+        others = [u for u in others if not _is_index(u, prefix, platform)]
         others = [u for u in others if not u.is_folder or u.parts != prefix[: len(u.parts)]]
     return _named(students), others
 
@@ -43,10 +44,11 @@ def platform_files(uploads: Sequence[Upload]) -> set[tuple[str, ...]]:
     return {upload.source for upload in uploads} - {upload.source for upload in (*work, *others)}
 
 
-def _is_index(upload: Upload, prefix: tuple[str, ...]) -> bool:
+def _is_index(upload: Upload, prefix: tuple[str, ...], platform: str) -> bool:
     """Return whether a file is Brightspace's index, or ILIAS' table beside the submissions."""
-    is_table = upload.parts[:-1] == prefix[:-1] != () and upload.parts[-1].endswith(".xlsx")
-    return is_table or upload.parts == (*prefix, "index.html")
+    if platform == "ilias":
+        return upload.parts[:-1] == prefix[:-1] and upload.parts[-1].endswith(".xlsx")
+    return platform == "brightspace" and upload.parts == (*prefix, "index.html")
 
 
 def common_directories(uploads: Sequence[Upload]) -> tuple[str, ...]:
@@ -80,11 +82,14 @@ def _detect(uploads: Sequence[Upload]) -> tuple[_Parser, tuple[str, ...]]:
 def _named(students: dict[str, list[Upload]]) -> dict[str, list[Upload]]:
     """Put each student's name before the paths, without the title that Blackboard prepends."""
     owners = {name for name, files in students.items() if files[0].origin.platform == "blackboard"}
-    title = "_".join(_common_prefix([owner.split("_")[:-1] for owner in owners]))
+    receipts = {owner: _receipt(owner, students[owner]) for owner in owners}
+    titles = [owner.removesuffix(f"_{found[1]}") for owner, found in receipts.items() if found]
+    shared = "_".join(_common_prefix([owner.split("_")[:-1] for owner in owners]))
+    title = min(titles, default=shared)
     named: dict[str, list[Upload]] = defaultdict(list)
     for student, files in students.items():
         if student in owners:
-            name, student = _receipt(student, files) or ("", student.removeprefix(f"{title}_"))
+            name, student = receipts[student] or ("", student.removeprefix(f"{title}_"))
             files = [replace(u, origin=replace(u.origin, name=name, login=student)) for u in files]
         named[student] += [replace(upload, parts=(student, *upload.parts)) for upload in files]
     return named

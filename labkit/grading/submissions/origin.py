@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import pairwise
 
 Parts = tuple[str, ...]
 
@@ -64,7 +65,7 @@ _CANVAS = re.compile(
     r"(?:(?P<file_id>\d+)_(?P<file>.+)|(?:text|link)\.html)"
 )
 _CANVAS_ANONYMOUS = re.compile(
-    r"(?P<name>anon)(?P<late>_LATE)?_(?P<id>[A-Za-z0-9]{5})_"
+    r"(?P<late>LATE_)?(?P<name>anon)_(?P<id>[A-Za-z0-9]{5})_"
     r"(?:(?P<file_id>\d+)_(?P<file>.+)|(?:text|link)\.html)"
 )
 _BLACKBOARD = re.compile(
@@ -77,6 +78,23 @@ _BRIGHTSPACE = re.compile(
 _ILIAS = re.compile(r"(?P<name>[^_]+_.+)_(?P<login>[^_]+)_(?P<id>\d+)")
 _ILIAS_TEAM = re.compile(r"(?:Team|[ÉE]quipe|Equipo|Squadra) \d+")
 _ILIAS_LATE = re.compile(r"(?:late submission|versp(?:ä|ae)tete abgabe) - ", re.IGNORECASE)
+_ILIAS_KNOWN_LANGUAGES = {"Submissions", "Abgaben"}
+"""ILIAS' directory of the submissions, in the languages of `_ILIAS_LATE`."""
+_CANVAS_LATE = re.compile(r"(?:\A|_)LATE_")
+
+
+def unread_late_mark(source: Parts, origin: Origin) -> str:
+    """Return a name in a path that may mark late work, although `origin` does not say so."""
+    if origin.late or origin.submitted:
+        return ""
+    for parent, name in pairwise(("", *source)):
+        if not origin.platform and (_CANVAS_LATE.search(name) or _ILIAS_LATE.match(name)):
+            return name
+        # ILIAS puts the words before " - ", in the language of whoever downloads the files.
+        is_foreign = origin.platform in ("", "ilias") and _ILIAS_KNOWN_LANGUAGES.isdisjoint(source)
+        if is_foreign and _ILIAS.fullmatch(parent) and " - " in name:
+            return name
+    return ""
 
 
 def parse_moodle(parts: Parts) -> Attribution | None:

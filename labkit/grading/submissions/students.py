@@ -3,20 +3,31 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import PurePosixPath
 
-from labkit.grading.submissions.attempts import DUPLICATES, CandidateFile, choose_submission
+from labkit.grading.submissions.attempts import (
+    DUPLICATES,
+    CandidateFile,
+    choose_submission,
+    distinct_work,
+)
 from labkit.grading.submissions.downloads import common_directories, split_download
+from labkit.grading.submissions.file_kinds import ARCHIVE_SUFFIX, EXPORTS
+from labkit.grading.submissions.origin import unread_late_mark
 from labkit.grading.submissions.uploads import Upload
 from labkit.lessons.checks.exercise import Exercise
 
-_DUPLICATE = re.compile(rf"({DUPLICATES})\Z", re.IGNORECASE)
-_COPY = re.compile(rf"({DUPLICATES}|[ _-]?(v|attempt|versuch|final)[ _-]?\d*)\Z", re.IGNORECASE)
+_DUPLICATE = re.compile(rf"({DUPLICATES})+\Z", re.IGNORECASE)
+_VERSION = r"(v|version|attempt|versuch)[ _-]?\d{1,2}|(final|new|neu|old|alt|fixed|late)[ _-]?\d?"
+_ONLY_VERSION = re.compile(_VERSION, re.IGNORECASE)
+_ENDS_IN_VERSION = re.compile(rf"({DUPLICATES}|[ _.-]+({_VERSION}))+\Z", re.IGNORECASE)
+_ENDS_IN_NUMBER = re.compile(r"[ _-]\d\Z")
+_NOTEBOOK_SUFFIX = re.compile(r"\.ipynb.*|\.(json|txt|pdf|html)\Z", re.IGNORECASE)
+_SEPARATORS = " _-."
 COURSE_FOLDERS = ("exercises", "notebooks")
-EXPORTS = (".pdf", ".html", ".docx", ".odt")
-"""The formats that students hand in instead of a notebook."""
 
 
 @dataclass
@@ -25,6 +36,8 @@ class StudentFiles:
 
     uploads: list[Upload] = field(default_factory=list)
     doubts: list[str] = field(default_factory=list)
+    named_by: set[str] = field(default_factory=set)
+    """The names of the files from which the student's name was taken."""
 
 
 def attribute_files(uploads: Sequence[Upload], exercise: Exercise) -> dict[str, StudentFiles]:
@@ -42,8 +55,49 @@ def attribute_files(uploads: Sequence[Upload], exercise: Exercise) -> dict[str, 
     for name, files in (item for group in groups for item in group.items()):
         merged = students.setdefault(name, StudentFiles())
         merged.uploads += files.uploads
+        merged.named_by |= files.named_by
         merged.doubts += files.doubts
+    for name, files in students.items():
+        files.doubts += _merge_doubts(name, files, exercise) + _late_doubts(files)
+    for names in _similar_names(students):
+        for name in names:
+            others = ", ".join([other for other in names if other != name][:5])
+            students[name].doubts.append(f"{name} may be the same student as {others}")
     return students
+
+
+def _merge_doubts(student: str, files: StudentFiles, exercise: Exercise) -> list[str]:
+    """Return a doubt if only their names join files that hold different work."""
+    candidates = candidate_files(student, files, exercise)
+    undated = [
+        c for c in candidates if c.origin.platform == "brightspace" and not c.origin.submitted
+    ]
+    if len(undated) > 1 and len(distinct_work(undated, exercise)) > 1:
+        return ["the dates of the attempts are not English, so it is unknown which is the last"]
+    # Notebooks in different directories or archives are compared when one of them is chosen.
+    loose = [c for c in candidates if c.source[-1] in files.named_by]
+    if len(loose) > 1 and len(work := distinct_work(loose, exercise)) > 1:
+        names = " and ".join(sorted(candidate.source[-1] for candidate in work))
+        return [f"{names} were read as one student's, but hold different work"]
+    return []
+
+
+def _late_doubts(files: StudentFiles) -> list[str]:
+    marks = {unread_late_mark(upload.source, upload.origin) for upload in files.uploads}
+    return [f"the name {name} may say that it is late" for name in sorted(marks - {""})[:1]]
+
+
+def _similar_names(students: Mapping[str, StudentFiles]) -> list[list[str]]:
+    """Return the groups of names that differ only in case, or in a suffix such as -v2 or (1)."""
+    names = [name for name, files in students.items() if not files.uploads[0].origin.platform]
+    plain = {name: _ENDS_IN_VERSION.sub("", name).casefold() for name in sorted(names)}
+    known = set(plain.values())
+    groups = defaultdict(list)
+    for name, key in plain.items():
+        # ada-2 may be ada's second upload, but team-1 and team-2 are two teams.
+        unnumbered = _ENDS_IN_NUMBER.sub("", key)
+        groups[unnumbered if unnumbered in known else key].append(name)
+    return [group for group in groups.values() if len(group) > 1]
 
 
 def _in_archive(
@@ -120,10 +174,12 @@ def _group(uploads: Sequence[Upload], depth: int, exercise: Exercise) -> dict[st
         if not parts or parts[0].startswith((".", "__")):
             continue
         in_folder = upload.is_folder or len(parts) > 1
-        is_file = not in_folder or parts[0].lower().endswith(".zip")
-        name = _student_from_name(parts[0], exercise) if is_file else parts[0]
-        groups.setdefault(name, StudentFiles()).uploads.append(upload)
+        is_file = not in_folder or ARCHIVE_SUFFIX.search(parts[0])
         is_notebook = upload.is_notebook and not upload.is_hidden
+        name = _student_from_name(parts[0], exercise, is_notebook) if is_file else parts[0]
+        groups.setdefault(name, StudentFiles()).uploads.append(upload)
+        if not in_folder:
+            groups[name].named_by.add(parts[0])
         if is_notebook or parts[-1].lower().endswith(EXPORTS):
             students.add(name)
         if in_folder:
@@ -142,18 +198,34 @@ def candidate_files(student: str, files: StudentFiles, exercise: Exercise) -> li
             exercise.name in upload.parts,
             upload.read,
             upload.origin,
+            upload.source,
         )
         for upload in files.uploads
         if upload.is_notebook and not upload.is_hidden and (label := "/".join(upload.parts))
     ]
 
 
-def _student_from_name(name: str, exercise: Exercise) -> str:
-    stem = whole = PurePosixPath(name).stem
-    for exercise_name in (exercise.name, exercise.name.partition("-")[2]):
-        if exercise_name and exercise_name in stem and stem != exercise_name:
-            stem = stem.replace(exercise_name, "")
-            break  # the subject of week-1 is also a digit of a student's number
-    # A word like "final" marks a copy only if the exercise is named too; otherwise it is ambiguous.
-    marks = _COPY if stem != whole else _DUPLICATE
-    return marks.sub("", stem).strip(" _-.") or whole
+def _student_from_name(name: str, exercise: Exercise, is_notebook: bool = False) -> str:
+    """Return a file's name without its suffix, the exercise's name, and a duplicate's number."""
+    stem = ARCHIVE_SUFFIX.sub("", name)
+    if ".ipynb" in stem.lower() or (is_notebook and stem == name):
+        stem = _NOTEBOOK_SUFFIX.sub("", stem)  # j.smith has none
+    elif stem == name:
+        stem = PurePosixPath(name).stem
+    before, after = _around_exercise(_DUPLICATE.sub("", stem), exercise)
+    if before.strip(_SEPARATORS) and _ONLY_VERSION.fullmatch(after.strip(_SEPARATORS)):
+        after = ""  # the exercise's name has ended the student's: ada_07-volumes_final
+    # Without a name, 07-volumes (1).zip and 07-volumes (2).zip may be anybody's.
+    return f"{before}{after}".strip(_SEPARATORS) or stem or name
+
+
+def _around_exercise(stem: str, exercise: Exercise) -> tuple[str, str]:
+    """Return the text before and after the exercise's name, or its subject as a word of its own."""
+    # In week-12, week-1 is not named.
+    patterns = [rf"{re.escape(exercise.name)}(?!(?<=\d)\d)"]
+    if (subject := exercise.name.partition("-")[2]) and not subject.isdigit():
+        patterns.append(rf"(?<![^\W_]){re.escape(subject)}(?![^\W_])")
+    for pattern in patterns:
+        if match := re.search(pattern, stem):
+            return stem[: match.start()], stem[match.end() :]
+    return stem, ""

@@ -1,14 +1,16 @@
-"""The files that were handed in, listed alike for a directory and a zip file."""
+"""The files that were handed in, listed alike for a directory and an archive."""
 
 from __future__ import annotations
 
+import io
 import os
 import stat
+import tempfile
 import unicodedata
 import weakref
 import zipfile
-from collections.abc import Callable, Collection, Iterator
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
@@ -16,7 +18,16 @@ from pathlib import Path, PurePosixPath
 from typing import IO
 
 from labkit.base.errors import InvalidParameter
+from labkit.grading.submissions.file_kinds import (
+    ARCHIVE_SUFFIX,
+    CLOSED_ARCHIVES,
+    EXPORTS,
+    HEAD_BYTES,
+    is_litter,
+    looks_like_notebook,
+)
 from labkit.grading.submissions.origin import Origin
+from labkit.grading.submissions.tar_files import MAX_FILES, is_tar, repack
 from labkit.records.course.notebook_file import (
     MAX_NOTEBOOK_BYTES,
     Attachment,
@@ -24,7 +35,7 @@ from labkit.records.course.notebook_file import (
 )
 
 _UTF8_FLAG = 0x800
-_MAX_FILES = 100_000
+_MAX_NAMES = 5
 MAX_ATTACHMENTS = 1000
 MAX_ATTACHED_BYTES = 8 << 20
 
@@ -43,9 +54,16 @@ class Upload:
     origin: Origin = field(default_factory=Origin)
     source: tuple[str, ...] = ()
     """Its path in the download. It stays when `parts` is rewritten in a student's own terms."""
+    has_cells: bool = False
+    """Whether its content begins like a notebook's."""
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "source", self.source or self.parts)
+
+    @property
+    def parents(self) -> list[tuple[str, ...]]:
+        """The directories and archives of the download that hold it."""
+        return [self.source[:length] for length in range(1, len(self.source))]
 
     @property
     def attempt(self) -> tuple[str, bool]:
@@ -59,7 +77,8 @@ class Upload:
 
     @property
     def is_archive(self) -> bool:
-        return not self.is_folder and not self.is_hidden and self.parts[-1].lower().endswith(".zip")
+        is_named = ARCHIVE_SUFFIX.search(self.parts[-1]) is not None
+        return is_named and not (self.is_folder or self.is_hidden or self.has_cells)
 
     @property
     def is_folder(self) -> bool:
@@ -76,106 +95,143 @@ class Upload:
 
     @property
     def is_notebook(self) -> bool:
-        return not self.is_folder and self.parts[-1].lower().endswith(".ipynb")
+        return self.has_cells or (not self.is_folder and self.parts[-1].lower().endswith(".ipynb"))
+
+    @property
+    def is_document(self) -> bool:
+        """Whether it is made for reading, so that a replay can usually do without it."""
+        return self.is_notebook or self.parts[-1].lower().endswith(EXPORTS)
+
+
+def names_of(files: Sequence[Upload]) -> str:
+    """Return the first few names of files, for a message."""
+    names = sorted({upload.source[-1] for upload in files})
+    more = f" and {len(names) - _MAX_NAMES} more" if len(names) > _MAX_NAMES else ""
+    return ", ".join(names[:_MAX_NAMES]) + more
 
 
 def list_folder(source: Path) -> Iterator[Upload]:
     """Yield everything below `source`, without following symbolic links."""
     for count, path in enumerate(_walk(source)):
-        if count > _MAX_FILES:
-            raise InvalidParameter(f"{source.name} holds more than {_MAX_FILES} files")
-        parts = path.relative_to(source).parts
+        if count > MAX_FILES:
+            raise InvalidParameter(f"{source.name} holds more than {MAX_FILES} files")
         try:
             status = path.lstat()
         except OSError:
             continue  # removed while we looked
-        if _is_listed(parts):
-            read = partial(read_file, path)
-            location = path if stat.S_ISREG(status.st_mode) else None
-            yield Upload(
-                _normalize(parts), status.st_mtime, status.st_mode, status.st_size, read, location
-            )
+        is_regular = stat.S_ISREG(status.st_mode)
+        yield Upload(
+            _normalize(path.relative_to(source).parts),
+            status.st_mtime,
+            status.st_mode,
+            status.st_size,
+            partial(read_file, path),
+            path if is_regular else None,
+            has_cells=is_regular and _has_cells(partial(open, path, "rb")),
+        )
 
 
 def _walk(source: Path) -> Iterator[Path]:
-    """Yield the paths below `source`, without entering hidden directories such as .git."""
     for parent, directories, files in os.walk(source):
-        yield from (Path(parent, name) for name in sorted(directories + files))
-        directories[:] = sorted(name for name in directories if not name.startswith("."))
+        directories[:] = sorted(name for name in directories if not is_litter([name]))
+        names = directories + [name for name in files if not is_litter([name])]
+        yield from (Path(parent, name) for name in sorted(names))
 
 
-def open_zip(source: Path | IO[bytes], name: str) -> zipfile.ZipFile:
-    """Open a zip file for reading. Raises InvalidParameter if it is damaged."""
-    try:
-        archive = zipfile.ZipFile(source)
-    except (OSError, ValueError, zipfile.BadZipFile, NotImplementedError) as error:
-        raise InvalidParameter(f"cannot read {name}: {error}") from error
-    if isinstance(source, Path) and archive.fp is not None:
+def _has_cells(open_file: Callable[[], IO[bytes]]) -> bool:
+    # Each archive format raises its own exceptions. Whoever reads the file reports them.
+    with suppress(Exception), open_file() as file:
+        return looks_like_notebook(file.read(HEAD_BYTES))
+    return False
+
+
+def open_archive(source: Path | bytes, name: str) -> zipfile.ZipFile:
+    """Open a zip or tar file, whichever it is. Raises InvalidParameter if it is neither."""
+    with ExitStack() as stack:
+        try:
+            file: IO[bytes] = (
+                stack.enter_context(source.open("rb"))
+                if isinstance(source, Path)
+                else io.BytesIO(source)
+            )
+            if is_tar(file):
+                tar, file = file, stack.enter_context(tempfile.TemporaryFile())
+                repack(tar, file)
+            archive = zipfile.ZipFile(file)
+        except Exception as error:  # each archive format raises its own exceptions
+            reason = str(error)
+            if isinstance(error, zipfile.BadZipFile) and not name.lower().endswith(".zip"):
+                reason = "it is damaged, or neither a zip nor a tar file"
+            if name.lower().endswith(CLOSED_ARCHIVES):
+                reason = "labkit opens only zip and tar files, so unpack it first"
+            raise InvalidParameter(f"cannot read {name}: {reason}") from error
         # It stays open while an entry is in use. Nested archives form a reference cycle, in which
         # the garbage collector could reach the open file before the archive that closes it.
-        weakref.finalize(archive, archive.fp.close)
+        weakref.finalize(archive, stack.pop_all().close)
     return archive
 
 
-def list_zip(path: Path) -> Iterator[Upload]:
-    """Yield the entries of a zip file. Raises InvalidParameter if it is damaged."""
+def list_archive(path: Path) -> Iterator[Upload]:
+    """Yield the entries of a zip or tar file. Raises InvalidParameter if it is damaged."""
     # It stays open for its entries: opening it again would read its whole index for each.
-    archive = open_zip(path, path.name)
+    archive = open_archive(path, path.name)
     yield from list_entries(lambda: archive, path.name)
 
 
 def list_entries(archive: Callable[[], zipfile.ZipFile], label: str) -> Iterator[Upload]:
     """Yield the entries of the zip file that `archive` returns. Raises InvalidParameter."""
-    entries = archive().infolist()
-    if len(entries) > _MAX_FILES:
-        raise InvalidParameter(f"{label} holds more than {_MAX_FILES} files")
-    for entry in entries:
+    opened = archive()
+    if len(opened.infolist()) > MAX_FILES:
+        raise InvalidParameter(f"{label} holds more than {MAX_FILES} files")
+    for entry in opened.infolist():
         name = _entry_name(entry).replace("\\", "/").lstrip("/")
-        parts = PurePosixPath(name).parts
+        parts = tuple(part for part in PurePosixPath(name).parts if part != "..")  # as unzip does
         try:
             when = datetime(*entry.date_time).timestamp()  # noqa: DTZ001 - zip has local time only
         except ValueError:
             when = 0.0
         mode = stat.S_IFDIR if name.endswith("/") else entry.external_attr >> 16
-        if _is_listed(parts):
+        if parts and not is_litter(parts):
             read = partial(_read_entry, archive, entry)
-            yield Upload(_normalize(parts), when, mode, entry.file_size, read)
+            has_cells = _has_cells(partial(opened.open, entry))
+            yield Upload(_normalize(parts), when, mode, entry.file_size, read, has_cells=has_cells)
 
 
-def read_attachments(
-    files: Collection[tuple[str, Upload]],
-) -> tuple[tuple[Attachment, ...], list[str]]:
-    """Read (path, file) pairs, the smallest first. Also return why any were left out."""
-    attachments: list[Attachment] = []
-    problems, too_large = [], []
+@dataclass
+class Attached:
+    """The files that a replay gets, why it lacks each other one, and what that may cost."""
+
+    files: list[Attachment] = field(default_factory=list)
+    left_out: dict[str, str] = field(default_factory=dict)
+    problems: list[str] = field(default_factory=list)
+
+
+def read_attachments(files: Mapping[str, Upload]) -> Attached:
+    """Read files by their paths, up to the limits: the smallest first, and documents last."""
+    attached, too_large = Attached(), []
     remaining = MAX_ATTACHED_BYTES
-    for path, upload in sorted(files, key=lambda file: (file[1].size, file[0])):
-        if upload.size > remaining or len(attachments) == MAX_ATTACHMENTS:
-            too_large.append(path)
+    limit = f"{MAX_ATTACHMENTS} files or {MAX_ATTACHED_BYTES >> 20} MiB"
+    for path in sorted(files, key=lambda path: (files[path].is_document, files[path].size, path)):
+        upload = files[path]
+        if upload.size > remaining or len(attached.files) == MAX_ATTACHMENTS:
+            attached.left_out[path] = f"a replay gets no more than {limit}"
+            if not upload.is_document:
+                too_large.append(path)
             continue
         try:
             data = upload.read()
         except InvalidParameter as error:
-            problems.append(f"the notebook runs without {path}: {error.message}")
+            attached.left_out[path] = error.message
+            attached.problems.append(f"the notebook runs without {path}: {error.message}")
             continue
         remaining -= len(data)
-        attachments.append(Attachment(path, data, bool(upload.mode & stat.S_IXUSR)))
+        attached.files.append(Attachment(path, data, bool(upload.mode & stat.S_IXUSR)))
     if too_large:
-        problems.append(
-            f"more than {MAX_ATTACHMENTS} files or {MAX_ATTACHED_BYTES >> 20} MiB came with the "
-            f"notebook, which runs without {len(too_large)} of them, such as {too_large[-1]}"
+        attached.problems.append(
+            f"more than {limit} came with the notebook, which runs without {len(too_large)} of "
+            f"them, such as {too_large[-1]}"
         )
-    return tuple(attachments), problems
-
-
-def _is_listed(parts: tuple[str, ...]) -> bool:
-    """Return whether a path may be a student's work, and not a tool's data or outside the root."""
-    return (
-        bool(parts)
-        and parts[-1] not in ("..", ".DS_Store")
-        and not any(part.startswith(".") for part in parts[:-1])
-        and not {"__MACOSX", "__pycache__"}.intersection(parts)
-    )
+    return attached
 
 
 def _entry_name(entry: zipfile.ZipInfo) -> str:
@@ -188,6 +244,8 @@ def _entry_name(entry: zipfile.ZipInfo) -> str:
 
 def _read_entry(archive: Callable[[], zipfile.ZipFile], entry: zipfile.ZipInfo) -> bytes:
     """Read an archive entry up to the size limit, without trusting its declared size."""
+    if stat.S_ISLNK(entry.external_attr >> 16):
+        raise InvalidParameter(f"cannot read {entry.filename}: it is a link, or no regular file")
     try:
         with archive().open(entry) as file:
             data = file.read(MAX_NOTEBOOK_BYTES + 1)

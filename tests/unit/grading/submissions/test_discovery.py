@@ -10,7 +10,7 @@ import pytest
 
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
-from labkit.grading.submissions.uploads import open_zip
+from labkit.grading.submissions.uploads import open_archive
 from tests.unit.grading.submissions.walls import NAME, OTHER_TEXTS, notebook
 from tests.unit.grading.test_submissions import by_student, put
 
@@ -72,7 +72,8 @@ def find(tmp_path, exercise):
     ],
 )  # fmt: skip
 def test_each_student_is_found_once(find, paths, students):
-    assert list(find(dict.fromkeys(paths, WORK))) == students
+    files = {path: WORK if path.endswith(".ipynb") else b"text" for path in paths}
+    assert list(find(files)) == students
 
 
 def test_an_ambiguous_layout_says_how_it_was_read(find):
@@ -106,7 +107,7 @@ def test_a_zip_file_in_a_reference_cycle_is_closed_before_any_finalizer_runs(tmp
 
     put(tmp_path / "all.zip", zipped({NAMED: WORK}))
     cycle = Cycle()
-    cycle.itself, cycle.archive = cycle, open_zip(tmp_path / "all.zip", "all.zip")
+    cycle.itself, cycle.archive = cycle, open_archive(tmp_path / "all.zip", "all.zip")
     cycle.file = cycle.archive.fp
     del cycle
     gc.collect()
