@@ -5,6 +5,7 @@ import { Course } from "../../labkit/jupyter/labextension/modules/course.js";
 import {
   BUTTONS,
   isAvailable,
+  correctionNotice,
   isFinished,
   isPracticeOfUse,
   lessonToContinue,
@@ -110,6 +111,18 @@ test("Check finishes an exercise only for someone who studies alone", () => {
   assert.equal(isFinished({ check: handin }, { has_instructor: false }), false);
   assert.equal(markOf({ check, handin }, { has_instructor: false }), check);
   assert.equal(markOf({ check, handin }, { has_instructor: true }), handin);
+});
+
+test("a mark from before a correction finishes nothing, until the work is judged again", () => {
+  const [inClass, alone] = [true, false].map((has_instructor) => ({ has_instructor }));
+  const [old, check] = [true, false].map((is_outdated) => ({ score: 10, max: 10, is_outdated }));
+  assert.equal(isFinished({ check, handin: old }, inClass), false);
+  assert.match(correctionNotice({ check, handin: old }, inClass), /Hand in again/);
+  assert.equal(correctionNotice({ check: old, handin: check }, inClass), null);
+  assert.equal(isFinished({ check: old }, alone), false);
+  assert.match(correctionNotice({ check: old }, alone), /Run Check again/);
+  assert.equal(markOf({ check, handin: old }, alone), check);
+  assert.equal(isFinished({ check, handin: old }, alone), true);
 });
 
 test("a lesson is finished without its optional parts or levels", () => {

@@ -58,7 +58,8 @@ def _source(folder: Path) -> Path:
 def revision(folder: Path) -> str:
     """Return a value that changes with the outline, and is much cheaper to compute."""
     stamps = [int(time.time() / _DUE_INTERVAL_S)]  # reviews become due as time passes
-    for path in (_source(folder) / COURSE_FILE, *(folder / STATE / "answers").glob("*.json")):
+    source, answers = _source(folder), (folder / STATE / "answers").glob("*.json")
+    for path in (source / COURSE_FILE, *source.glob("exercises/*/*.py"), *answers):
         if not is_bookmark_file(path):
             with suppress(OSError):
                 stamps.append(path.stat().st_mtime_ns)
@@ -165,9 +166,9 @@ def _exercise(folder: Path, directory: Path) -> JsonDict:
         "title": exercise_title(directory).replace("`", ""),
         **_location(folder, path, directory),
         "other_paths": others,
-        "check": latest_mark(name, "check"),
-        "required": latest_mark(name, "required"),
-        "handin": latest_mark(name, "handin"),
+        "check": latest_mark(folder, name, "check"),
+        "required": latest_mark(folder, name, "required"),
+        "handin": latest_mark(folder, name, "handin"),
     }
 
 

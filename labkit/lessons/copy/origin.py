@@ -22,6 +22,7 @@ from labkit.client.trash.files import FileTrash
 from labkit.commands.surface import Surface
 from labkit.lessons.copy.git_commands import clone, newer_remote
 from labkit.lessons.copy.learner_copy import CopyResult, copy_course
+from labkit.lessons.progress.store import record_judging_checks
 from labkit.records.course.course_config import Course, load_course
 from labkit.records.course.course_copy import MARK, STATE
 from labkit.records.course.course_directory import COURSE_FILE, SOURCE
@@ -50,6 +51,7 @@ def update_copy(folder: Path, surface: Surface, *, trust: bool = False) -> CopyR
     # Without an origin, the copy is the published directory itself: a clone, or a zip file's.
     source, trashed = origin or str(folder.resolve()), []
     remote, before = _remote_of_clone(source, surface), _exercise_digests(folder)
+    record_judging_checks(folder)
     try:
         if origin or remote or (folder / SOURCE / LIST_FILE).exists():
             with _fetched(remote or source) as course:

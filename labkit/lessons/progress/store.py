@@ -6,7 +6,8 @@ The files are in the answers directory (`records/course/answers.py`):
                 finished parts; `attempts:NN`, the failures at each requirement; `milestones`
     places      `last-part`, in which a step last succeeded; `last-cells`, the cells on screen
     marks       an exercise's latest marks, for the course panel; no grader reads them.
-                `scores:NAME` has each check's score, and `SOURCE:NAME` a score and its maximum
+                `scores:NAME` has each check's score, and `SOURCE:NAME` a score, its maximum and
+                the identity of the checks that gave it, which marks up to 0.10.0 lack
     notebook    `predicted:KEY`, the latest choice; `counted:KEY`, the choice before the result
     practice    `card:KEY`, a review card; the state of the commands `drill`, `exam` and `review`
 
@@ -20,10 +21,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, get_args
 
 from labkit.base.errors import LabkitError
 from labkit.lessons.outline.lesson import Lesson, Part, Step
+from labkit.lessons.progress.corrections import current_checks, is_corrected
 from labkit.lessons.progress.upgrade import upgrade_progress
 from labkit.records.course.answers import (
     answers_file,
@@ -251,7 +253,17 @@ def record_mark(
     """Record a mark, if `directory` is within that exercise in a course copy."""
     if copy := _copy_with(directory, exercise):
         with answers_of_copy(copy), suppress(LabkitError):  # the mark is still shown
-            record(f"{source}:{exercise}", [score, maximum], exercise=MARKS)
+            mark = [score, maximum, current_checks(copy, exercise)]
+            record(f"{source}:{exercise}", mark, exercise=MARKS)
+
+
+def record_judging_checks(copy: Path) -> None:
+    """Before a copy is updated, add the checks that it has to each mark that names none."""
+    with answers_of_copy(copy), suppress(LabkitError):
+        for key, mark in _read(MARKS).items():
+            source, _, exercise = key.partition(":")
+            if source in get_args(_MarkSource) and isinstance(mark, list) and len(mark) == 2:
+                record(key, [*mark, current_checks(copy, exercise)], exercise=MARKS)
 
 
 def record_checks(
@@ -279,11 +291,15 @@ def _copy_with(directory: Path, exercise: str) -> Path | None:
     return copy if is_within else None
 
 
-def latest_mark(exercise: str, source: _MarkSource) -> dict[str, float] | None:
-    """Return the `score` and `max` of the last check or hand-in, if it had a mark."""
+def latest_mark(copy: Path, exercise: str, source: _MarkSource) -> dict[str, float] | None:
+    """Return the `score` and `max` of the last check or hand-in, if it had a mark.
+
+    It `is_outdated` if the checks have been corrected since.
+    """
     match _read(MARKS).get(f"{source}:{exercise}"):
-        case [int() | float() as score, int() | float() as maximum]:
-            return {"score": score, "max": maximum}
+        case [int() | float() as score, int() | float() as maximum, *checks]:
+            is_outdated = is_corrected(copy, exercise, str(checks[0]) if checks else "")
+            return {"score": score, "max": maximum, "is_outdated": is_outdated}
     return None
 
 

@@ -5,12 +5,12 @@
 /** @import { Lesson } from "./types.js" */
 
 import { element, redraw, text } from "./elements.js";
-import { lessonButtons, points } from "./panel_view.js";
+import { lessonButtons, shortMarkText } from "./panel_view.js";
 import { indexOfCell, partAt } from "./place.js";
 
 /** @param {Lesson} lesson */
 function placeIn({ parts, check }, notebook, cellId) {
-  if (!parts || !notebook?.content.widgets) return check ? points(check) : "";
+  if (!parts || !notebook?.content.widgets) return check ? shortMarkText(check) : "";
   const part = partAt(notebook, parts, indexOfCell(notebook, cellId));
   // As in lessons/tutor/banner.py.
   const listed = part.is_skipped ? parts : parts.filter(({ is_skipped }) => !is_skipped);

@@ -33,7 +33,10 @@ export function isAvailable({ kinds }, lesson) {
 
 const LAST_PAGE = "notebooks/leaving-the-lab.md"; // as in navigation.py
 
-export const points = ({ score, max }) => `${Number(score.toFixed(2))} of ${max}`;
+const points = ({ score, max }) => `${Number(score.toFixed(2))} of ${max}`;
+const markText = (mark) => (mark.is_outdated ? `out of date (was ${points(mark)})` : points(mark));
+export const shortMarkText = (mark) => (mark.is_outdated ? "corrected" : points(mark));
+const ifCurrent = (mark) => (mark?.is_outdated ? null : mark);
 const countDone = (parts) => parts.filter((part) => part.is_done).length;
 // An optional part counts once it is done, so that skipping it leaves nothing open.
 const counted = (parts) => parts.filter((part) => part.is_done || !(part.is_optional || part.is_skipped));
@@ -51,12 +54,22 @@ export function titleWithin(section, { title }) {
 // In a class, the file that is handed in counts. Someone who studies alone needs no file.
 export function markOf(exercise, { has_instructor }) {
   const { check, handin } = exercise;
-  return !handin || (!has_instructor && check?.score > handin.score) ? check : handin;
+  const isCheckBetter = ifCurrent(check) && (handin?.is_outdated || check.score > handin?.score);
+  return !handin || (!has_instructor && isCheckBetter) ? check : handin;
+}
+
+/** @param {Lesson} exercise */
+export function correctionNotice(exercise, outline) {
+  const mark = markOf(exercise, outline);
+  if (!mark?.is_outdated) return null;
+  return mark === exercise.handin
+    ? "This exercise was corrected after you handed in, so your file may get another mark. Hand in again to see it."
+    : "This exercise was corrected. Run Check again.";
 }
 
 export function isFinished(lesson, { has_instructor }) {
-  const { parts, handin } = lesson;
-  const check = lesson.required ?? lesson.check;
+  const { parts } = lesson;
+  const [check, handin] = [lesson.required ?? lesson.check, lesson.handin].map(ifCurrent);
   if (parts) return counted(parts).every((part) => part.is_done);
   return Boolean(handin || (!has_instructor && check && check.score >= check.max));
 }
@@ -289,11 +302,13 @@ export class PanelView {
     }
     const mark = markOf(lesson, outline);
     const finish = (!mark || mark.score >= mark.max) && text("p.lkp-finished", `✓ You finished this ${lesson.kind}.`);
+    const notice = correctionNotice(lesson, outline);
     const exercise =
       lesson.exercise && !isFinished(lesson.exercise, outline) && this.#lead("Practice", lesson.exercise);
     return [
       text("h2", lesson.title),
       ...this.#facts(lesson).map((fact) => fact && text("p.lkp-muted", fact)),
+      notice && element("p.lkp-problem", { role: "status" }, notice),
       text("div.lkp-buttons", buttons),
       this.#level(),
       ...(isFinished(lesson, outline) ? [finish, outline.has_exercises && exercise, this.#upcoming("Next")] : []),
@@ -327,8 +342,8 @@ export class PanelView {
     const section = this.course.outline.sections.find(
       ({ chapters, exercises }) => exercises.includes(listed) || chapters.some(({ exercise }) => exercise === listed),
     );
-    const checked = check ? `Last check: ${points(check)}` : "Not checked yet";
-    return [checked, handin && `File to upload: ${points(handin)}`, dueText(section)];
+    const checked = check ? `Last check: ${markText(check)}` : "Not checked yet";
+    return [checked, handin && `File to upload: ${markText(handin)}`, dueText(section)];
   }
 
   #lab() {
@@ -458,7 +473,7 @@ export class PanelView {
     const fold = button("lkp-fold", "", toggle, { "aria-label": `Parts of ${title}`, "aria-expanded": String(isOpen) });
     const mark = exercise && markOf(exercise, this.course.outline);
     const icon = ring(counted(parts).reduce((sum, part) => sum + shareDone(part), 0) / counted(parts).length);
-    const link = row(path, this.act("open", chapter), icon, title, !isOpen && mark && points(mark));
+    const link = row(path, this.act("open", chapter), icon, title, !isOpen && mark && shortMarkText(mark));
     const rows = parts.map((part) => {
       const progress = ring(shareDone(part));
       const remark = part.is_skipped ? "off route" : `${part.minutes} min`;
@@ -485,7 +500,7 @@ export class PanelView {
   /** @param {Lesson} exercise */
   #exercise(exercise, title) {
     const mark = markOf(exercise, this.course.outline);
-    const icon = ring(mark?.max ? mark.score / mark.max : 0);
-    return row(exercise.path, this.act("open", exercise), icon, title, mark && points(mark));
+    const icon = ring(ifCurrent(mark)?.max ? mark.score / mark.max : 0);
+    return row(exercise.path, this.act("open", exercise), icon, title, mark && shortMarkText(mark));
   }
 }

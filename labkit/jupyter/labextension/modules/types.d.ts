@@ -75,6 +75,7 @@ export interface MilestoneStep {
 export interface Mark {
   score: number;
   max: number;
+  is_outdated?: boolean; // the checks were corrected after they gave it
 }
 
 // What workloads.py sends.

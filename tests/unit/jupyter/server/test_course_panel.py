@@ -112,14 +112,14 @@ def test_a_mark_counts_only_from_the_exercises_directory(copy):
     before = revision(copy)
     record_mark(copy / "exercises/07-volumes", "07-volumes", "check", 7, 10)
     record_mark(copy, "07-volumes", "check", 0, 10)
-    assert chapter(copy, 7)["exercise"]["check"] == {"score": 7, "max": 10}
+    assert chapter(copy, 7)["exercise"]["check"] == {"score": 7, "max": 10, "is_outdated": False}
     assert revision(copy) != before
 
 
 def test_the_latest_scores_of_the_stages_add_up(copy):
     for scores in ({"removed": 5, "a": 2}, {"b": 3}, {"a": 1}):
         record_checks(copy / "exercises/07-volumes", "07-volumes", scores, {"a": 2, "b": 8})
-    assert chapter(copy, 7)["exercise"]["check"] == {"score": 4, "max": 10}
+    assert chapter(copy, 7)["exercise"]["check"] == {"score": 4, "max": 10, "is_outdated": False}
 
 
 def test_a_stage_that_the_machine_cannot_run_does_not_count(copy):
@@ -129,7 +129,7 @@ def test_a_stage_that_the_machine_cannot_run_does_not_count(copy):
         ({"a": 0}, (8, 10)),
     ):
         record_checks(copy / "exercises/07-volumes", "07-volumes", scores, {"a": 2, "b": 8})
-        assert tuple(chapter(copy, 7)["exercise"]["check"].values()) == mark
+        assert tuple(chapter(copy, 7)["exercise"]["check"].values()) == (*mark, False)
 
 
 def test_a_week_shows_its_dates(copy):
