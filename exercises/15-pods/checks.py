@@ -24,6 +24,7 @@ from labkit import incidents as incident
 
 KINDS = ("startupProbe", "readinessProbe", "livenessProbe")
 START_S = 15
+UNREADY_WITHIN_S = 60  # twice what a probe takes by default
 
 
 def wget(world: World, pod: str, *arguments: str) -> ExecResult:
@@ -57,6 +58,21 @@ def try_probes(world: World, container: Any) -> dict[str, set[str]]:
 def seconds_to_fail(probe: Any) -> int:
     return int(
         probe.get("initialDelaySeconds", 0) + probe["periodSeconds"] * probe["failureThreshold"]
+    )
+
+
+def expect_readiness(container: Any, failures: set[str]) -> Verdict:
+    probe = container.get("readinessProbe", {})
+    notices_s = probe.get("periodSeconds", 0) * probe.get("failureThreshold", 0)
+    return expect(
+        failures & {"working", "backup"} == {"backup"},
+        expected="the Pod is ready while it works, but not during a backup",
+        found=probe or "no probe for that",
+        look="shop/README.md",
+    ) and expect(
+        notices_s <= UNREADY_WITHIN_S,
+        expected="the Pod stops getting clients within a minute of a backup's start",
+        found=f"the readiness probe needs {notices_s} s to notice one",
     )
 
 
@@ -125,12 +141,7 @@ def archive(world: World) -> Iterator[Verdict]:
         expected="the server has five minutes to open port 8080",
         found=container.get("startupProbe", "no probe for that"),
     )
-    yield is_running and expect(
-        failures["readinessProbe"] & {"working", "backup"} == {"backup"},
-        expected="the Pod is ready while it works, but not during a backup",
-        found=container.get("readinessProbe", "no probe for that"),
-        look="shop/README.md",
-    )
+    yield is_running and expect_readiness(container, failures["readinessProbe"])
     probe = container.get("livenessProbe", "no probe for that")
     if failures["livenessProbe"] - {"starting"} != {"hang"}:
         raise Missing("a probe that fails in a hang, but not in a backup", found=str(probe))

@@ -1,5 +1,6 @@
 """The checks of exercise 16."""
 
+import json
 import re
 from collections.abc import Iterator
 from functools import partial
@@ -16,12 +17,23 @@ from labkit.checks import (
     expect_available,
     expect_equal,
     expect_no_failures,
+    recording,
+    trial_server,
 )
 from labkit import incidents as incident
 
 REPLICAS = 3
 LATE_REQUESTS_S = 3
 LOOK = "%kubectl describe deployment checkout"
+ENVIRONMENT = "import json, os; print(json.dumps(dict(os.environ)))"
+STOPWATCH = f"""
+import contextlib, subprocess, sys, time
+start = time.monotonic()
+with contextlib.suppress(OSError, subprocess.TimeoutExpired):
+    subprocess.run(sys.argv[1:], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
+                   timeout={LATE_REQUESTS_S})
+print(time.monotonic() - start)
+"""
 
 
 def slow_checkout(world: World) -> Any:
@@ -42,12 +54,34 @@ def in_pods(limit: int | str) -> float:
     return REPLICAS * int(limit.rstrip("%")) / 100 if isinstance(limit, str) else limit
 
 
-def hook_seconds(container: Any) -> float:
+def hook_seconds(world: World, container: Any) -> float:
+    """Return how long a preStop hook lasts. A command is timed, for as long as the task needs."""
     hook = dig(container, "lifecycle", "preStop")
-    command = " ".join(dig(hook, "exec", "command", default=()))
-    if sleep := re.search(r"(?:^|-c|[;&/.])\s*sleep[ (]+(\d+(\.\d+)?)", command):
-        return float(sleep[1])
-    return float(dig(hook, "sleep", "seconds", default=0))
+    command = dig(hook, "exec", "command")
+    if not command:
+        return float(dig(hook, "sleep", "seconds", default=0))
+    # A hook may stop its server, so it runs in a shop of the check's own, with a Pod's variables.
+    pod = world.ready_pods("checkout")[0]["metadata"]["name"]
+    with recording():
+        variables = json.loads(world.pod_exec(pod, ["python", "-c", ENVIRONMENT]).stdout)
+        env = [f"{name}={value}" for name, value in variables.items() if name != "HOST"]
+        with trial_server(world, "shop:2", env) as trial:
+            return float(world.exec(trial, ["python", "-c", STOPWATCH, *command]).stdout or 0)
+
+
+def describe_hook(seconds: float) -> str:
+    if seconds >= LATE_REQUESTS_S:
+        return f"{LATE_REQUESTS_S} s or more"
+    return f"{int(seconds * 2) / 2:g} s"
+
+
+def expect_slow_pages(load: Any) -> Verdict:
+    """Test the load itself, because the delay may have been set only afterwards."""
+    return expect(
+        load["rate"] >= 10 and load["p50_ms"] >= 1000,
+        expected="at least 10 requests per second, for a page that takes a second",
+        found=f"{load['rate']:g} per second, which took {load['p50_ms']:.0f} ms",
+    )
 
 
 @check(
@@ -94,18 +128,20 @@ def deployment(world: World) -> Iterator[Verdict]:
 def release(world: World) -> Verdict:
     spec = slow_checkout(world)["template"]["spec"]
     # The lab removes an endpoint much sooner, so a load test alone would miss a short hook.
-    hook_s, grace_s = hook_seconds(spec["containers"][0]), spec["terminationGracePeriodSeconds"]
+    hook_s = hook_seconds(world, spec["containers"][0])
+    grace_s = spec["terminationGracePeriodSeconds"]
     drains = expect(
         hook_s >= LATE_REQUESTS_S and LATE_REQUESTS_S + 1 <= grace_s <= 10,
         expected="a deleted Pod accepts requests for 3 s, finishes them, and is gone after 10 s",
-        found=f"it gets SIGTERM after {hook_s:g} s, and SIGKILL after {grace_s} s",
+        found=f"it gets SIGTERM after {describe_hook(hook_s)}, and SIGKILL after {grace_s} s",
         look=LOOK,
     )
     for load in reversed(world.loads("deployment/checkout")):
         before = dig(load, "replicas", 0, "versions", default={})
         after = dig(load, "replicas", -1, "versions", default={})
         if "shop:1" in before and after == {"shop:2": REPLICAS}:
-            return drains and expect_no_failures(load["answered"], load["failed"])
+            is_whole = expect_no_failures(load["answered"], load["failed"])
+            return drains and is_whole and expect_slow_pages(load)
     raise Missing("a run of %lab load with the whole rollout from shop:1 to shop:2", found="none")
 
 

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from datetime import datetime
 from functools import partial
 from typing import Any
 
@@ -85,6 +86,44 @@ def is_namespace(source: Any) -> bool:
     return bool(dig(source, "fieldRef", "fieldPath") == "metadata.namespace")
 
 
+def expect_delays(world: World) -> Verdict:
+    delays = run_in_pod(world, ["printenv", "DELAY", "START_DELAY"]).stdout.split()
+    return expect(
+        [re.sub(r"\.0*$", "", delay) for delay in delays] == ["1", "2"],
+        expected="DELAY=1 and START_DELAY=2",
+        found=" and ".join(delays) or "neither",
+    )
+
+
+def last_rollout(world: World) -> Any:
+    """Return the last load in which all Pods were replaced, unless they began with version 2."""
+    for load in reversed(world.loads("deployment/tickets")):
+        versions = [set(sample["versions"]) for sample in load["replicas"]]
+        is_whole = versions and versions[-1] and versions[0].isdisjoint(versions[-1])
+        if is_whole and not any(image_in(name).endswith("/tickets:2") for name in versions[0]):
+            return load
+    return None
+
+
+def image_in(version: str) -> str:
+    """Return the image of a load's version. It has no digest, and may be followed by a number."""
+    return version.split()[0]
+
+
+def was_released(world: World, image: str, load: Any) -> bool:
+    """Return whether a load's rollout was to an image with this digest, and not only to its tag."""
+    version = max(load["replicas"][-1]["versions"])
+    began_at = min(sample["at"] for sample in load["replicas"] if version in sample["versions"])
+    for replica_set in world.objects("replicasets.apps", NAMESPACE):
+        container = replica_set["spec"]["template"]["spec"]["containers"][0]
+        name, _, digest = container["image"].partition("@")
+        created_at = datetime.fromisoformat(replica_set["metadata"]["creationTimestamp"])
+        is_same = (name, digest) == (image_in(version), image.partition("@")[2])
+        if is_same and created_at.timestamp() <= began_at:
+            return True
+    return False
+
+
 @check(
     title="Level 1: two Pods from the registry answer through the Service",
     points=3,
@@ -102,7 +141,7 @@ def is_namespace(source: Any) -> bool:
     ],
 )
 def deployment(world: World) -> Iterator[Verdict]:
-    yield eventually(partial(expect_two_pulled_pods, world), 30)
+    yield eventually(partial(expect_two_pulled_pods, world), 30) and expect_delays(world)
     # A Pod gets a missing request from its limit, which its template does not show.
     pods = world.ready_pods("tickets", NAMESPACE)
     container = pods[0]["spec"]["containers"][0] if pods else container_of(world)
@@ -138,18 +177,31 @@ def deployment(world: World) -> Iterator[Verdict]:
 def release(world: World) -> Iterator[Verdict]:
     image = container_of(world)["image"]
     is_new = expect_output(run_in_pod(world, ["printenv", "VERSION"]), "2")
-    yield is_new and expect("@sha256:" in image, expected="an image with a digest", found=image)
-    delays = run_in_pod(world, ["printenv", "DELAY", "START_DELAY"]).stdout.split()
-    if [re.sub(r"\.0*$", "", delay) for delay in delays] != ["1", "2"]:
-        raise Missing("DELAY=1 and START_DELAY=2", found=" and ".join(delays) or "neither")
-    rollouts = []
-    for load in world.loads("deployment/tickets"):
-        versions = [set(sample["versions"]) for sample in load["replicas"]]
-        if versions and versions[0].isdisjoint(versions[-1]):
-            rollouts.append(load)
-    if not (is_new and rollouts):
+    load = last_rollout(world)
+    is_pinned = expect("@sha256:" in image, expected="an image with a digest", found=image)
+    yield (
+        is_new
+        and is_pinned
+        and expect(
+            load is None or was_released(world, image, load),
+            expected="the rollout under load is the one to the digest",
+            found="the digest was set afterwards",
+        )
+    )
+    if not (is_new and load):
         raise Missing("a run of %lab load that includes the whole rollout", found="none")
-    yield expect_no_failures(rollouts[-1]["answered"], rollouts[-1]["failed"], weight=2)
+    is_whole = expect_no_failures(load["answered"], load["failed"], weight=2)
+    # The Pods show only today's delays, which may have been set after the load.
+    yield (
+        is_whole
+        and expect_delays(world)
+        and expect(
+            load["rate"] >= 20 and load["p50_ms"] >= 1000,
+            expected="at least 20 requests per second, for a page that takes a second",
+            found=f"{load['rate']:g} per second, which took {load['p50_ms']:.0f} ms",
+            weight=2,
+        )
+    )
 
 
 @check(
