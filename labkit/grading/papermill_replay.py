@@ -130,7 +130,6 @@ class _KernelRun:
     options: Mapping[str, Any]
 
     def execute(self, session: ReplaySession, notebook: Notebook, seed: int) -> ExecutionJournal:
-        session.shell.start_kernel()
         self.manager.nb.cells = self._cells(notebook, seed)
         self.manager.notebook_start()
         if self.manager.pbar is not None:

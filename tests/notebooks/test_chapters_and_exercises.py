@@ -148,7 +148,7 @@ def test_nbgrader_gets_points_that_no_other_notebook_earned(
 def factory() -> Iterator[LabFactory]:
     with (
         tempfile.TemporaryDirectory(prefix="labkit-test-images-") as images,
-        Zygote(labs=True) as zygote,
+        Zygote() as zygote,
     ):
         os.chmod(images, 0o711)
         actual_factory = LabFactory(zygote, images=Path(images))

@@ -47,7 +47,7 @@ def open_factory(kernel: str = "") -> Iterator[BaseLabFactory]:
     images = grader_store(LabPaths.from_environment())
     reason = _own_kernel_reason(kernel)
     if not reason:
-        with Zygote(labs=True) as zygote, closing(LabFactory(zygote, images=images)) as factory:
+        with Zygote() as zygote, closing(LabFactory(zygote, images=images)) as factory:
             yield factory
         return
     try:

@@ -138,9 +138,6 @@ class _GuestSession:
         outcome.seconds /= _TIME_FACTOR
         return outcome
 
-    def start_kernel(self) -> None:
-        self._kernel.call("start_kernel")
-
     def decide(self, request: dict[str, Any], timeout_s: float) -> dict[str, Any]:
         timeout_s *= _TIME_FACTOR
         return dict(self._kernel.call("decide", request=request, timeout_s=timeout_s))
@@ -209,7 +206,7 @@ class GuestLabFactory(BaseLabFactory):
             self._kernel = self._boot()
             stack.callback(lambda: self._kernel.stop())
             # While it boots, compile what it will import: it is slow, and cannot write bytecode.
-            Zygote(labs=True).close()
+            Zygote().close()
             self._controllers = frozenset(self._kernel.call("describe"))
             self._resources = stack.pop_all()
 

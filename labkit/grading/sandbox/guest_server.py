@@ -76,9 +76,6 @@ class _Server:
     def trips(self) -> list[tuple[str, str]]:
         return self._lab.session.trips
 
-    def start_kernel(self) -> None:
-        self._lab.session.start_kernel()
-
     def decide(self, request: dict[str, Any], timeout_s: float) -> dict[str, Any]:
         return self._lab.session.decide(request, timeout_s)
 
@@ -106,7 +103,7 @@ def main(host_store: Path) -> None:
     packages.mkdir(parents=True, exist_ok=True)
     mount(str(shared_package_directory(host_store)), str(packages), flags=MS_BIND)
     with (
-        Zygote(labs=True) as zygote,
+        Zygote() as zygote,
         closing(LabFactory(zygote, images=images, index=paths.run / INDEX_SOCKET)) as factory,
         suppress(EOFError, ConnectionError),
     ):

@@ -86,13 +86,16 @@ class Lab(BaseLab):
     """The notebook's directory inside the sandbox."""
 
     def wait_ready(self, timeout_s: float = _DAEMON_START_S) -> None:
-        """Wait for the daemon's sockets and pin them with descriptors.
+        """Wait for the daemon and the kernel. Raises Unavailable, with the end of their log."""
+        if self.has_daemon:
+            self._pin_sockets(timeout_s)
+        try:
+            self.session.wait_ready(timeout_s)
+        except Unavailable as error:
+            raise Unavailable(f"{error.message} {self.log_tail()}".strip()) from error
 
-        Raises Unavailable, with the end of the lab's log, if they do not appear. A lab without a
-        daemon is ready at once.
-        """
-        if not self.has_daemon:
-            return
+    def _pin_sockets(self, timeout_s: float) -> None:
+        """Wait for the daemon's sockets and pin them with descriptors."""
         end = time.monotonic() + timeout_s
         while True:
             reply, descriptors = self._request("pin")

@@ -1,4 +1,4 @@
-"""The thread-safe client that starts the zygote and requests shells and sandboxes from it."""
+"""The thread-safe client that starts the zygote and requests sandboxes from it."""
 
 from __future__ import annotations
 
@@ -19,14 +19,6 @@ from labkit.grading.sandbox.session import ShellSession
 
 _START_S = 300.0
 """Sized for User-Mode Linux on a busy machine; a process that cannot start ends at once."""
-_LAB_PACKAGES = (
-    "labkit.daemon",
-    "labkit.client",
-    "labkit.commands",
-    "labkit.lessons.recording",
-    "labkit.cli.terminal",
-    "labkit.jupyter.magics",
-)
 _NEEDED_VARIABLES = re.compile(r"PATH|HOME|LANG|TZ|TMPDIR|LD_LIBRARY_PATH|(PYTHON|LC_|LABKIT_).*")
 
 
@@ -61,13 +53,9 @@ class Child:
 
 
 class Zygote:
-    """A handle on the zygote process. Use it as a context manager, or call `close`.
+    """A handle on the zygote process. Use it as a context manager, or call `close`."""
 
-    With `labs`, the zygote preloads the daemon and the magics, so that forks need no imports, and
-    inherits only the environment variables that it needs.
-    """
-
-    def __init__(self, *, labs: bool = False) -> None:
+    def __init__(self) -> None:
         parent_end, child_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._socket = parent_end
         # An empty entry would mean the working directory, which may be one of the grader's.
@@ -75,21 +63,13 @@ class Zygote:
         # A fork keeps the zygote's first environment in /proc/self/environ, where a submission
         # could read the instructor's tokens.
         environment = {
-            **{k: v for k, v in os.environ.items() if not labs or _NEEDED_VARIABLES.fullmatch(k)},
+            **{k: v for k, v in os.environ.items() if _NEEDED_VARIABLES.fullmatch(k)},
             "OPENBLAS_NUM_THREADS": "1",  # a threaded process cannot unshare a user namespace
+            "MALLOC_ARENA_MAX": "1",  # a thread's own arena counts towards the address space limit
             "PYTHONPATH": os.pathsep.join(filter(None, python_path)),
         }
-        # IPython would put the packages of another activated environment before our own.
-        environment.pop("VIRTUAL_ENV", None)
         self._process = subprocess.Popen(
-            [
-                sys.executable,
-                "-P",
-                "-m",
-                "labkit.grading.sandbox.zygote",
-                str(child_end.fileno()),
-                *(_LAB_PACKAGES if labs else ()),
-            ],
+            [sys.executable, "-P", "-m", "labkit.grading.sandbox.zygote", str(child_end.fileno())],
             pass_fds=[child_end.fileno()],
             stdin=subprocess.DEVNULL,
             stderr=subprocess.PIPE,
@@ -125,24 +105,6 @@ class Zygote:
             socket.send_fds(self._socket, [json.dumps(message).encode()], descriptors)
         except OSError as error:
             raise SystemFailure(f"the process that runs notebooks is gone: {error}") from error
-
-    def shell(
-        self,
-        *,
-        cwd: Path,
-        environment: Mapping[str, str],
-        output_bytes: int,
-        cancelled: Callable[[], bool] = lambda: False,
-    ) -> tuple[Child, ShellSession]:
-        """Fork a shell without a sandbox, for the user's own notebooks."""
-        session, theirs = _session(output_bytes, cancelled)
-        request = {
-            "op": "shell",
-            "cwd": str(cwd),
-            "env": dict(environment),
-            "output_bytes": output_bytes,
-        }
-        return self._launch(request, theirs), session
 
     def sandbox(
         self, plan: Plan, *, log: int, cancelled: Callable[[], bool] = lambda: False

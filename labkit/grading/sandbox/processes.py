@@ -5,7 +5,7 @@
         lab             pid 1 of the lab: proc, cgroups, lo; answers the grader
           labkitd       the lab's own daemon, root of this lab only
           reaper        pid 1 of a second pid namespace, with the lab's state hidden
-            shell       the student's cells: no capabilities, no way up
+            shell       the Jupyter kernel with the student's cells: no capabilities, no way up
 
 The keeper arranges the files first and then enters a user namespace, which locks its mounts.
 Started by root, that namespace's ids are a range that owns nothing on the machine. Another user
@@ -26,7 +26,7 @@ import socket
 import stat
 import sys
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from labkit.base.lab.paths import WRITABLE_RUN
 from labkit.base.linux import syscalls as sc
@@ -36,16 +36,12 @@ from labkit.grading.sandbox.rootfs import build_root, locked_flags
 from labkit.host.isolation import idmap
 from labkit.host.isolation.spec import IdMapping
 
-if TYPE_CHECKING:
-    from labkit.grading.sandbox.shell import LabShell
-
-
 _READ_LIMIT = 1 << 20
 _CLIENT_STATE = f"{LAB_RUN}/{WRITABLE_RUN}"
 _Maps = tuple[IdMapping, ...]
 
 
-def run_sandbox(plan: Plan, descriptors: list[int], shell: LabShell) -> None:
+def run_sandbox(plan: Plan, descriptors: list[int]) -> None:
     """Run the keeper process in a fork of the zygote. Never returns."""
     keeper, control, out, err, log = descriptors
     null = os.open("/dev/null", os.O_RDWR)
@@ -70,7 +66,7 @@ def run_sandbox(plan: Plan, descriptors: list[int], shell: LabShell) -> None:
             for group in (*outside, *back):
                 os.close(group)
             sc.die_with_parent()
-            _Lab(plan, keeper, (control, out, err), joins, shell).run()
+            _Lab(plan, keeper, (control, out, err), joins).run()
         except BaseException as error:  # noqa: BLE001 - a forked child must report and exit
             _log(f"lab: {type(error).__name__}: {error}")
         finally:
@@ -179,13 +175,11 @@ class _Lab:
         keeper: int,
         shell_descriptors: tuple[int, int, int],
         joins: list[int],
-        shell: LabShell,
     ) -> None:
         self._plan = plan
         self._grader = socket.socket(fileno=keeper)
         self._shell_descriptors = shell_descriptors
         self._joins = joins
-        self._shell = shell
         self._daemon = 0
         self._reaper = 0
         self._ended: dict[int, int] = {}
@@ -291,7 +285,7 @@ class _Lab:
 
     def _run_shell(self) -> None:
         """Fork the shell and report its exit status. Runs as pid 1 of the inner namespace."""
-        from labkit.grading.sandbox.shell import serve
+        from labkit.grading.sandbox.kernel import serve
 
         control, out, err = self._shell_descriptors
         shell = os.fork()
@@ -305,12 +299,7 @@ class _Lab:
             os.environ.clear()
             os.environ.update({**self._plan.shell_env, "PWD": self._plan.cwd})
             os.chdir(self._plan.cwd)
-            serve(
-                self._shell,
-                socket.socket(fileno=control),
-                output_bytes=self._plan.output_bytes,
-                tripwires=True,
-            )
+            serve(socket.socket(fileno=control), self._plan.output_bytes)
         os.closerange(3, 4096)
         while True:
             pid, status = os.waitpid(-1, 0)

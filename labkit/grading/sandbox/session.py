@@ -1,4 +1,4 @@
-"""The client of a shell process: it sends cells and collects their untrusted output."""
+"""The client of a sandbox's kernel: it sends cells and collects their untrusted output."""
 
 from __future__ import annotations
 
@@ -22,7 +22,6 @@ Ending = Literal["", "timeout", "died", "left", "garbage", "cancelled"]
 _MAX_LINE = 16 << 20
 _READ = 1 << 16
 _POLL_S = 0.25
-_KERNEL_START_S = 120.0
 _GRACE_S = 3.0
 """The time that an interrupted cell has to finish."""
 
@@ -96,10 +95,10 @@ class ShellSession:
         outcome.seconds = self._clock() - start
         return outcome
 
-    def start_kernel(self) -> None:
-        """Replace the shell by a Jupyter kernel, before the first cell. Raises Unavailable."""
+    def wait_ready(self, timeout_s: float) -> None:
+        """Wait for the kernel, whose start must not cost a cell its time. Raises Unavailable."""
         outputs = CellOutputs(self.output_bytes)
-        _, ending = self._exchange({"op": "kernel"}, _KERNEL_START_S, outputs)
+        _, ending = self._exchange({"op": "ready"}, timeout_s, outputs)
         self._drain_raw(outputs)
         if ending:
             log = "".join(output.get("text", "") for output in outputs.finished())

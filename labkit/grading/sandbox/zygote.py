@@ -1,11 +1,10 @@
-"""A warm, single-threaded process that forks shells and sandboxes on request.
+"""A warm, single-threaded process that forks sandboxes on request.
 
-Importing IPython and building a shell takes a third of a second; a fork of a process that has
-done so takes a millisecond. Requests arrive as one packet each on the socket named on the
-command line, with descriptors beside them:
+Importing ipykernel, the daemon and the magics takes seconds; a fork of a process that has done so
+takes a millisecond. Requests arrive as one packet each on the socket named on the command line,
+with descriptors beside them:
 
-    {"op": "shell", …}     [status, control, stdout, stderr]          a plain shell
-    {"op": "sandbox", …}   [status, keeper, control, stdout, stderr, log]   a private lab with one
+    {"op": "sandbox", …}   [status, keeper, control, stdout, stderr, log]
     {"op": "kill", "pid": n}
 
 On `status` the pid is sent at once and the exit code at the end (negative: a signal, as in
@@ -31,16 +30,28 @@ from typing import Any
 from labkit.base.linux.syscalls import die_with_parent
 from labkit.grading.sandbox.plan import Plan
 from labkit.grading.sandbox.processes import run_sandbox
-from labkit.grading.sandbox.shell import LabShell, prepare, serve
 
 _MAX_REQUEST = 1 << 20
 _MAX_DESCRIPTORS = 8
+_PRELOADED = (
+    "labkit.daemon",
+    "labkit.client",
+    "labkit.commands",
+    "labkit.lessons.recording",
+    "labkit.cli.terminal",
+    "labkit.jupyter.magics",
+    "labkit.grading.sandbox.kernel",
+    # A kernel imports these when it starts, or at its first `!command`.
+    "ipykernel.debugger",
+    "IPython.core.completerlib",
+    "IPython.extensions.storemagic",
+    "pexpect.pty_spawn",
+)
 
 
 class _Zygote:
-    def __init__(self, requests: socket.socket, shell: LabShell) -> None:
+    def __init__(self, requests: socket.socket) -> None:
         self._requests = requests
-        self._shell = shell
         self._status: dict[int, socket.socket] = {}
 
     def run(self) -> None:
@@ -92,22 +103,7 @@ class _Zygote:
         for number in (signal.SIGCHLD, signal.SIGINT):
             signal.signal(number, signal.SIG_DFL)
         die_with_parent()
-        if request["op"] == "sandbox":
-            fds = _keep_only_fds(descriptors)
-            run_sandbox(Plan(**request["plan"]), fds, self._shell)
-            return
-        control, out, err = descriptors
-        _become_stdio(out, err)
-        (control,) = _keep_only_fds([control])
-        os.chdir(request["cwd"])
-        os.environ.clear()
-        os.environ.update({**request["env"], "PWD": request["cwd"]})
-        serve(
-            self._shell,
-            socket.socket(fileno=control),
-            output_bytes=request["output_bytes"],
-            tripwires=False,
-        )
+        run_sandbox(Plan(**request["plan"]), _keep_only_fds(descriptors))
 
     def _reap(self) -> None:
         while self._status:
@@ -128,13 +124,6 @@ def _send(channel: socket.socket, message: dict[str, Any]) -> None:
         channel.send(json.dumps(message).encode())
     except OSError:
         return  # the requester is gone; its child is killed with its control socket
-
-
-def _become_stdio(out: int, err: int) -> None:
-    null = os.open("/dev/null", os.O_RDWR)
-    os.dup2(null, 0)
-    os.dup2(out, 1)
-    os.dup2(err, 2)
 
 
 def _keep_only_fds(fds: list[int]) -> list[int]:
@@ -165,22 +154,20 @@ def _warm(package: str) -> None:
 
 
 def main(argv: list[str]) -> int:
-    """Serve on the descriptor given first; further arguments are packages to import beforehand."""
+    """Serve on the descriptor that the command line names."""
     requests = socket.socket(fileno=int(argv[1]))
-    for package in argv[2:]:
+    # ipykernel does without its debugger, which takes longer to import than the rest of it.
+    sys.modules["debugpy"] = None  # type: ignore[assignment]
+    for package in _PRELOADED:
         _warm(package)
+    del sys.modules["debugpy"]
     assert threading.active_count() == 1, "a thread would not survive the forks"
-    # IPython needs its own directory at startup, but not later.
-    with tempfile.TemporaryDirectory(prefix="labkit-shell-") as folder:
-        os.environ["IPYTHONDIR"] = folder
-        shell = prepare()
-    del os.environ["IPYTHONDIR"]
     tempfile.tempdir = None  # each fork looks up its own TMPDIR
     sys.dont_write_bytecode = True  # only now, or a checkout is compiled again in every run
     gc.collect()
     gc.freeze()  # keeps the collector from touching, and so copying, what the forks share
     _send(requests, {"ready": os.getpid()})
-    _Zygote(requests, shell).run()
+    _Zygote(requests).run()
     return 0
 
 

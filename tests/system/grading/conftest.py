@@ -57,7 +57,7 @@ def factory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabFactory]:
     # Not below pytest's own folder: that one is closed to the ids a submission runs under.
     with (
         tempfile.TemporaryDirectory(prefix="labkit-test-images-") as images,
-        Zygote(labs=True) as zygote,
+        Zygote() as zygote,
     ):
         os.chmod(images, 0o711)
         actual_factory = LabFactory(zygote, images=Path(images))

@@ -88,7 +88,7 @@ PROPERTIES = {
 def zygote():
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("GRADERS_TOKEN", "secret")
-        process = Zygote(labs=True)
+        process = Zygote()
     with process:
         yield process
 
