@@ -50,8 +50,8 @@ _INTRODUCTION = """\
 If `seed` is 0, set it to your student number. Then run the next three cells. They build a \
 small shop that is broken in a way that depends on your seed. Find the causes and repair them.
 
-The grader runs this notebook from top to bottom in a new lab, so **every change must be in a \
-cell**. Change a file with `%%writefile` or `!sed -i`, not in the editor. Running the drill's cell \
+The grader runs this notebook from top to bottom in a new lab, with your files as you hand them \
+in, so **every command that changes the lab must be in a cell**. Running the drill's cell \
 again starts over."""
 
 

@@ -29,12 +29,14 @@ from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
 from labkit.practice.drills.incident import describe_loss
 from labkit.practice.drills.location import announce, in_lab_of
 from labkit.practice.drills.model import BuildTask
+from labkit.practice.drills.own_files import files_set_aside, replay_edits_once
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.scene import Scene
 from labkit.practice.drills.session import open_runner, program, say
 from labkit.practice.drills.solution import command, lesson, replay
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.course_panel import DRILL_NOTEBOOK, PLAYGROUND
+from labkit.records.grader_mode import is_grading
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -213,7 +215,10 @@ def begin(call: Call, drill: Drill, parent: str, **fields: Any) -> None:
         state = {"seed": drill.seed, "names": drill.names, "parent": parent, "hints": 0}
         with open_runner(call, drill, parent) as runner:
             state.update(fields, suffix=drill.suffix, in_state=drill.is_in_state)
-            _build(runner, state)
+            if fields.get("assigned") or is_grading():
+                _build_beside_own_files(runner, state)
+            else:
+                _build(runner, state)
     _describe(call, drill, {**state, "observation": runner.observation})
     announce(call, _STATE)
 
@@ -228,6 +233,15 @@ def again(call: Call) -> None:
             runner.remove()
             _build(runner, state, is_repeated=True)
     _describe(call, *_current(call))
+
+
+def _build_beside_own_files(runner: Runner, state: dict[str, Any]) -> None:
+    """Build a drill from its original files, and keep the version that a student has handed in."""
+    with files_set_aside(runner.directory):
+        _build(runner, state)
+        originals = {p: p.read_bytes() for p in runner.directory.rglob("*") if p.is_file()}
+    if is_grading():
+        replay_edits_once(originals)
 
 
 def _build(runner: Runner, state: dict[str, Any], *, is_repeated: bool = False) -> None:

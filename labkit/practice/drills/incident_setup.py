@@ -6,14 +6,11 @@ Unlike a drill, it is recorded in that lab, so any number of exercises can be ha
 from __future__ import annotations
 
 import hashlib
-import shutil
-import tempfile
-from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
+from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.version import __version__
 from labkit.client.ownership import history
 from labkit.client.targets.selection import is_lab_selected
@@ -29,6 +26,7 @@ from labkit.practice.drills.incident import (
     evidence_of,
 )
 from labkit.practice.drills.incident_exercise import exercise_with
+from labkit.practice.drills.own_files import files_set_aside
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.upgrade import upgrade_incident_record
 from labkit.practice.drills.variants import Offer, find_offer
@@ -170,7 +168,7 @@ def _build(
         runner.remove(with_work=True)
     if earlier:
         note_restart(_restart_of(name, runner))
-    with _files_set_aside(runner.directory):
+    with files_set_aside(runner.directory):
         if earlier and not (call.flags["again"] and _is_of(earlier, seed, drill)):
             _remove(offer.drill(earlier.seed, earlier.variant), Path(earlier.parent))
         runner.ensure_unused()
@@ -204,47 +202,3 @@ def _exercise_name() -> str:
     with suppress(LabkitError, OSError):
         return find_exercise().name
     return ""
-
-
-@contextmanager
-def _files_set_aside(directory: Path) -> Iterator[None]:
-    """Move the student's version of a directory away while the fault is deployed from the original.
-
-    The student has such a version after Start again, on another computer, and in the grader. Raises
-    SystemFailure.
-    """
-    aside = directory.with_name(f".{directory.name}.yours")
-    try:
-        has_files = directory.is_file() or any(directory.glob("*"))
-        if has_files and aside.exists():
-            # A build was killed. The student may have edited what it wrote, so that is kept too.
-            kept = tempfile.mkdtemp(prefix=f"{directory.name}.interrupted-", dir=directory.parent)
-            directory.rename(kept)
-        elif has_files:
-            directory.rename(aside)
-        try:
-            yield
-        finally:
-            if aside.exists():
-                _put_back(aside, directory)
-    except OSError as error:
-        raise SystemFailure(
-            f"cannot keep your files in {directory} apart from the incident's: {error}",
-            hint=f"check the disk's free space and run this again; yours may be in {aside.name}",
-        ) from error
-
-
-def _put_back(aside: Path, directory: Path) -> None:
-    """Make `directory` equal to `aside`. It is changed in place, as containers may mount it."""
-    for path in list(directory.rglob("*")):
-        # The student may have deleted a path, or replaced it with a link or another type of file.
-        own = aside / path.relative_to(directory)
-        if path.is_file() and (own.is_symlink() or not own.is_file()):
-            path.unlink()
-        elif path.is_dir() and (own.is_symlink() or own.is_file()):
-            shutil.rmtree(path)
-    shutil.copytree(aside, directory, symlinks=True, dirs_exist_ok=True)
-    # A half-removed directory must never be taken for the student's version.
-    copied = aside.with_suffix(".copied")
-    shutil.rmtree(copied, ignore_errors=True)  # left by a build that was killed here
-    shutil.rmtree(aside.rename(copied))
