@@ -10,6 +10,8 @@ from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.variants import Offer
 
 _SAMPLE_SEEDS = range(1, 21)
+_LAB_PATHS = ("files", "kubeconfig")
+"""The placeholders that are not drawn: each lab has its own."""
 
 
 def drawn_values(offer: Offer) -> dict[str, str]:
@@ -21,6 +23,8 @@ def drawn_values(offer: Offer) -> dict[str, str]:
         ]
         samples = [drill.values for drill in drills]
         for name in samples[0]:
+            if name in _LAB_PATHS:
+                continue
             values = ascii([sample.get(name) for sample in samples])
             digests[f"{variant} <{name}>"] = hashlib.sha256(values.encode()).hexdigest()[:12]
     return digests

@@ -151,6 +151,12 @@ def test_publish_refuses_a_broken_incident_or_moved_values(room, till, old, new,
     assert message in room.out
 
 
+def test_an_unchanged_course_is_published_from_another_lab(room, till, tmp_path, monkeypatch):
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "another home"))
+    monkeypatch.setenv("LABKIT_RUN", str(tmp_path / "run"))
+    assert publish(room) == 0, room.out + room.err
+
+
 def test_a_value_can_be_drawn_after_the_old_ones_or_in_a_new_edition(room, till):
     change(till, "100_000)}", '100_000), "shift": random.random()}')
     assert publish(room) == 0
