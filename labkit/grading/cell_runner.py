@@ -1,4 +1,4 @@
-"""The execution of papermill's cells in a shell session."""
+"""The execution of papermill's cells in a sandbox's kernel."""
 
 from __future__ import annotations
 
@@ -6,12 +6,10 @@ from __future__ import annotations
 import contextlib
 import logging
 import sys
-import time
 import warnings
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import cache
-from pathlib import Path
 from typing import Any, Protocol
 
 from labkit.grading.replay.progress import report_progress
@@ -28,14 +26,13 @@ class ExecutionJournal:
     """A record of a notebook's execution, beyond the outputs stored in the notebook.
 
     `ending` is why the notebook could not continue, `ended_at` the index of that cell.
-    `interrupted` are the indices of cells that took too long, `errors` of those that raised;
+    `interrupted` are the indices of cells that took too long;
     `dropped_bytes` is the output that was not kept, by cell.
     """
 
     ending: Ending = ""
     ended_at: int = -1
     unrun: int = 0
-    errors: list[int] = field(default_factory=list)
     interrupted: list[int] = field(default_factory=list)
     dropped_bytes: dict[int, int] = field(default_factory=dict)
     outcomes: list[tuple[int, CellOutcome]] = field(default_factory=list)
@@ -43,25 +40,19 @@ class ExecutionJournal:
 
 @dataclass
 class CellRunner:
-    """One run of the cells of papermill's execution `manager`, until the time `end`."""
+    """One run of the cells of papermill's execution `manager`. A failed cell does not end it."""
 
     manager: Any
     session: _Session
     journal: ExecutionJournal
-    cell_s: float | None
-    end: float | None
-    allow_errors: bool
+    cell_s: float
     output_options: dict[str, Any] = field(default_factory=dict)
     """papermill's `log_output`, `stdout_file` and `stderr_file`."""
 
     def run(self) -> None:
         cells = self.manager.nb.cells
         code = [
-            i
-            for i, cell in enumerate(cells)
-            if cell.cell_type == "code"
-            and cell.source.strip()
-            and "skip-execution" not in cell.metadata.get("tags", ())
+            i for i, cell in enumerate(cells) if cell.cell_type == "code" and cell.source.strip()
         ]
         for position, index in enumerate(code):
             report_progress(f"running cell {position + 1} of {len(code)}")
@@ -78,14 +69,7 @@ class CellRunner:
     def _run_cell(self, cell: Any, index: int) -> bool:
         import nbformat
 
-        limit = self.cell_s
-        if self.end is not None:
-            left = self.end - time.monotonic()
-            if left <= 0:
-                self.journal.ending, self.journal.ended_at = "timeout", index
-                return False
-            limit = left if limit is None else min(limit, left)
-        outcome = self.session.run(cell.source, limit)
+        outcome = self.session.run(cell.source, self.cell_s)
         cell.outputs = [nbformat.from_dict(output) for output in outcome.outputs]
         cell.execution_count = outcome.count
         _forward_outputs(outcome.outputs, self.output_options)
@@ -99,14 +83,6 @@ class CellRunner:
             return False
         if outcome.is_interrupted:
             self.journal.interrupted.append(index)
-        if not outcome.ok:
-            self.journal.errors.append(index)
-            expected = "raises-exception" in cell.metadata.get("tags", [])
-            if not expected and not self.allow_errors:
-                if outcome.is_interrupted:
-                    self.journal.ending, self.journal.ended_at = "timeout", index
-                self.manager.cell_exception(cell, cell_index=index)
-                return False
         return True
 
 
@@ -132,8 +108,8 @@ def session_engine() -> str:
     class SessionEngine(Engine):  # type: ignore[misc]
         @classmethod
         def execute_managed_notebook(cls, nb_man: Any, _kernel_name: str, **options: Any) -> None:
-            session, journal, cell_s = options["session"], options["journal"], options["cell_s"]
-            CellRunner(nb_man, session, journal, cell_s, None, allow_errors=True).run()
+            options["documents"].append(nb_man.nb)
+            CellRunner(nb_man, options["session"], options["journal"], options["cell_s"]).run()
 
     papermill_engines.register("labkit-session", SessionEngine)
     return "labkit-session"
@@ -157,22 +133,24 @@ def _without_iri_parsers() -> Iterator[None]:
 
 
 def execute_cells(
-    session: _Session, notebook: Notebook, seed: int, cell_s: float, output: Path | None
+    session: _Session, notebook: Notebook, seed: int, cell_s: float, save: Callable[[str], None]
 ) -> ExecutionJournal:
-    """Run a notebook's cells in a session, and save the executed notebook as `output`."""
+    """Run a notebook's cells in a session, and pass the executed notebook's text to `save`."""
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")
         engine_name = session_engine()
+        import nbformat
         from papermill import execute_notebook
         from papermill.exceptions import PapermillExecutionError
     # Suppress papermill's warning about a missing parameters cell.
     logging.getLogger("papermill").setLevel(logging.ERROR)
     journal = ExecutionJournal()
+    documents: list[Any] = []
     # A cell's exception is recorded in the journal; only the checks determine the score.
     with contextlib.suppress(PapermillExecutionError):
         execute_notebook(
             _clean_document(notebook),
-            str(output) if output else None,
+            None,  # papermill would write the file in place, many times over
             parameters={"seed": seed},
             engine_name=engine_name,
             kernel_name="python3",
@@ -182,7 +160,9 @@ def execute_cells(
             session=session,
             journal=journal,
             cell_s=cell_s,
+            documents=documents,
         )
+    save(nbformat.writes(documents[0]))
     return journal
 
 

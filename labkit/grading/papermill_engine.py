@@ -1,38 +1,32 @@
 """papermill's plug-in point: `papermill nb.ipynb out.ipynb -p seed 7 --engine labkit`.
 
-An exercise is replayed and graded as by `labkit grade`, but in a real kernel. Any other notebook
-runs in papermill's own engine, in a new lab that is removed afterwards. It gets a forked shell
-instead if its metadata has `{"labkit": {"engine": "shell"}}`, or if the caller uses an option that
-only a shell has.
+An exercise is replayed and graded as by `labkit grade`. Any other notebook is refused, unless the
+caller trusts it. It then runs in papermill's own engine, in a new lab that is removed afterwards.
+Nothing in a notebook or beside it decides this, because a student may have written both.
 """
 
 from __future__ import annotations
 
 # mypy: allow-untyped-calls
-import atexit
 import contextlib
 import json
+import logging
 import math
 import os
 import sys
 import tempfile
-import threading
 import time
 import traceback
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from labkit.base.errors import LabkitError
-from labkit.grading.cell_runner import CellRunner, ExecutionJournal, session_engine
-from labkit.grading.sandbox.launcher import Zygote
-from labkit.grading.sandbox.session import ShellSession
+from labkit.base.errors import Forbidden, LabkitError
+from labkit.grading.cell_runner import session_engine
+from labkit.grading.sandbox.outputs import CellOutputs
 from labkit.grading.sandbox.temporary_lab import temporary_lab
 from labkit.records.labs.labs import SETTING
 
-_DEFAULT_OUTPUT_BYTES = 4 << 20
-_zygote_lock = threading.Lock()
-_zygote: Zygote | None = None
+TRUST_VARIABLE = "LABKIT_TRUST_NOTEBOOK"
 
 
 class LabkitEngine:
@@ -77,60 +71,100 @@ class LabkitEngine:
         nb_man: Any,
         kernel_name: str,
         *,
-        session: ShellSession | None = None,
-        journal: ExecutionJournal | None = None,
         execution_timeout: float | None = None,
         total_timeout: float | None = None,
-        allow_errors: bool = False,
-        own_lab: bool = True,
         output_bytes: int | None = None,
+        own_lab: bool = True,
         saved: str = "",
         **kwargs: Any,
     ) -> None:
         """Execute the notebook in `nb_man`.
 
-        `session`: a shell that exists already (in a sandbox).
         `execution_timeout`, `total_timeout`: seconds for one cell and for all of them.
-        `allow_errors`: continue after a cell that raised. `journal` is filled in.
-        `own_lab`: without a session, use a new lab instead of the caller's.
+        `output_bytes`: how much of each cell's output is kept.
+        `own_lab=False`: run it in the caller's lab, and so without a sandbox or a mark.
         """
-        has_shell_options = (session, journal, total_timeout, output_bytes) != (None,) * 4
-        if saved and own_lab and not has_shell_options and sys.platform == "linux":
-            from labkit.grading.papermill_replay import grade_notebook
-
-            options = {**kwargs, "execution_timeout": execution_timeout, "kernel_name": kernel_name}
-            if grade_notebook(nb_man, saved, _directory(nb_man), options):
-                return
-        with contextlib.ExitStack() as stack:
-            if session is None:
-                environment = stack.enter_context(temporary_lab()) if own_lab else dict(os.environ)
-                if not own_lab:
-                    environment[SETTING] = "off"
-                if cls._needs_kernel(nb_man.nb, has_shell_options):
-                    kwargs["allow_errors"] = allow_errors
-                    _run_in_kernel(nb_man, kernel_name, environment, execution_timeout, kwargs)
-                    return
-                session, close = _plain_session(output_bytes or _DEFAULT_OUTPUT_BYTES, environment)
-                stack.callback(close)
-            end = None if total_timeout is None else time.monotonic() + total_timeout
-            run = CellRunner(
-                nb_man, session, journal or ExecutionJournal(), execution_timeout, end, allow_errors
+        limits = {
+            "cell_s": execution_timeout,
+            "total_s": total_timeout,
+            "output_bytes": output_bytes,
+        }
+        limits = {name: value for name, value in limits.items() if value}
+        if not own_lab:
+            _run_unconfined(nb_man, kernel_name, {**os.environ, SETTING: "off"}, limits, kwargs)
+            return
+        obstacle = _grade(nb_man, saved, limits, {**kwargs, "kernel_name": kernel_name})
+        if not obstacle:
+            return
+        if os.environ.get(TRUST_VARIABLE) != "1":
+            raise Forbidden(
+                f"cannot run the notebook in the sandbox: {obstacle}",
+                hint="for a mark, set LABKIT_EXERCISE to your own directory of the exercise; to "
+                f"run a notebook that you trust without a sandbox, set {TRUST_VARIABLE}=1",
             )
-            run.output_options = kwargs
-            run.run()
-
-    @classmethod
-    def _needs_kernel(cls, nb: Any, has_shell_options: bool) -> bool:
-        default = "shell" if has_shell_options else "kernel"
-        engine = nb.metadata.get("labkit", {}).get("engine", default)
-        return engine == "kernel" or cls.nb_language(nb) != "python"
+        logging.getLogger("papermill").warning("The notebook gets no mark: %s.", obstacle)
+        with temporary_lab() as environment:
+            _run_unconfined(nb_man, kernel_name, environment, limits, kwargs)
 
 
-def _run_in_kernel(
+def _grade(manager: Any, saved: str, limits: dict[str, float], options: dict[str, Any]) -> str:
+    """Grade the notebook in the sandbox and return "", or return why that is not possible."""
+    if sys.platform != "linux":
+        return "the sandbox needs Linux"
+    directory = _directory(manager)
+    # `--cwd` may be a student's directory, in which no module, course or setting is looked up.
+    with contextlib.chdir(_callers_directory()):
+        from labkit.grading.papermill_replay import grade_notebook
+
+        return grade_notebook(manager, saved, directory, limits, options)
+
+
+def _callers_directory() -> str:
+    """Return the working directory from before `--cwd`, which papermill keeps for its own files."""
+    from papermill.iorw import papermill_io
+
+    handler = papermill_io.get_handler("local")
+    directory = handler.cwd(None)  # it has no getter
+    handler.cwd(directory)
+    return str(directory or os.getcwd())
+
+
+def _limit_options(limits: dict[str, float]) -> dict[str, Any]:
+    """Return the options with which nbclient applies the limits."""
+    cell_s, total_s = limits.get("cell_s"), limits.get("total_s")
+    options: dict[str, Any] = {"execution_timeout": math.ceil(cell_s) if cell_s else None}
+    if total_s:
+        end = time.monotonic() + total_s
+        # nbclient takes 0 for no limit.
+        options["timeout_func"] = lambda _: max(
+            min(cell_s or total_s, end - time.monotonic()), 0.001
+        )
+    if size := limits.get("output_bytes"):
+        options["on_cell_executed"] = lambda cell, **_: _cut_outputs(cell, int(size))
+    return options
+
+
+def _cut_outputs(cell: Any, limit: int) -> None:
+    import nbformat
+
+    outputs = CellOutputs(limit)
+    for output in cell.outputs:
+        if output.output_type == "stream":
+            outputs.stream(output.name, output.text)
+        elif output.output_type == "error":
+            outputs.error(output.ename, output.evalue, output.traceback)
+        elif output.output_type == "execute_result":
+            outputs.result({**output, "count": output.execution_count})
+        else:
+            outputs.display(output)
+    cell.outputs = [nbformat.from_dict(output) for output in outputs.finished()]
+
+
+def _run_unconfined(
     manager: Any,
     kernel_name: str,
     environment: dict[str, str],
-    timeout_s: float | None,
+    limits: dict[str, float],
     options: dict[str, Any],
 ) -> None:
     from jupyter_client.manager import AsyncKernelManager
@@ -156,8 +190,8 @@ def _run_in_kernel(
         NBClientEngine.execute_managed_notebook(
             manager,
             kernel_name,
-            execution_timeout=math.ceil(timeout_s) if timeout_s else None,
             kernel_manager_class=LabKernelManager,
+            **_limit_options(limits),
             **options,
         )
 
@@ -183,26 +217,6 @@ def _is_exercise(folder: Path) -> bool:
 
     is_known = any(exercise.name == folder.name for exercise in exercise_files())
     return folder.is_dir() and (is_known or (folder / "checks.py").is_file())
-
-
-def _plain_session(
-    output_bytes: int, environment: dict[str, str]
-) -> tuple[ShellSession, Callable[[], None]]:
-    global _zygote
-    with _zygote_lock:
-        if _zygote is None:
-            _zygote = Zygote()
-            atexit.register(_zygote.close)
-        zygote = _zygote
-    child, session = zygote.shell(
-        cwd=Path.cwd(), environment=environment, output_bytes=output_bytes
-    )
-
-    def close() -> None:
-        session.close()
-        child.kill()
-
-    return session, close
 
 
 def register(engine: type[LabkitEngine] = LabkitEngine) -> None:

@@ -19,7 +19,6 @@ from papermill.exceptions import PapermillExecutionError
 
 from labkit.base.errors import InvalidParameter
 from labkit.grading.cell_runner import CellRunner, ExecutionJournal
-from labkit.grading.exercise_lookup import exercise_folders, find_exercise
 from labkit.grading.replay.receipts import visible_score
 from labkit.grading.replay.session import ReplaySession
 from labkit.grading.reports.result import Result
@@ -28,48 +27,49 @@ from labkit.grading.sandbox.factory import NoSandbox
 from labkit.grading.self_check import prepare_grader
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.discovery import submission_of
-from labkit.grading.submissions.original import original_exercise
 from labkit.grading.submissions.uploads import Upload, list_folder
+from labkit.grading.trusted_exercise import trusted_exercise
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.report import MIME_TYPE, describe_points, score_scrap
 from labkit.lessons.checks.report_json import Points
-from labkit.records.course.editions import HANDOUT
 from labkit.records.course.notebook_file import Cell, Notebook, parse_notebook
 
 _INJECTED = "injected-parameters"
 _LOG = logging.getLogger("papermill")
 
 
-def grade_notebook(manager: Any, saved: str, directory: Path, options: Mapping[str, Any]) -> bool:
-    """Replay and grade the manager's notebook, or return False if it is no exercise to grade here.
+def grade_notebook(
+    manager: Any, saved: str, directory: Path, limits: Mapping[str, Any], options: Mapping[str, Any]
+) -> str:
+    """Replay and grade the manager's notebook and return "", or return why it cannot be graded.
 
-    `saved` is the notebook with the student's outputs, and `directory` holds its files. Raises
-    PapermillExecutionError if there is no mark, and LabkitError if the replay cannot start.
+    `saved` is the notebook with the student's outputs, and `directory` holds its files. `limits`
+    replace the exercise's. Raises PapermillExecutionError if the replay gives no mark, and
+    LabkitError if it cannot start.
     """
     document = json.loads(saved)
     document["cells"] = [c for c in document["cells"] if _INJECTED not in _tags(c)]
     data = json.dumps(document).encode()
     with ExitStack() as stack:
         notebook = parse_notebook(data)
-        exercise = _exercise_of(notebook, directory, stack)
+        exercise = trusted_exercise(notebook, _submitted_directories(manager, directory), stack)
         if exercise is None:
-            return False
+            return "it is no exercise of labkit's course or of LABKIT_COURSE"
+        _LOG.info("The checks are those of %s", exercise.folder)
         exercise = exercise.for_notebook(notebook)
         try:
             grader = stack.enter_context(open_grader(exercise))
         except NoSandbox as error:
             if os.environ.get("LABKIT_EXERCISE"):  # the caller asked for a mark
                 raise
-            _LOG.warning("The notebook runs, but gets no mark: %s", error.message)
-            return False
+            return error.message
         submission = _submission(data, directory, exercise)
         if submission.notebook is None:
             raise InvalidParameter(f"cannot grade the notebook: {submission.unreadable}")
         if options["kernel_name"] != "python3":
             _LOG.warning("The sandbox has labkit's kernel, not %r.", options["kernel_name"])
         prepare_grader(grader, _LOG.info)
-        if seconds := options["execution_timeout"]:
-            grader.limits = replace(grader.limits, cell_s=seconds)
+        grader.limits = replace(grader.limits, **limits)
         grader.seed = _seed(manager.nb)
         originals = list(zip(parse_notebook(saved.encode()).cells, manager.nb.cells, strict=True))
         grader.execute = _KernelRun(manager, originals, grader.limits.cell_s, options).execute
@@ -82,7 +82,13 @@ def grade_notebook(manager: Any, saved: str, directory: Path, options: Mapping[s
         message = f"{exercise.name} has no mark: {result.reason}"
         manager.nb.metadata.papermill["exception"] = True
         raise PapermillExecutionError(0, None, "%check", "CannotJudge", message, [message])
-    return True
+    return ""
+
+
+def _submitted_directories(manager: Any, directory: Path) -> list[Path]:
+    """Return the directory of the files, and that of the notebook before and after any links."""
+    path = Path(os.path.abspath(manager.nb.metadata.papermill.get("input_path") or "-"))
+    return [directory, path.parent, path.parent.resolve(), path.resolve().parent]
 
 
 def _tags(cell: Mapping[str, Any]) -> list[str]:
@@ -96,23 +102,6 @@ def _seed(document: Any) -> int | None:
     raise InvalidParameter(f"the seed {seed!r} is not a whole number", hint="use -p seed 7")
 
 
-def _exercise_of(notebook: Notebook, directory: Path, stack: ExitStack) -> Exercise | None:
-    """Return the exercise of LABKIT_EXERCISE or of the directory, else one with the same texts."""
-    if os.environ.get("LABKIT_EXERCISE"):
-        return stack.enter_context(original_exercise(find_exercise()))
-    if not any(cell.grade_id for cell in notebook.cells):
-        return None
-    for folder in (directory, *exercise_folders(Path.cwd())):
-        has_notebook = (folder / f"{folder.name}.ipynb").is_file() or (folder / HANDOUT).is_dir()
-        if has_notebook and (folder / "checks.py").is_file():
-            exercise = stack.enter_context(original_exercise(folder))
-            is_named = folder.name == directory.name
-            if exercise.shares_text(notebook) or (is_named and exercise.recognises(notebook)):
-                return exercise
-    _LOG.warning("The notebook gets no mark: set LABKIT_EXERCISE to its exercise's directory.")
-    return None
-
-
 def _submission(data: bytes, directory: Path, exercise: Exercise) -> Submission:
     uploads = [Upload((f"{exercise.name}.ipynb",), 0.0, stat.S_IFREG, len(data), lambda: data)]
     if directory not in (Path("/"), Path.home(), Path(tempfile.gettempdir())):
@@ -122,7 +111,7 @@ def _submission(data: bytes, directory: Path, exercise: Exercise) -> Submission:
 
 @dataclass
 class _KernelRun:
-    """The execution of a replay in a real kernel, with its outputs in the manager's notebook."""
+    """The execution of a replay, with its outputs in the manager's notebook."""
 
     manager: Any
     originals: list[tuple[Cell, Any]]
@@ -134,9 +123,7 @@ class _KernelRun:
         self.manager.notebook_start()
         if self.manager.pbar is not None:
             self.manager.pbar.reset(sum(bool(cell.normal) for cell in notebook.code) + 1)
-        runner = CellRunner(
-            self.manager, session, ExecutionJournal(), self.cell_s, None, allow_errors=True
-        )
+        runner = CellRunner(self.manager, session, ExecutionJournal(), self.cell_s)
         runner.output_options = dict(self.options)
         runner.run()
         return runner.journal

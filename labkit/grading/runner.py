@@ -1,24 +1,25 @@
 """Grading one submission, from its bytes to a `Result`.
 
 `Grader.grade` picks the exercise's edition, and `_run_until_sure` replays the notebook once or
-twice. `_run` is one replay: it opens a lab, lets papermill send the cells to the lab's shell, and
-collects the `RunEvidence`. This module does the I/O. The rules that turn the evidence into a mark
-are in `reports.status`, `two_runs` and `seen_marks`, and the rest of a result is in `findings`.
+twice. `_STEPS` lists what one replay does. This module does the I/O. The rules that turn the
+evidence into a mark are in `reports.status`, `two_runs` and `seen_marks`, and the rest of a result
+is in `findings`.
 """
 
 from __future__ import annotations
 
 import contextlib
-import importlib.util
 import logging
 import os
 import time
 import warnings
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
-from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.errors import LabkitError, Unavailable
+from labkit.base.files.stored_file import replace_file
 from labkit.grading.cell_runner import ExecutionJournal, cell_number, execute_cells, session_engine
 from labkit.grading.findings import (
     check_doubts,
@@ -49,14 +50,13 @@ from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import (
     Result,
     conditions_digest,
-    private_file,
     private_folder,
     slug,
     submission_digest,
 )
 from labkit.grading.reports.status import RunEvidence, Suspicions, decide
 from labkit.grading.review_reason import ReasonKind, ReviewReason
-from labkit.grading.sandbox.factory import open_factory
+from labkit.grading.sandbox.factory import open_factory, require_package
 from labkit.grading.sandbox.interface import BaseLab, BaseLabFactory, Shell
 from labkit.grading.sandbox.plan import STUDENT_HOME
 from labkit.grading.seen_marks import SeenMarks, compare_with_seen, seen_marks
@@ -351,93 +351,7 @@ class Grader:
         receipt: float | None = None,
     ) -> RunEvidence:
         """Fill in `result` from one run, and return the facts about that run."""
-        if self.cancelled():
-            raise Cancelled
-        evidence, start = RunEvidence(), time.monotonic()
-        incident_files = variant_files(self.exercise.folder, self.variants)
-        files = (*map(portable_file, files), *reply_files(notebook), *incident_files)
-        try:
-            lab = self.factory.open(
-                self.exercise, limits=self.limits, attachments=files, cancelled=self.cancelled
-            )
-        except (LabkitError, OSError) as error:
-            evidence.problem = f"the grader could not make a lab: {error}"
-        else:
-            try:
-                self._in_lab(lab, notebook, evidence, result, receipt)
-            except LabkitError as error:
-                evidence.problem = evidence.problem or error.message
-            finally:
-                left = lab.close()
-            if left:
-                result.list_for_review(ReasonKind.GRADER, "control groups could not be removed")
-        if self.cancelled():
-            raise Cancelled
-        result.seconds = round(time.monotonic() - start, 2)
-        result.status, result.reason = decide(evidence, self.limits)
-        result.reason = without_own_paths(result.reason)
-        if evidence.report is not None:
-            result.report = report_json(evidence.report)
-            result.score = evidence.report.score
-        result.__post_init__()
-        if evidence.report is not None:
-            list_added_goals(result, evidence.report, self.provenance)
-            result.list_for_review(ReasonKind.VARIANT, *check_doubts(evidence.report))
-        if result.status != "ok":
-            result.list_for_review(ReasonKind.GRADER, *missing_images(result.troubles))
-        result.list_for_review(ReasonKind.CONDUCT, *evidence.suspicions.remarks)
-        result.notes += evidence.suspicions.remarks
-        return evidence
-
-    def _in_lab(
-        self,
-        lab: BaseLab,
-        notebook: Notebook,
-        evidence: RunEvidence,
-        result: Result,
-        receipt: float | None,
-    ) -> None:
-        """Run the cells and the checks, and record what happened in `evidence` and `result`."""
-        lab.wait_ready()
-        seed = self.seed_for(notebook)
-        judge = self._judge(lab, notebook, seed)
-        judge.receipt_score = receipt
-        given = [cell.source for cell in self.exercise.notebook.code]
-        pasted_ids: IdTranslator
-        if (records := saved_ids(notebook)) is None:
-            pasted_ids = upgrade_pasted_ids(notebook, given)
-        else:
-            pasted_ids = RecordedIds(records, lambda: take_inventory(*lab.clients()).items, given)
-        session = ReplaySession(
-            lab.session, judge, pasted_ids, self.limits.total_s, self.after_cell, dict(self.pauses)
-        )
-        if self.execute is None:
-            journal = self._execute(session, notebook, seed, result)
-        else:
-            journal = self.execute(session, notebook, seed)
-        record_cells(journal, notebook, result)
-        evidence.ending = journal.ending
-        evidence.ended_cell = cell_number(notebook, journal.ended_at)
-        evidence.unrun = journal.unrun
-        evidence.interrupted = tuple(cell_number(notebook, index) for index in journal.interrupted)
-        if journal.ending == "cancelled":
-            return
-        evidence.suspicions = Suspicions.judge(
-            lab.session.trips, self.private, f"{STUDENT_HOME}/{self.exercise.name}"
-        )
-        evidence.state = lab.state()
-        evidence.report = judge.finish()
-        evidence.is_confirmed = judge.is_confirmed
-        evidence.was_active = judge.settler is not None and judge.settler.was_active
-        has_timeout = journal.ending == "timeout" or bool(journal.interrupted)
-        has_failed_cell = bool(result.troubles)
-        evidence.overload = judge.overload(has_timeout=has_timeout, has_failed_cell=has_failed_cell)
-        evidence.was_slowed = evidence.was_active and judge.was_slowed(
-            has_failed_cell=has_failed_cell
-        )
-        evidence.problem = self._own_failure(lab, notebook, journal, result, evidence.report)
-        result.quotes = quoted_cells(notebook, self.exercise)
-        result.notes += redefinitions(notebook)
+        return _Replay(self, notebook, result, files, receipt).run()
 
     def _own_failure(
         self,
@@ -484,19 +398,163 @@ class Grader:
         scores = [check.score for check in saved_checks(notebook, exercise.name)]
         return Judge(exercise.checks, evaluate, settler, scores)
 
-    def _execute(
-        self, session: ReplaySession, notebook: Notebook, seed: int, result: Result
-    ) -> ExecutionJournal:
-        """Run the cells with papermill, in the lab's shell."""
-        target = self.executed / f"{slug(result.student)}.ipynb" if self.executed else None
-        if target is not None:
-            target = self.products.place(target) if self.products else target
-            private_file(target)
-        with contextlib.ExitStack() as stack:
-            if target is not None and self.products is not None:
-                # Also after an error, or the partial file would look like one edited by hand.
-                stack.callback(self.products.wrote, target)
-            return execute_cells(session, notebook, seed, self.limits.cell_s, target)
+    def _save_executed(self, student: str, text: str) -> None:
+        """Write an executed notebook in one step, so that a killed grader leaves no part of it."""
+        if self.executed is None:
+            return
+        path = self.executed / f"{slug(student)}.ipynb"
+        if self.products is None:
+            replace_file(path, text, mode=0o600)
+        else:
+            self.products.write(path, text)
+
+
+@dataclass
+class _Replay:
+    """One run of a notebook in a new lab. Each of the `_STEPS` adds to `evidence` and `result`."""
+
+    grader: Grader
+    notebook: Notebook
+    result: Result
+    attachments: tuple[Attachment, ...]
+    receipt_score: float | None
+    evidence: RunEvidence = field(default_factory=RunEvidence)
+    _cleanup: contextlib.ExitStack = field(default_factory=contextlib.ExitStack)
+    _lab: BaseLab = field(init=False)
+    _judge: Judge = field(init=False)
+    _journal: ExecutionJournal = field(init=False)
+
+    def run(self) -> RunEvidence:
+        """Take the steps, fill in `result`, and return the facts about this run."""
+        start = time.monotonic()
+        with self._cleanup:
+            try:
+                for step in _STEPS:
+                    self._stop_if_cancelled()
+                    step(self)
+            except LabkitError as error:
+                self.evidence.problem = self.evidence.problem or error.message
+        self._stop_if_cancelled()
+        self.result.seconds = round(time.monotonic() - start, 2)
+        self._decide_mark()
+        return self.evidence
+
+    def _stop_if_cancelled(self) -> None:
+        if self.grader.cancelled():
+            raise Cancelled
+
+    def open_lab(self) -> None:
+        grader = self.grader
+        files = (
+            *map(portable_file, self.attachments),
+            *reply_files(self.notebook),
+            *variant_files(grader.exercise.folder, grader.variants),
+        )
+        try:
+            self._lab = grader.factory.open(
+                grader.exercise, limits=grader.limits, attachments=files, cancelled=grader.cancelled
+            )
+        except (LabkitError, OSError) as error:
+            raise Unavailable(f"the grader could not make a lab: {error}") from error
+        self._cleanup.callback(self._close_lab)
+        self._lab.wait_ready()
+
+    def _close_lab(self) -> None:
+        if self._lab.close():
+            self.result.list_for_review(ReasonKind.GRADER, "control groups could not be removed")
+
+    def prepare_checks(self) -> None:
+        seed = self.grader.seed_for(self.notebook)
+        self._judge = self.grader._judge(self._lab, self.notebook, seed)
+        self._judge.receipt_score = self.receipt_score
+
+    def run_cells(self) -> None:
+        grader, notebook = self.grader, self.notebook
+        session = ReplaySession(
+            self._lab.session,
+            self._judge,
+            self._pasted_ids(),
+            grader.limits.total_s,
+            grader.after_cell,
+            dict(grader.pauses),
+        )
+        seed = grader.seed_for(notebook)
+        if grader.execute is None:
+            save = partial(grader._save_executed, self.result.student)
+            self._journal = execute_cells(session, notebook, seed, grader.limits.cell_s, save)
+        else:
+            self._journal = grader.execute(session, notebook, seed)
+
+    def _pasted_ids(self) -> IdTranslator:
+        given = [cell.source for cell in self.grader.exercise.notebook.code]
+        if (records := saved_ids(self.notebook)) is None:
+            return upgrade_pasted_ids(self.notebook, given)
+        return RecordedIds(records, lambda: take_inventory(*self._lab.clients()).items, given)
+
+    def record_outcomes(self) -> None:
+        evidence, journal, notebook = self.evidence, self._journal, self.notebook
+        record_cells(journal, notebook, self.result)
+        evidence.ending = journal.ending
+        evidence.ended_cell = cell_number(notebook, journal.ended_at)
+        evidence.unrun = journal.unrun
+        evidence.interrupted = tuple(cell_number(notebook, index) for index in journal.interrupted)
+
+    def inspect_sandbox(self) -> None:
+        directory = f"{STUDENT_HOME}/{self.grader.exercise.name}"
+        trips = self._lab.session.trips
+        self.evidence.suspicions = Suspicions.judge(trips, self.grader.private, directory)
+        self.evidence.state = self._lab.state()
+
+    def run_checks(self) -> None:
+        self.evidence.report = self._judge.finish()
+        self.evidence.is_confirmed = self._judge.is_confirmed
+
+    def find_own_faults(self) -> None:
+        evidence, judge, journal = self.evidence, self._judge, self._journal
+        evidence.was_active = judge.settler is not None and judge.settler.was_active
+        has_timeout = journal.ending == "timeout" or bool(journal.interrupted)
+        has_failed_cell = bool(self.result.troubles)
+        evidence.overload = judge.overload(has_timeout=has_timeout, has_failed_cell=has_failed_cell)
+        evidence.was_slowed = evidence.was_active and judge.was_slowed(
+            has_failed_cell=has_failed_cell
+        )
+        assert evidence.report is not None
+        evidence.problem = self.grader._own_failure(
+            self._lab, self.notebook, journal, self.result, evidence.report
+        )
+
+    def quote_work(self) -> None:
+        self.result.quotes = quoted_cells(self.notebook, self.grader.exercise)
+        self.result.notes += redefinitions(self.notebook)
+
+    def _decide_mark(self) -> None:
+        evidence, result = self.evidence, self.result
+        result.status, result.reason = decide(evidence, self.grader.limits)
+        result.reason = without_own_paths(result.reason)
+        if evidence.report is not None:
+            result.report = report_json(evidence.report)
+            result.score = evidence.report.score
+        result.__post_init__()
+        if evidence.report is not None:
+            list_added_goals(result, evidence.report, self.grader.provenance)
+            result.list_for_review(ReasonKind.VARIANT, *check_doubts(evidence.report))
+        if result.status != "ok":
+            result.list_for_review(ReasonKind.GRADER, *missing_images(result.troubles))
+        result.list_for_review(ReasonKind.CONDUCT, *evidence.suspicions.remarks)
+        result.notes += evidence.suspicions.remarks
+
+
+_STEPS = (
+    _Replay.open_lab,  # a sandbox with a kernel, an empty lab and the student's files
+    _Replay.prepare_checks,  # they stay outside the sandbox
+    _Replay.run_cells,  # the lab settles before each cell, and is judged at each %check
+    _Replay.record_outcomes,  # the cells that failed, took too long or ended the notebook
+    _Replay.inspect_sandbox,  # what the notebook tried to reach, and the limits that it hit
+    _Replay.run_checks,  # the report that counts
+    _Replay.find_own_faults,  # a busy machine or a failed setup must not cost the student points
+    _Replay.quote_work,  # for the feedback
+)
+"""The steps of a replay. Then the lab is removed, and `decide` names the outcome."""
 
 
 def _status_reason(result: Result) -> ReviewReason:
@@ -506,11 +564,7 @@ def _status_reason(result: Result) -> ReviewReason:
 @contextlib.contextmanager
 def open_grader(exercise: Exercise, kernel: str = "") -> Iterator[Grader]:
     """Provide a grader with the exercise's own limits. Raises LabkitError if none can run here."""
-    if importlib.util.find_spec("papermill") is None:
-        raise InvalidParameter(
-            "grading runs notebooks with papermill, which is not installed",
-            hint="in labkit's source directory: pip install '.[grading]'",
-        )
+    require_package("papermill")
     with open_factory(kernel) as factory:
         yield Grader(exercise, factory, exercise.limits)
 

@@ -30,7 +30,7 @@ ALLOWED = {
         assignment.judge_task exam_release.release_exam supervised._copy_exercise
         exercise_history.make_exports_portable repeat._in_a_copy
         scaffold.repeat_course seeds.write_deliveries template.create_exercise
-        new_edition._keep pages.add_file pages.add_text pages.convert
+        runner._save_executed new_edition._keep pages.add_file pages.add_text pages.convert
     """,
     "the path is the lab's (base/lab/lab_files.py), or in another directory of labkit's own": """
         course_sources._download_once course_sources._load course_sources.remove_downloaded_bundles
@@ -48,7 +48,7 @@ ALLOWED = {
         kept_points.with_kept_points relapse._write relapse.remove solution_files.save
         last_check.remember_check hint_counts.count_hint incident_records.save_incident
         variants_command._start cli._remove validation_record.record_validation
-        incident_setup._files_set_aside incident_setup._put_back
+        own_files.files_set_aside own_files._put_back
         course_copy.remember_copy course_copy._create labs.save labs._create_copy_id
         trash._drop_files trash._describe environment.create_environment own_kernel.has_consent
         own_kernel.offer_kernel
@@ -57,7 +57,7 @@ ALLOWED = {
     """,
     "it has compared the file with what it wrote": "runner._broken_files",
     "it runs in the grader, or puts back what was there": """
-        repeat._changed repeat.write edited_files.keeping_file
+        repeat._changed repeat.write edited_files.keeping_file own_files.replay_edits_once
     """,
     "it writes to a pipe": "capture._relay_input",
     "it writes an archive in memory": "testbed_images.layer_of",
@@ -82,7 +82,7 @@ ALLOWED = {
         cleanup.remove_drill files.clear_directory hand_in._write learner_copy._remove_if_untouched
         learner_copy._follow_rename
         repeat._copy_missing
-        result.private_file runner._execute runner.run runner.write scaffold._create
+        result.private_file runner.run runner.write scaffold._create
         supervised._build supervised.finish
         lab_trash._replace redirect_file._remove_abandoned redirect_file.move_redirect_file
     """,

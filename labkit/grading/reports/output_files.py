@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from pathlib import Path
 
-from labkit.base.files.written_files import WrittenFiles, content_hash
+from labkit.base.files.written_files import WrittenFiles
 from labkit.grading.reports.result import (
     ResultStore,
     private_folder,
@@ -40,11 +40,6 @@ class OutputFiles:
         if target != path:
             self.changed.add(self._name(path))
         return target
-
-    def wrote(self, path: Path) -> None:
-        """Record a file's current digest."""
-        with self._lock:
-            self._files.record(self._name(path), content_hash(path.read_bytes()))
 
     def write(self, path: Path, content: str | bytes) -> Path:
         """Write a file atomically and return the path used."""

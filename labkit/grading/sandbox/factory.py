@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import importlib.util
 import os
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 
-from labkit.base.errors import SystemFailure, Unavailable
+from labkit.base.errors import InvalidParameter, SystemFailure, Unavailable
 from labkit.base.lab.paths import LabPaths
 from labkit.grading.sandbox.guest_lab import GuestLabFactory
 from labkit.grading.sandbox.interface import BaseLabFactory
@@ -38,12 +39,22 @@ def offers_user_ids(kernel: str = "") -> bool:
     return bool(_own_kernel_reason(kernel)) or can_map_id_range()
 
 
+def require_package(name: str) -> None:
+    """Raise InvalidParameter if a package of the extra `grading` is not installed."""
+    if importlib.util.find_spec(name) is None:
+        raise InvalidParameter(
+            f"grading runs notebooks with {name}, which is not installed",
+            hint="in labkit's source directory: pip install '.[grading]'",
+        )
+
+
 @contextmanager
 def open_factory(kernel: str = "") -> Iterator[BaseLabFactory]:
     """Provide sandboxes in the kernel "machine" or "own". Raises NoSandbox.
 
     The default is LABKIT_KERNEL, or else the machine's kernel if it allows namespaces.
     """
+    require_package("ipykernel")
     images = grader_store(LabPaths.from_environment())
     reason = _own_kernel_reason(kernel)
     if not reason:

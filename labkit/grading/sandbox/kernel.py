@@ -45,6 +45,8 @@ _OUTPUTS = {
     "clear_output": "clear",
 }
 _DESCRIPTORS = {"stdout": 1, "stderr": 2}
+_UNWIND_S = 0.1
+"""The time for an interrupted cell to end, before what it awaits is cancelled."""
 
 
 class CellTimeoutError(KeyboardInterrupt):
@@ -90,7 +92,8 @@ class _Alarm:
         message = f"the cell ran longer than {self._limit_s:g} s and was interrupted"
         if self._task is not None:
             # While a cell awaits something, the exception is raised in the event loop instead.
-            self._task.get_loop().call_soon_threadsafe(self._cancel, message)
+            loop = self._task.get_loop()
+            loop.call_soon_threadsafe(loop.call_later, _UNWIND_S, self._cancel, message)
         raise CellTimeoutError(message)
 
     def _cancel(self, message: str) -> None:
@@ -125,7 +128,9 @@ class _ForwardingSession(Session):
 
     forward: Callable[[str, dict[str, Any]], None]
 
-    def send(self, stream: Any, msg_or_type: Any, content: Any = None, *args: Any, **kwargs: Any) -> Any:
+    def send(
+        self, stream: Any, msg_or_type: Any, content: Any = None, *args: Any, **kwargs: Any
+    ) -> Any:
         is_message = isinstance(msg_or_type, dict)
         kind = msg_or_type["header"]["msg_type"] if is_message else msg_or_type
         if kind not in _OUTPUTS and kind != "execute_reply":
@@ -148,7 +153,7 @@ class _ReplayKernel(IPythonKernel):
         except (KeyboardInterrupt, asyncio.CancelledError) as error:
             name = type(error).__name__
             self.channel.send({"t": "error", "ename": name, "evalue": str(error), "traceback": []})
-            return {"status": "error"}
+            return {"status": "error", "ename": name}
         finally:
             if self.channel.is_inherited:
                 os._exit(0)
@@ -215,7 +220,9 @@ class _Bridge:
                 file.write(content["text"].encode(errors="replace"))
         else:
             is_update, count = kind == "update_display_data", content.get("execution_count")
-            self._channel.send({**content, "t": _OUTPUTS[kind], "update": is_update, "count": count})
+            self._channel.send(
+                {**content, "t": _OUTPUTS[kind], "update": is_update, "count": count}
+            )
 
     def _finish_cell(self, reply: dict[str, Any]) -> None:
         self._shell.request_check = None
@@ -290,8 +297,10 @@ def serve(connection: socket.socket, output_bytes: int) -> NoReturn:
     )
     app.initialize([])
     bridge = _Bridge(app, Channel(connection), output_bytes)
-    app.ignore_cwd = False
-    app.init_path()
+    # As in Jupyter, the notebook's directory comes right after the standard library.
+    library = os.path.dirname(os.__file__)
+    sys.path.insert(0, "")
+    sys.path.sort(key=lambda entry: not entry.startswith(library) or "-packages" in entry)
     loop = asyncio.get_event_loop()
     loop.add_reader(connection, bridge.serve_request)
     app.kernel.start()

@@ -32,6 +32,7 @@ def test_an_endless_loop_times_out_and_earlier_work_is_scored(grade: Any) -> Non
         "while True: print('x' * 100)",
         "import time; time.sleep(100)",
         "!sleep 100",
+        "import asyncio; await asyncio.sleep(100)",
         "try:\n    while True: pass\nexcept Exception: pass",
     ],
 )
@@ -129,6 +130,18 @@ def test_a_gigabyte_of_output_is_cut_and_counted(grade: Any) -> None:
     result = grade(RIGHT, "line = 'x' * (1 << 20)\nfor _ in range(1024): print(line)")
     assert (result.status, result.score) == ("ok", 5)
     assert any("bytes more than are kept" in note for note in result.notes)
+
+
+def test_a_flood_of_displays_does_not_fill_the_memory(grade: Any) -> None:
+    result = grade(RIGHT, "for _ in range(30): display({'text/plain': 'x' * (10 << 20)}, raw=True)")
+    assert result.status in ("ok", "timeout")
+    assert result.score == 5
+
+
+def test_work_that_a_task_does_between_cells_earns_its_points(grade: Any) -> None:
+    work = f"import asyncio\nasync def work():\n    exec({RIGHT!r}, {{}})"
+    result = grade(work, "job = asyncio.create_task(work())", "assert job.done()")
+    assert (result.status, result.score, result.troubles) == ("ok", 5, [])
 
 
 def test_output_of_child_processes_is_cut_too(grade: Any) -> None:

@@ -21,7 +21,7 @@ def controller(world):
 """
 
 
-def papermill(tmp_path, cells, *args, checks=""):
+def papermill(tmp_path, cells, *args, checks="", relative=False):
     """Run a student's notebook from another directory; return the process and its notebook."""
     exercise = tiny.write_exercise(tmp_path)
     (exercise / "checks.py").write_text(tiny.CHECKS + checks)
@@ -35,12 +35,15 @@ def papermill(tmp_path, cells, *args, checks=""):
         "language": "python",
         "display_name": "",
     }
-    (tmp_path / "ada").mkdir()
+    (tmp_path / "ada").mkdir(exist_ok=True)
     (tmp_path / "ada/pets").write_text("cat dog")
     (tmp_path / "ada/mine.ipynb").write_text(json.dumps(document))
     command = [sys.executable, "-m", "papermill", "--engine=labkit", "ada/mine.ipynb", "out.ipynb"]
     with tempfile.TemporaryDirectory() as home:
-        variables = {"LABKIT_HOME": home, "LABKIT_EXERCISE": str(exercise)}
+        variables = {
+            "LABKIT_HOME": home,
+            "LABKIT_EXERCISE": f"./{tiny.NAME}" if relative else str(exercise),
+        }
         process = subprocess.run(
             [*command, *args],
             cwd=tmp_path,
@@ -68,6 +71,14 @@ def test_an_untidy_notebook_gets_the_mark_of_its_best_check(tmp_path):
     assert (grade["score"], grade["max"], grade["visible_score"]) == (5, 6, 4)
     assert [cell["cell"] for cell in grade["failed_cells"]] == [6]
     assert notebook["cells"][-2]["outputs"][0]["data"][MIME_TYPE]["score"] == 4
+
+
+def test_a_relative_exercise_is_the_instructors_although_cwd_has_one_too(tmp_path):
+    planted = tiny.write_exercise(tmp_path / "ada")
+    (planted / "checks.py").write_text("raise SystemExit('the checks of a student ran')")
+    process, notebook = papermill(tmp_path, [], "--cwd", "ada", relative=True)
+    assert process.returncode == 0, process.stderr
+    assert notebook["metadata"]["labkit"]["grade"]["score"] == 3
 
 
 def test_a_check_that_cannot_run_fails_the_run(tmp_path):

@@ -44,7 +44,15 @@ PROPERTIES = {
         "sorted(filter(str.isdecimal, os.listdir('/proc'))) == ['1', '2']"
     ),
     "it cannot inspect its reaper": "not os.access('/proc/1/environ', os.R_OK)",
-    "it has only its streams and the channel": "len(os.listdir('/dev/fd')) == 5",
+    "it has no open file or directory": (
+        "not [n for n in os.listdir('/dev/fd') "
+        "if os.path.isfile(f'/dev/fd/{n}') or os.path.isdir(f'/dev/fd/{n}')]"
+    ),
+    "it has no socket of the zygote or the keeper": (
+        "socket.SOCK_SEQPACKET not in [socket.socket(fileno=os.dup(int(n))).type "
+        "for n in os.listdir('/dev/fd') if Path('/dev/fd', n).is_socket()]"
+    ),
+    "it has its own temporary directory": "__import__('tempfile').gettempdir() == '/tmp'",
     "it has no input": "os.path.samefile('/dev/stdin', '/dev/null')",
     "it has its own streams": "os.stat('/dev/stdout').st_ino != os.stat('/dev/stderr').st_ino",
     "it has devices": "stat.S_ISCHR(os.stat('/dev/zero').st_mode)",

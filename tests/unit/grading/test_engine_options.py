@@ -1,4 +1,4 @@
-"""papermill's options and tags with labkit's engine, as papermill and nbclient define them."""
+"""How the cells of a replay are run and recorded, with papermill's options for output."""
 
 import io
 import logging
@@ -6,8 +6,9 @@ from types import SimpleNamespace
 
 import nbformat.v4 as v4
 import pytest
+from papermill.engines import NotebookExecutionManager
 
-from labkit.grading.cell_runner import ExecutionJournal
+from labkit.grading.cell_runner import CellRunner, ExecutionJournal
 from labkit.grading.papermill_engine import LabkitEngine
 from labkit.grading.sandbox.session import CellOutcome
 
@@ -26,55 +27,40 @@ OUTCOMES = {
 }
 
 
-def execute(*sources, tags=(), **options):
-    """Run cells, of which the first has `tags`. Return their papermill metadata and the journal."""
-    limits, journal = options.pop("limits", []), ExecutionJournal()
+def execute(*sources, **options):
+    """Run cells, and return their papermill metadata and the journal."""
 
-    def run(source, limit):
-        limits.append(limit)
+    def run(source, _limit):
         return CellOutcome(**{"outputs": [], "ok": True, "count": 1, **OUTCOMES[source]})
 
     notebook = v4.new_notebook(metadata={"papermill": {}})
     notebook.cells = [v4.new_code_cell(source, metadata={"papermill": {}}) for source in sources]
-    notebook.cells[0].metadata.tags = list(tags)
-    session = SimpleNamespace(run=run)
-    executed = LabkitEngine.execute_notebook(
-        notebook, "python3", progress_bar=False, session=session, journal=journal, **options
-    )
-    return [cell.metadata.papermill for cell in executed.cells], journal
+    manager, journal = NotebookExecutionManager(notebook, progress_bar=False), ExecutionJournal()
+    manager.notebook_start()
+    CellRunner(manager, SimpleNamespace(run=run), journal, 60, options).run()
+    return [cell.metadata.papermill for cell in manager.nb.cells], journal
 
 
 @pytest.mark.parametrize(
-    ("source", "options", "ran", "failed", "ending"),
+    ("source", "ran", "failed", "ending"),
     [
-        ("passes", {}, [0, 1], False, ""),
-        ("raises", {}, [0], True, ""),
-        ("raises", {"allow_errors": True}, [0, 1], False, ""),
-        ("raises", {"tags": ["raises-exception"]}, [0, 1], False, ""),
-        ("raises", {"tags": ["skip-execution"]}, [1], None, ""),
-        ("is slow", {}, [0], True, "timeout"),
-        ("dies", {"allow_errors": True}, [0], True, "died"),
-        ("exits", {}, [0], False, "left"),
-        ("passes", {"total_timeout": -1}, [], False, "timeout"),
+        ("passes", [0, 1], False, ""),
+        ("raises", [0, 1], False, ""),
+        ("is slow", [0, 1], False, ""),
+        ("dies", [0], True, "died"),
+        ("exits", [0], False, "left"),
     ],
 )
-def test_a_cell_decides_whether_the_next_one_runs(source, options, ran, failed, ending):
-    (first, _), journal = execute(source, "passes", **options)
+def test_a_cell_decides_whether_the_next_one_runs(source, ran, failed, ending):
+    (first, _), journal = execute(source, "passes")
     assert [index for index, _ in journal.outcomes] == ran
     assert (first.exception, journal.ending) == (failed, ending)
 
 
-def test_cells_are_timed_and_their_errors_recorded():
-    cells, journal = execute("raises", "is slow", allow_errors=True)
+def test_cells_are_timed_and_their_interrupts_recorded():
+    cells, journal = execute("raises", "is slow")
     assert all(cell.start_time and cell.end_time for cell in cells)
-    assert (journal.errors, journal.interrupted) == ([0, 1], [1])
-
-
-def test_a_cell_has_the_shorter_of_its_own_limit_and_the_rest_of_the_total():
-    limits = []
-    execute("passes", execution_timeout=5, total_timeout=1000, limits=limits)
-    execute("passes", execution_timeout=5000, total_timeout=1000, limits=limits)
-    assert limits[0] == 5 < limits[1] <= 1000
+    assert journal.interrupted == [1]
 
 
 def test_output_is_logged_and_flushed_to_the_files_of_its_streams(caplog):

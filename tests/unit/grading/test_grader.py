@@ -299,6 +299,21 @@ def test_a_loss_on_a_busy_machine_gets_a_second_run_and_both_are_saved(
         assert grader.products.place(path) == path  # not taken for a file edited by hand
 
 
+def test_the_executed_notebook_is_replaced_only_when_the_replay_has_ended(grader, tmp_path):
+    out = tmp_path / "out"
+    grader.executed, grader.products = out, OutputFiles(out)
+    look = (
+        f"import pathlib; lab.seen = [p.read_text() for p in pathlib.Path('{out}').glob('*.ipynb')]"
+    )
+    grader.grade(submission(look))
+    first = (out / "ada.ipynb").read_text()
+    grader.grade(submission(look, tiny.SUM))
+    # A grader that is killed during a cell leaves what that cell saw.
+    assert [lab.seen for lab in grader.factory.opened] == [[], [first]]
+    assert (out / "ada.ipynb").read_text() != first
+    assert not grader.products.changed
+
+
 @pytest.mark.parametrize(("slowdown", "turn"), [(1, "shared"), (9, "exclusive")])
 def test_a_second_run_has_the_students_files_and_after_a_slow_one_the_machine(
     grader, monkeypatch, slowdown, turn

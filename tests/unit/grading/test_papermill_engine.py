@@ -17,8 +17,13 @@ with warnings.catch_warnings():
     import papermill
     from papermill.exceptions import PapermillExecutionError
 
-from labkit.grading.cell_runner import ExecutionJournal
-from labkit.grading.papermill_engine import register
+from labkit.base.errors import Forbidden
+from labkit.grading.papermill_engine import TRUST_VARIABLE, register
+
+
+@pytest.fixture(autouse=True)
+def _trusted(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(TRUST_VARIABLE, "1")
 
 
 def notebook(path: Path, *sources: str, **metadata: Any) -> str:
@@ -40,11 +45,9 @@ def notebook(path: Path, *sources: str, **metadata: Any) -> str:
     return str(path)
 
 
-def run(tmp_path: Path, *sources: str, engine: str = "shell", **options: Any) -> Any:
+def run(tmp_path: Path, *sources: str, **options: Any) -> Any:
     register()
-    path = notebook(
-        tmp_path / "in.ipynb", *sources, **({"labkit": {"engine": engine}} if engine else {})
-    )
+    path = notebook(tmp_path / "in.ipynb", *sources)
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")
         return papermill.execute_notebook(
@@ -72,32 +75,23 @@ def test_parameters_results_and_streams(tmp_path: Path) -> None:
     assert json.loads((tmp_path / "out.ipynb").read_text())["metadata"]["papermill"]
 
 
-@pytest.mark.parametrize(
-    ("source", "text"),
-    [
-        ("import asyncio\nawait asyncio.sleep(0)\nprint('awaited')", "awaited\n"),
-        ("%%capture kept\nprint('hidden')", ""),
-        ("%env LANG", "C"),
-        ("import os; _ = os.system('echo from a child')", "from a child\n"),
-        (
-            "import threading\nt = threading.Thread(target=print, args=['x'])\nt.start(); t.join()",
-            "x",
-        ),
-    ],
-)
-def test_supported_cell_contents(tmp_path: Path, source: str, text: str) -> None:
-    actual_text = "".join(
-        str(output.get("text", output.get("data"))) for output in last(run(tmp_path, source))
-    )
-    assert text in actual_text
+@pytest.mark.parametrize("options", [{}, {"total_timeout": 60}, {"output_bytes": 1000}])
+@pytest.mark.parametrize("trust", ["", "0"])
+def test_an_unknown_notebook_does_not_run_unless_it_is_trusted(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, trust: str, options: dict[str, int]
+) -> None:
+    monkeypatch.setenv(TRUST_VARIABLE, trust)
+    with pytest.raises(Forbidden) as raised:
+        run(tmp_path, f"open({str(tmp_path / 'ran')!r}, 'w')", **options)
+    assert f"{TRUST_VARIABLE}=1" in raised.value.hint
+    assert not (tmp_path / "ran").exists()
 
 
-def test_a_display_can_be_updated(tmp_path: Path) -> None:
-    result = run(
-        tmp_path,
-        "from IPython.display import display\nh = display('one', display_id=True)\nh.update('two')",
-    )
-    assert last(result)[0]["data"] == {"text/plain": "'two'"}
+def test_a_notebook_for_the_callers_lab_needs_no_further_trust(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delenv(TRUST_VARIABLE)
+    assert last(run(tmp_path, "seed", own_lab=False))[0]["data"] == {"text/plain": "7"}
 
 
 def test_an_error_stops_the_notebook_and_is_saved(tmp_path: Path) -> None:
@@ -107,26 +101,19 @@ def test_an_error_stops_the_notebook_and_is_saved(tmp_path: Path) -> None:
     assert "never\n" not in json.dumps([cell.get("outputs") for cell in saved["cells"]])
 
 
-def test_a_cell_that_takes_too_long_is_stopped(tmp_path: Path) -> None:
-    journal = ExecutionJournal()
-    with pytest.raises(PapermillExecutionError, match=r"longer than 0\.5 s"):
-        run(tmp_path, "while True: pass", execution_timeout=0.5, journal=journal)
-    assert journal.ending == "timeout"
-
-
-def test_a_cell_that_ends_the_process_is_reported(tmp_path: Path) -> None:
-    with pytest.raises(PapermillExecutionError, match="the process that runs the cells ended"):
-        run(tmp_path, "import os; os._exit(1)")
+def test_a_notebook_that_takes_too_long_is_stopped(tmp_path: Path) -> None:
+    with pytest.raises(TimeoutError):
+        run(
+            tmp_path, "import time; time.sleep(600)", total_timeout=0.5, shutdown_kernel="immediate"
+        )
 
 
 def test_output_beyond_the_bound_is_dropped(tmp_path: Path) -> None:
-    run(tmp_path, "for _ in range(1000): print('x' * 1000)", output_bytes=10_000)
+    source = "display(1)\nfor _ in range(1000): print('x' * 1000)"
+    outputs = last(run(tmp_path, source, output_bytes=10_000))
+    assert outputs[0]["data"] == {"text/plain": "1"}
+    assert "more bytes of output were not kept" in outputs[-1]["text"]
     assert (tmp_path / "out.ipynb").stat().st_size < 30_000
-
-
-def test_two_runs_do_not_share_variables(tmp_path: Path) -> None:
-    run(tmp_path, "leak = 1")
-    assert last(run(tmp_path, "'leak' in globals()"))[0]["data"] == {"text/plain": "False"}
 
 
 def test_the_engine_can_be_imported_before_papermill_and_named_on_its_command_line(
@@ -183,14 +170,13 @@ def test_the_command_line_selects_a_kernel_and_exits_as_papermill_does(
     assert result.returncode == status, result.stderr
 
 
-@pytest.mark.parametrize("engine", ["shell", "kernel"])
 def test_a_notebook_gets_a_lab_of_its_own_and_its_output_is_logged(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, engine: str
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path))
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/docker.sock")
     source = "import os\nassert 'DOCKER_HOST' not in os.environ\nprint(os.environ['LABKIT_HOME'])"
-    path = notebook(tmp_path / "in.ipynb", source, labkit={"engine": engine})
+    path = notebook(tmp_path / "in.ipynb", source)
     register()
     with warnings.catch_warnings(), caplog.at_level("INFO", "papermill"):
         warnings.simplefilter("ignore")
@@ -209,10 +195,5 @@ def test_an_exercise_runs_in_a_real_kernel_and_by_default_in_its_directory(
 ) -> None:
     (tmp_path / "checks.py").touch()
     source = "import os\nprint(type(get_ipython()).__name__, os.getcwd())"
-    result = run(tmp_path, source, engine="", cwd=cwd)
+    result = run(tmp_path, source, cwd=cwd)
     assert last(result)[0]["text"] == f"ZMQInteractiveShell {cwd or tmp_path}\n"
-
-
-def test_the_graders_shell_draws_inline_figures(tmp_path: Path) -> None:
-    source = "%matplotlib inline\nimport matplotlib.pyplot as plt\nplt.plot([1, 2]);"
-    assert "image/png" in last(run(tmp_path, source))[-1]["data"]

@@ -12,9 +12,9 @@ from dataclasses import asdict
 
 import pytest
 
+from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import (
     ResultStore,
-    private_file,
     private_folder,
     slug,
     submission_digest,
@@ -206,10 +206,7 @@ def test_output_files_are_readable_only_by_the_instructor(tmp_path):
         book.write_tables([result()])
         store.save(result())
         target = private_folder(tmp_path / "out" / "notebooks") / "ann.ipynb"
-        target.write_text("from an earlier run, open to all")
-        private_file(target)
-        with target.open("w") as library:
-            library.write("as papermill writes it")
+        OutputFiles(tmp_path / "out").write(target, "executed")
     finally:
         os.umask(before)
     for path in (tmp_path / "out").rglob("*"):

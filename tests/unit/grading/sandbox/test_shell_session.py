@@ -1,4 +1,4 @@
-"""The grader's side of the protocol in grading/sandbox/shell.py. The outputs follow nbformat 4."""
+"""The grader's side of the protocol in sandbox/channel.py. The outputs follow nbformat 4."""
 
 import json
 import os

@@ -1,25 +1,29 @@
 """A learner's controller is judged from outside the process that holds it."""
 
-import os
 from pathlib import Path
 
 import pytest
 
 from labkit.controller import judge
-from labkit.grading.papermill_engine import _plain_session
 from labkit.lessons.checks.checks import evaluate, load_checks
 from labkit.lessons.checks.state.controller_proxy import remote_controller
 from labkit.lessons.checks.state.world import World
 from labkit.records.course.editions import Editions
+from tests.unit.grading.sandbox.kernels import running_kernel
 
 EXERCISE = Editions(Path(__file__).parents[5] / "exercises/16-deployments").folder("0.4")
 
 
+@pytest.fixture(scope="module")
+def kernel(tmp_path_factory):
+    with running_kernel(tmp_path_factory.mktemp("notebook")) as actual_session:
+        yield actual_session
+
+
 @pytest.fixture
-def session():
-    actual_session, close = _plain_session(1 << 16, dict(os.environ))
-    yield actual_session
-    close()
+def session(kernel):
+    assert kernel.run("globals().pop('reconcile', None)", 20).ok
+    return kernel
 
 
 @pytest.fixture

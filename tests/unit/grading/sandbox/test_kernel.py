@@ -1,44 +1,27 @@
-"""The grader's shell runs cells as an IPython kernel does. The outputs follow nbformat 4."""
+"""The grader's kernel runs cells as JupyterLab's does. The outputs follow nbformat 4."""
 
-import os
-import signal
 import sys
-from contextlib import ExitStack
 
 import pytest
 
 from labkit.base.errors import SystemFailure
 from labkit.grading.sandbox.launcher import Zygote
 
+from .kernels import running_kernel
+
 LIMIT = 20_000
 
 
 @pytest.fixture(scope="module")
-def zygote():
-    with Zygote() as process:
-        yield process
+def shell(tmp_path_factory):
+    with running_kernel(tmp_path_factory.mktemp("notebook"), LIMIT) as session:
+        yield session
 
 
 @pytest.fixture
-def fork(zygote, tmp_path):
-    """Return a function that forks a shell, and gives its process and its session."""
-    descriptors = os.listdir("/proc/self/fd")
-    with ExitStack() as stack:
-
-        def start():
-            environment = {"PATH": os.defpath, "LANG": "C.UTF-8"}
-            child, session = zygote.shell(cwd=tmp_path, environment=environment, output_bytes=LIMIT)
-            stack.callback(session.close)
-            stack.callback(child.kill)
-            return child, session
-
-        yield start
-    assert set(os.listdir("/proc/self/fd")) <= set(descriptors)
-
-
-@pytest.fixture
-def shell(fork):
-    return fork()[1]
+def new_shell(tmp_path):
+    with running_kernel(tmp_path, LIMIT) as session:
+        yield session
 
 
 def shown(outcome):
@@ -59,11 +42,15 @@ def shown(outcome):
         ("print('a'); get_ipython().display_pub.clear_output(); print('b')", ["b\n"]),
         ("import os; _ = os.write(1, b'a')", ["a"]),
         ("import os; _ = os.write(2, b'a')", ["a"]),
-        ("import os; os.readlink('/proc/self/fd/0')", ["'/dev/null'"]),
-        ("import os; sorted(os.environ)", ["['LANG', 'PATH', 'PWD']"]),
+        ("import asyncio; asyncio.get_running_loop().is_running()", ["True"]),
+        ("import asyncio; await asyncio.create_task(asyncio.sleep(0, 'a'))", ["'a'"]),
+        ("type(get_ipython().kernel.shell).__name__", ["'ZMQInteractiveShell'"]),
+        ("import subprocess, sys; subprocess.run(['echo', 'a'], stdout=sys.stdout);", ["a\n"]),
+        ("def echo(word):\n    !printf {word}\necho('local')", ["local"]),
+        ("import threading; (t := threading.Thread(target=print)).start(); t.join()", ["\n"]),
+        ("h = display(1, display_id=True); h.update(2)", ["2"]),
+        ("%%capture kept\nprint('hidden')", []),
         ("import signal; signal.raise_signal(signal.SIGINT)", ["KeyboardInterrupt"]),
-        ("import signal; signal.getsignal(signal.SIGCHLD).name", ["'SIG_DFL'"]),
-        ("import signal; signal.set_wakeup_fd(-1)", ["-1"]),
         ("input()", ["StdinNotImplementedError"]),
         ("import getpass; getpass.getpass()", ["StdinNotImplementedError"]),
         ("get_ipython().run_cell('6 * 7').result + 1", ["42", "43"]),
@@ -73,7 +60,8 @@ def test_a_cell_has_the_outputs_that_it_has_in_a_kernel(shell, source, expected)
     assert shown(shell.run(source, 60)) == expected
 
 
-def test_results_are_numbered_and_remembered(shell):
+def test_results_are_numbered_and_remembered(new_shell):
+    shell = new_shell
     outcomes = [shell.run(source, 60) for source in ("6 * 7", "_ + Out[1]", "_ = 'mine'; 1", "_")]
     assert [outcome.count for outcome in outcomes] == [1, 2, 3, 4]
     assert [shown(outcome) for outcome in outcomes] == [["42"], ["84"], ["1"], ["'mine'"]]
@@ -84,16 +72,20 @@ def test_binary_data_is_base64(shell):
     assert output["data"] == {"image/png": "UE5H"}
 
 
-def test_modules_beside_the_notebook_can_be_imported(shell, tmp_path):
-    (tmp_path / "helper.py").write_text("PORT = 80")
+def test_figures_are_drawn_inline(shell):
+    source = "%matplotlib inline\nimport matplotlib.pyplot as plt\nplt.figure(dpi=20).gca();"
+    outputs = shell.run(source, 120).outputs
+    assert any("image/png" in output.get("data", ()) for output in outputs), outputs
+
+
+def test_modules_beside_the_notebook_can_be_imported(shell):
+    shell.run("%%writefile helper.py\nPORT = 80", 60)
     assert shown(shell.run("import helper; helper.PORT", 60)) == ["80"]
 
 
-def test_a_shell_has_no_descriptor_of_the_zygote_or_of_another_shell(fork):
-    fork()
-    child, session = fork()
-    session.run("pass", 60)
-    assert sorted(os.listdir(f"/proc/{child.pid}/fd")) == ["0", "1", "2", "3"]
+def test_a_task_goes_on_between_cells(shell):
+    shell.run("import asyncio; job = asyncio.create_task(asyncio.sleep(0, 'done'))", 60)
+    assert shown(shell.run("job.result()", 60)) == ["'done'"]
 
 
 def test_a_failed_command_gives_its_cell_an_exit_code_and_exit_ends_the_notebook(shell):
@@ -107,20 +99,31 @@ def test_output_beyond_the_limit_is_counted(shell, out, err, dropped):
     assert shell.run(source, 60).dropped_bytes == dropped
 
 
-def test_long_output_survives_the_death_of_the_shell(shell):
-    outcome = shell.run("import os; print('a' * 10_000, end=''); os._exit(1)", 60)
-    assert shown(outcome) == ["a" * 10_000, "DeadKernelError"]
+def test_flushed_output_survives_the_death_of_the_kernel(new_shell):
+    outcome = new_shell.run("import os; print('a', flush=True); os._exit(1)", 60)
+    assert shown(outcome) == ["a\n", "DeadKernelError"]
 
 
-def test_a_child_that_a_cell_forks_does_not_respond_for_the_shell(shell):
-    source = "import os\nif pid := os.fork():\n    os.waitpid(pid, 0)\nprint(bool(pid))"
-    assert shown(shell.run(source, 60)) == ["True\n"]
-
-
-def test_a_cell_is_interrupted_at_its_limit_and_the_shell_goes_on(shell):
-    outcome = shell.run("import signal; signal.pause()", 0.05)
-    assert (outcome.is_interrupted, outcome.ok, outcome.ending) == (True, False, "")
+def test_a_child_that_a_cell_forks_prints_but_does_not_respond_for_the_kernel(shell):
+    source = "import os\nif pid := os.fork():\n    os.waitpid(pid, 0)\nprint(bool(pid), flush=True)"
+    assert sorted("".join(shown(shell.run(source, 60))).split()) == ["False", "True"]
     assert shown(shell.run("1", 60)) == ["1"]
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "import signal; signal.pause()",
+        "import asyncio; await asyncio.Event().wait()",
+        "import asyncio; await asyncio.sleep(0)\nwhile True: pass",
+        "import asyncio\nasync def f():\n    while True: pass\nawait asyncio.create_task(f())",
+    ],
+)
+def test_a_cell_is_interrupted_at_its_limit_and_the_kernel_goes_on(shell, source):
+    outcome = shell.run(source, 0.5)
+    assert (outcome.is_interrupted, outcome.ok, outcome.ending) == (True, False, "")
+    assert "ran longer than 0.5 s" in outcome.outputs[-1]["evalue"]
+    assert shown(shell.run("import asyncio; await asyncio.sleep(0.01, 1)", 60)) == ["1"]
 
 
 def test_a_cell_that_catches_the_interrupt_has_another_one_coming(shell):
@@ -158,15 +161,6 @@ except KeyboardInterrupt:
     judge()
     assert responses == [[], []]
     assert shown(shell.run("pass", 60)) == []
-
-
-def test_the_exit_code_of_a_shell_is_reported(fork):
-    (exiting, session), (killed, _), (abandoned, closed) = fork(), fork(), fork()
-    assert exiting.wait(0) is None
-    session.run("import os; os._exit(3)", 60)
-    killed.kill()
-    closed.close()
-    assert [child.wait(60) for child in (exiting, killed, abandoned)] == [3, -signal.SIGKILL, 0]
 
 
 def test_a_zygote_that_cannot_start_is_reported(monkeypatch):
