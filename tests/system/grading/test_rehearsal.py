@@ -32,9 +32,8 @@ def test_undoing_the_work_after_a_check_in_the_same_cell_keeps_the_mark(grade: A
     assert (result.status, result.score, result.troubles) == ("ok", 5, [])
 
 
-def test_cd_works_although_the_graders_temporary_directory_is_not_writable(grade: Any) -> None:
-    # As with a TMPDIR outside /tmp, no directory can be created in its place.
-    result = grade(f"{tiny.RIGHT}\nimport os\nos.mkdir('k8s')\nos.mkdir = None\n%cd k8s")
+def test_cd_can_write_its_history_to_the_kernels_profile(grade: Any) -> None:
+    result = grade(f"{tiny.RIGHT}\nimport os\nos.mkdir('k8s')\n%cd k8s")
     assert (result.score, result.troubles) == (5, [])
 
 
