@@ -10,8 +10,8 @@ import zipfile
 
 import pytest
 
+from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import (
-    private_file,
     private_folder,
     slug,
     submission_digest,
@@ -205,10 +205,7 @@ def test_output_files_are_readable_only_by_the_instructor(tmp_path):
         book.write_tables([result()])
         save(directory, result())
         target = private_folder(tmp_path / "out" / "notebooks") / "ann.ipynb"
-        target.write_text("from an earlier run, open to all")
-        private_file(target)
-        with target.open("w") as library:
-            library.write("as papermill writes it")
+        OutputFiles(tmp_path / "out").write(target, "executed")
     finally:
         os.umask(before)
     for path in (tmp_path / "out").rglob("*"):
