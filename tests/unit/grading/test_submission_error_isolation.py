@@ -106,7 +106,7 @@ def test_a_folder_without_a_notebook_is_reported(tmp_path, exercise):
     put(tmp_path / "s" / "ann" / NAME / "answers.pdf", b"%PDF")
     put(tmp_path / "s" / "ben" / NAME / f"{NAME}.ipynb", notebook("x = 1"))
     ann = by_student(tmp_path / "s", exercise)["ann"]
-    assert (ann.is_missing, ann.unreadable) == (True, "no notebook was handed in")
+    assert (ann.is_missing, ann.unreadable) == (True, "no notebook was handed in, only answers.pdf")
 
 
 def test_a_platforms_student_without_a_notebook_is_reported(tmp_path, exercise):
