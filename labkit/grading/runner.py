@@ -316,10 +316,13 @@ class Grader:
     def _result(self, submission: Submission) -> Result:
         """Return a result without points, which has the doubts that need no replay."""
         review = list(submission.doubts)
-        review += [ReviewReason(ReasonKind.SEED, text) for text in self._seed_doubts(submission)]
+        twins = list(submission.seed_twins)
+        review += [
+            ReviewReason(ReasonKind.SEED, t, twins=twins) for t in self._seed_doubts(submission)
+        ]
         if submission.twins:
             text = f"the same code, character for character, as: {', '.join(submission.twins)}"
-            review.append(ReviewReason(ReasonKind.SAME_CODE, text))
+            review.append(ReviewReason(ReasonKind.SAME_CODE, text, twins=list(submission.twins)))
         notes = list(submission.notes)
         if edition := self.exercise.edition:
             notes.append(

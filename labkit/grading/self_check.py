@@ -167,8 +167,8 @@ def run_self_check(
     exercise, self_check = grader.exercise, SelfCheck()
     factory = grader.factory
     if unknown := sorted(set(exercise.needs) - KNOWN_NEEDS):
-        self_check.lines.append(
-            f"warning: exercise.toml needs {', '.join(map(repr, unknown))}, which labkit cannot "
+        self_check.problems.append(
+            f"exercise.toml needs {', '.join(map(repr, unknown))}, which labkit cannot "
             f"check; it knows {', '.join(sorted(KNOWN_NEEDS))}"
         )
     self_check.unmet = unmet_needs(exercise, factory)

@@ -14,7 +14,7 @@ EXEMPT_PACKAGES = {"base", "cluster", "daemon", "host", "sandbox", "trash", "wor
 EXEMPT_PACKAGES |= {"compose", "docker", "kubectl"}
 DESTRUCTIVE = re.compile(
     r"\b(unlink|rmtree|remove_tree|rename|write_text|write_bytes|replace_file"
-    r"|replacing|copy_file|private_file|os\.(remove|replace)|shutil\.(move|copy|copy2|copyfile))\("
+    r"|replacing|copy_file|os\.(remove|replace)|shutil\.(move|copy|copy2|copyfile))\("
     r"""|\.replace\([^,=()"'*\n]+\)|open\(.*"wb?"|O_TRUNC|dirs_exist_ok"""
 )
 # The functions that may do it directly, as MODULE.FUNCTION, by the reason why nothing is lost.
@@ -82,7 +82,7 @@ ALLOWED = {
         cleanup.remove_drill files.clear_directory hand_in._write learner_copy._remove_if_untouched
         learner_copy._follow_rename
         repeat._copy_missing
-        result.private_file runner.run runner.write scaffold._create
+        runner.run runner.write scaffold._create
         supervised._build supervised.finish
         lab_trash._replace redirect_file._remove_abandoned redirect_file.move_redirect_file
     """,

@@ -161,12 +161,6 @@ def private_folder(path: Path) -> Path:
     return path
 
 
-def private_file(path: Path) -> None:
-    """Create an empty owner-only file, for a library that would create a world-readable one."""
-    path.unlink(missing_ok=True)
-    os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600))
-
-
 def private_opener(path: str, flags: int) -> int:
     """Open a file for `open(opener=…)`, owner-only if it is new."""
     return os.open(path, flags, 0o600)

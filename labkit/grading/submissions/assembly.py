@@ -76,7 +76,7 @@ def assemble(student: str, files: StudentFiles, source: Path, exercise: Exercise
         submission,
         doubts=(*_file_doubts(files.doubts), *submission.doubts),
         origin=_origin(graded, beside, source / student),
-        modified=graded.modified,
+        modified=max(upload.modified for upload in (graded, *beside.values())),
     )
     used = {upload.source for upload in (graded, *beside.values())}
     submission, reasons = _with_files(submission, beside, exercise)
@@ -203,7 +203,9 @@ def _solution_calls(
             texts[file.path] = file.data.decode(errors="replace")
     calls = {name: solution_call(text, given) for name, text in texts.items()}
     return tuple(
-        ReviewReason(ReasonKind.COPYING, f"{name} {call}") for name, call in calls.items() if call
+        ReviewReason(ReasonKind.COPYING, f"{name} {call}", source=name)
+        for name, call in calls.items()
+        if call
     )
 
 

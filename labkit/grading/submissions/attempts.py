@@ -77,7 +77,7 @@ class Submission:
     source: Parts = ()
     """The notebook's path in the download."""
     modified: float = 0.0
-    """The modification time of the notebook, on disk or in its archive."""
+    """The modification time of its newest file, on disk or in its archive."""
     earlier: tuple[Submission, ...] = field(default=(), repr=False)
     """The older attempts in the same download that the platform tells apart, oldest first."""
 

@@ -79,13 +79,7 @@ def grade_class(options: Options) -> int:
     check_disks(out)
     download = read_download(submissions_dir, exercise)
     roster = _read_roster(options.roster, download.submissions) if options.roster else None
-    directory = GradeDirectory(out)
-    if not directory.hide_from_git():
-        print(
-            f"warning: Git may pick up students' names and marks in {options.out}, which is a "
-            "course, a repository or has its own .gitignore; give --out a new directory",
-            file=sys.stderr,
-        )
+    directory = GradeDirectory.for_grading(out)
     if (other := directory.record.checks.exercise) not in ("", exercise.name):
         suggested_out = f"{options.out}-{exercise.name}"
         raise InvalidParameter(

@@ -44,6 +44,19 @@ class GradeDirectory:
         self._threads = threading.RLock()
 
     @classmethod
+    def for_grading(cls, path: Path) -> GradeDirectory:
+        """Open a directory, or begin one that Git ignores."""
+        if not (path / "grader").exists():
+            path.mkdir(mode=0o700, parents=True, exist_ok=True)
+            if not _hide_from_git(path):
+                raise InvalidParameter(
+                    f"cannot keep grades in {path}: it is a course, a repository or has its own "
+                    ".gitignore, so Git could pick up students' names and marks",
+                    hint="give --out a new directory",
+                )
+        return cls(path)
+
+    @classmethod
     def existing(cls, path: Path) -> GradeDirectory:
         """Open a directory that has results."""
         if not (path / "grader").is_dir() or not (directory := cls(path)).record.uploads:
@@ -89,9 +102,9 @@ class GradeDirectory:
             private_folder(self.path / "notebooks")
             yield OutputFiles(self.path)
 
-    def hide_from_git(self) -> bool:
-        """Make Git ignore the directory, unless it is a course. Return whether Git now does."""
-        return not is_course(self.path) and hide_from_git(self.path)
+    def hide_from_git(self) -> None:
+        """Make Git ignore the directory, unless the user has decided otherwise."""
+        _hide_from_git(self.path)
 
     def progress(self) -> dict[str, bytes]:
         """Return the last progress file that each student or group has handed in."""
@@ -103,3 +116,7 @@ class GradeDirectory:
             with suppress(FileNotFoundError):  # no mark depends on it
                 files[student] = self.contents.get(name)
         return files
+
+
+def _hide_from_git(path: Path) -> bool:
+    return not is_course(path) and hide_from_git(path)

@@ -79,7 +79,7 @@ def with_seed_doubts(
         if own and seed not in (None, notebook_seed(exercise.notebook), *own):
             holder = holders.get(seed or 0, "nobody on the roster")
             text = f"the seed {seed} was released to {holder}; this student's is {min(own)}"
-            doubts += (ReviewReason(ReasonKind.SEED, text),)
+            doubts += (ReviewReason(ReasonKind.SEED, text, seed=seed),)
         checked.append(replace(submission, doubts=doubts))
     return checked
 
@@ -108,7 +108,7 @@ def with_undrawn_seed_doubts(
         if cause and submission.notebook is not None and not submission.is_blank(exercise):
             details = f"{public[seed]}; {cause}" if seed in public else cause
             text = f"the seed {seed} is not the student's own; {details}"
-            doubts += (ReviewReason(ReasonKind.SEED, text),)
+            doubts += (ReviewReason(ReasonKind.SEED, text, seed=seed),)
         checked.append(replace(submission, doubts=doubts))
     return checked
 
@@ -125,7 +125,7 @@ def with_public_seed_doubts(
         seed, doubts = used.get(submission.student), submission.doubts
         if seed is not None and seed in public:
             text = f"the seed {seed} is not the student's own; {public[seed]}"
-            doubts += (ReviewReason(ReasonKind.SEED, text),)
+            doubts += (ReviewReason(ReasonKind.SEED, text, seed=seed),)
         checked.append(replace(submission, doubts=doubts))
     return checked
 

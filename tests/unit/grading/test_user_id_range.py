@@ -34,5 +34,5 @@ def test_a_need_that_labkit_does_not_know_is_named():
         exercise=Mock(needs=("memory-limit", "user-ids")),
         factory=Mock(has_user_ids=False, id_base=None, controllers=frozenset()),
     )
-    lines = run_self_check(grader, count=1, jobs=1, say=print).lines
-    assert lines[-1].startswith("warning: exercise.toml needs 'memory-limit', which labkit cannot")
+    lines = run_self_check(grader, count=1, jobs=1, say=print).problems
+    assert lines[0].startswith("exercise.toml needs 'memory-limit', which labkit cannot")

@@ -107,6 +107,8 @@ def _with_lateness(
             origin = replace(origin, late=status.late or origin.late, is_draft=status.is_draft)
         time = status.time if status else ""
         late = lateness(origin, time, record.deadline, terms, stated_days)
+        if origin.platform == "moodle" and terms.late and not status and stated_days is None:
+            late = Lateness(None, "no worksheet from Moodle has this student", is_unreadable=True)
         replays = record.replays(seat.source, attempt.work)
         return Contender(attempt, replace(origin, late=late.text), late, replays)
 

@@ -21,6 +21,7 @@ from labkit.instructor.gradebook.lms.moodle_status import DAY_S, delay_range, sa
 from labkit.instructor.gradebook.policy import LateRule, Terms
 from labkit.instructor.gradebook.record.facts import Deadline, Status
 
+_TIMED_PLATFORMS = ("blackboard", "brightspace")
 _DEDUCTING_PLATFORMS = {"canvas": "Canvas", "moodle": "Moodle"}
 
 
@@ -72,6 +73,8 @@ def lateness(
     if deadline.due and origin.submitted:
         delay = _delay(origin, deadline)
         text = text or (f"late, at {origin.submitted}" if delay is None or delay[0] > 0 else "")
+    elif deadline.due and origin.platform in _TIMED_PLATFORMS:
+        text, is_unreadable, delay = "a date in another language", True, None
     elif text:
         is_unreadable = not says_late(text)
         delay = None if is_unreadable else delay_range(text, time, deadline.due)
@@ -112,7 +115,7 @@ def late_reasons(
     if late.days == 0 or (rule is not None and rule.deducted_by == "platform"):
         return []
     if late.is_unreadable:
-        text = f"cannot tell whether “{late.text}” means late; give the policy's [days_late]"
+        text = f"cannot tell whether this is late: {late.text}; give the policy's [days_late]"
         return [ReviewReason(ReasonKind.PENALTY, text, status=late.text)]
     if rule is None:
         text = f"handed in {late.text or 'late'}; no points were deducted"

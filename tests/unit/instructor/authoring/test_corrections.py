@@ -369,10 +369,10 @@ def test_git_adds_no_grades_wherever_they_are(room, out):
     assert out not in added
 
 
-def test_the_users_gitignore_is_kept_and_the_grader_warns(room):
+def test_the_users_gitignore_is_kept_and_no_grades_are_put_beside_it(room):
     room.hand_in("ada")
     Path("grades").mkdir()
     Path("grades/.gitignore").write_text("*.zip\n")
-    room.grade()
-    assert "Git may pick up" in room.err
+    assert (room.grade(), "Git could pick up" in room.err) == (2, True)
+    assert [path.name for path in Path("grades").iterdir()] == [".gitignore"]
     assert Path("grades/.gitignore").read_text() == "*.zip\n"

@@ -200,6 +200,19 @@ def test_an_old_worksheet_does_not_make_later_work_punctual(classroom):
     assert ",3.00," in Path("grades/sheet.filled.csv").read_text()
 
 
+def test_a_late_rule_needs_moodles_worksheet(classroom):
+    download(classroom, f"{MOODLE}/", FIVE)
+    policy(classroom, RULE)
+    assert "no worksheet from Moodle" in row().doubts[0]
+    classroom.labkit("gradebook", "fill", "grades", sheet(ON_TIME))
+    assert classroom.scores == {"Ada Quill_1": "5"}
+
+
+def test_a_date_that_we_cannot_read_is_not_punctual(classroom):
+    download(classroom, "31001-5 - Ada Quill - 4 nov. 2026 10h00/", FIVE, "--due", "2026-11-03")
+    assert "a date in another language" in row().doubts[0]
+
+
 def test_days_that_were_given_for_one_late_upload_do_not_price_the_next(classroom):
     download(classroom, "ada_LATE_41_9001_", THREE)
     policy(classroom, f"{RULE}[days_late]\nada_41 = 1")
