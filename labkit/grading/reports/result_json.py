@@ -1,7 +1,6 @@
 """The types of the JSON inside a stored `Result`.
 
-A result of an earlier release may lack the newer keys, which the code that shows it reads with
-`get`.
+A stored result may lack the optional keys, which the code that shows it reads with `get`.
 """
 
 from __future__ import annotations
