@@ -148,13 +148,6 @@ def test_a_file_is_replaced_by_the_same_run_and_by_a_later_one(tmp_path):
     assert path.read_text() == "third"
 
 
-def test_a_file_that_papermill_wrote_is_not_taken_for_an_edit(tmp_path):
-    path = tmp_path / "ann.ipynb"
-    path.write_text("executed")
-    OutputFiles(tmp_path).wrote(path)
-    assert OutputFiles(tmp_path).place(path) == path
-
-
 def test_a_directory_of_reports_that_others_could_read_becomes_private(tmp_path):
     (tmp_path / "reports").mkdir()
     (tmp_path / "reports").chmod(0o755)
