@@ -32,8 +32,9 @@ from labkit.grading.submissions.receipt import (
 from labkit.grading.submissions.students import COURSE_FOLDERS, StudentFiles, candidate_files
 from labkit.grading.submissions.uploads import Upload, names_of, read_attachments
 from labkit.grading.submissions.variants import saved_variants
-from labkit.lessons.checks.exercise import OWN_FILES, Exercise
+from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.solution_calls import solution_call
+from labkit.records.course.given_files import OWN_FILES
 from labkit.records.course.notebook_file import Attachment, Notebook
 
 _TIMESTAMP = re.compile(rb"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:\.\d+)?( UTC)?")

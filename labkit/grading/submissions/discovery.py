@@ -91,7 +91,8 @@ def _with_earlier(student: str, files: StudentFiles, source: Path, exercise: Exe
         attempts = [older for older in attempts if older.used and older.used != newest.used]
         attempts.append(newest)
         used |= newest.used
-    earlier = tuple(older.submission for older in attempts[:-1])
+    newest = attempts.pop()
+    earlier = tuple(older.submission for older in attempts)
     return replace(newest, submission=replace(newest.submission, earlier=earlier), used=used)
 
 

@@ -61,8 +61,8 @@ def attribute_files(uploads: Sequence[Upload], exercise: Exercise) -> dict[str, 
         files.doubts += _merge_doubts(name, files, exercise) + _late_doubts(files)
     for names in _similar_names(students):
         for name in names:
-            others = ", ".join([other for other in names if other != name][:5])
-            students[name].doubts.append(f"{name} may be the same student as {others}")
+            similar = ", ".join([other for other in names if other != name][:5])
+            students[name].doubts.append(f"{name} may be the same student as {similar}")
     return students
 
 

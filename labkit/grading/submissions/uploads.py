@@ -127,7 +127,7 @@ def list_folder(source: Path) -> Iterator[Upload]:
             status.st_size,
             partial(read_file, path),
             path if is_regular else None,
-            has_cells=is_regular and _has_cells(partial(open, path, "rb")),
+            has_cells=is_regular and _has_cells(partial(io.FileIO, path)),
         )
 
 

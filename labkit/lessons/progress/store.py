@@ -7,7 +7,7 @@ The files are in the answers directory (`records/course/answers.py`):
     places      `last-part`, in which a step last succeeded; `last-cells`, the cells on screen
     marks       an exercise's latest marks, for the course panel; no grader reads them.
                 `scores:NAME` has each check's score, and `SOURCE:NAME` a score, its maximum and
-                the identity of the checks that gave it, which marks up to 0.10.0 lack
+                the identity of the checks that gave it
     notebook    `predicted:KEY`, the latest choice; `counted:KEY`, the choice before the result
     practice    `card:KEY`, a review card; the state of the commands `drill`, `exam` and `review`
 
@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Any, Literal, get_args
 from labkit.base.errors import LabkitError
 from labkit.lessons.outline.lesson import Lesson, Part, Step
 from labkit.lessons.progress.corrections import current_checks, is_corrected
-from labkit.lessons.progress.upgrade import upgrade_progress
+from labkit.lessons.progress.upgrade import lacks_checks, upgrade_progress
 from labkit.records.course.answers import (
     answers_file,
     read_all_versions,
@@ -262,7 +262,7 @@ def record_judging_checks(copy: Path) -> None:
     with answers_of_copy(copy), suppress(LabkitError):
         for key, mark in _read(MARKS).items():
             source, _, exercise = key.partition(":")
-            if source in get_args(_MarkSource) and isinstance(mark, list) and len(mark) == 2:
+            if source in get_args(_MarkSource) and lacks_checks(mark):
                 record(key, [*mark, current_checks(copy, exercise)], exercise=MARKS)
 
 

@@ -42,6 +42,11 @@ def upgrade_progress(stored: Mapping[str, list[Any]]) -> dict[str, list[Any]]:
     return {key: [*translated.get(key, ()), *values] for key, values in upgraded.items()}
 
 
+def lacks_checks(mark: object) -> bool:
+    """Return whether a mark is only a score and its maximum, as releases up to 0.10.0 stored it."""
+    return isinstance(mark, list) and len(mark) == 2
+
+
 def _translations(kind: str, name: str, value: object) -> Iterator[tuple[str, object]]:
     """Yield the entries that today's labkit would have stored in place of `KIND:NAME`, if any."""
     if kind == "steps" and isinstance(value, list):
