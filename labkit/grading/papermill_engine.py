@@ -84,12 +84,12 @@ class LabkitEngine:
         `output_bytes`: how much of each cell's output is kept.
         `own_lab=False`: run it in the caller's lab, and so without a sandbox or a mark.
         """
-        limits = {
+        requested = {
             "cell_s": execution_timeout,
             "total_s": total_timeout,
             "output_bytes": output_bytes,
         }
-        limits = {name: value for name, value in limits.items() if value}
+        limits = {name: value for name, value in requested.items() if value}
         if not own_lab:
             _run_unconfined(nb_man, kernel_name, {**os.environ, SETTING: "off"}, limits, kwargs)
             return
