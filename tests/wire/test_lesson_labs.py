@@ -204,14 +204,28 @@ def test_another_clients_exec_keeps_a_lab_running_until_it_ends(own, no_room):
 @pytest.mark.slow
 def test_a_push_reaches_the_lessons_registry_on_its_spare_port(own):
     lab = enter(own, 1)
+    port = unused_port()
+    run(own, f"docker run -d --init -p {port}:8000 busybox {server('own')}")
+    output = run(lab.paths, f"docker run -d -p {port}:5000 registry:2")
+    assert "in use outside this lesson" in output
+    assert wait_until(lambda: "listening" in run(lab.paths, f"docker logs {output[:12]}"), 30)
+    run(lab.paths, "docker pull busybox")
+    run(lab.paths, f"docker tag busybox localhost:{port}/mine")
+    assert "digest: sha256:" in run(lab.paths, f"docker push localhost:{port}/mine")
+
+
+@pytest.mark.parametrize("kernel", ["machine", pytest.param("own", marks=pytest.mark.slow)])
+def test_only_a_port_of_the_learners_labs_gets_a_spare(own, kernel, monkeypatch):
+    if kernel == "own":
+        monkeypatch.setenv("LABKIT_LINUX", str(need_kernel()))
+        monkeypatch.setenv("LABKIT_KERNEL", "own")
+    lab = enter(own, 1)
     with socket.create_server(("127.0.0.1", 0)) as other_program:
         port = other_program.getsockname()[1]
-        output = run(lab.paths, f"docker run -d -p {port}:5000 registry:2")
-        assert "in use outside this lesson" in output
-        assert wait_until(lambda: "listening" in run(lab.paths, f"docker logs {output[:12]}"), 30)
-        run(lab.paths, "docker pull busybox")
-        run(lab.paths, f"docker tag busybox localhost:{port}/mine")
-        assert "digest: sha256:" in run(lab.paths, f"docker push localhost:{port}/mine")
+        publish = f"docker run -d --init -p {port}:8000 busybox {server('web')}"
+        assert "already in use" in run(lab.paths, publish, status=125)
+    run(own, publish)
+    assert "in use outside this lesson" in run(lab.paths, publish)
 
 
 @pytest.mark.slow

@@ -1,7 +1,8 @@
 """The ports of the machine that this process publishes, which a learner's labs take turns with.
 
-A lesson's lab that cannot have a port, or must give it up, listens on a spare one instead. Its
-containers and Services keep their numbers, and established connections stay open.
+A lesson's lab listens on a spare port while another of the learner's labs has the published one.
+Its containers and Services keep their numbers, and established connections stay open. A port that
+anything else holds is an error, as in Docker: its number would lead to a stranger's server.
 """
 
 from __future__ import annotations
@@ -24,9 +25,10 @@ class MachinePorts:
 
     def __init__(self) -> None:
         self.uses_spares = False
-        """Whether a port that is in use is replaced, and not an error."""
+        """Whether a port that another lab has is replaced, and not an error."""
         self.has_priority = True
         self.ask_other_labs: Callable[[Sequence[Port]], Awaitable[None]] | None = None
+        self.is_in_other_lab: Callable[[Port], Awaitable[bool]] | None = None
         self.spares: dict[Port, int] = {}
         self.published: dict[Port, dict[str, _Rebind]] = {}
         """For each address of a port, the function that gives its proxy another socket."""
@@ -40,6 +42,12 @@ class MachinePorts:
         if ports and self.has_priority and self.ask_other_labs is not None:
             await self.ask_other_labs(ports)
 
+    async def gets_spare(self, port: Port) -> bool:
+        """Return whether a spare port replaces one that is in use."""
+        if not self.uses_spares or self.is_in_other_lab is None:
+            return False
+        return await self.is_in_other_lab(port)
+
     async def listen(self, port: Port, address: str, *, is_choice: bool) -> socket.socket:
         """Return a listening socket, which the caller must `add` at once. Raises OSError.
 
@@ -51,10 +59,12 @@ class MachinePorts:
             if error.errno != errno.EADDRINUSE or is_choice:
                 raise
         await self.request([port])
+        # Asked first, because the other lab may release the port in the meantime.
+        gets_spare = port in self.spares or await self.gets_spare(port)
         try:
             return self._listen(port, address)
         except OSError:
-            if not self.uses_spares or address in self.published.get(port, ()):
+            if not gets_spare or address in self.published.get(port, ()):
                 raise
         with ExitStack() as stack:
             listener = stack.enter_context(open_listener(port[0], address, 0))
@@ -108,11 +118,14 @@ class MachinePorts:
             self.spares[port] = number
 
 
-def open_listener(protocol: str, address: str, number: int) -> socket.socket:
+def open_listener(
+    protocol: str, address: str, number: int, *, is_private: bool = False
+) -> socket.socket:
     """Return a non-blocking socket that listens on the machine. Raises OSError."""
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     kind = socket.SOCK_DGRAM if protocol == "udp" else socket.SOCK_STREAM
     listener = MachineSocket(family, kind | socket.SOCK_NONBLOCK)
+    listener.is_private = is_private
     try:
         if family == socket.AF_INET6:
             listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)

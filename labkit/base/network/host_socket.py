@@ -19,9 +19,20 @@ _RESPONSE_BYTES = 100
 _CLOSE_TIMEOUT_S = 5.0
 
 
+def ask_host(question: str) -> str:
+    """Return the answer of the host-side forwarder, or "" if it gives none."""
+    with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as connection:
+        connection.connect(os.environ[HOST_SOCKET_ENV])
+        connection.sendall(question.encode())
+        return connection.recv(_RESPONSE_BYTES).decode()
+    return ""
+
+
 class MachineSocket(socket.socket):
     """A TCP or UDP socket that is bound to an address of the host."""
 
+    is_private = False
+    """Whether the host-side forwarder admits only the lab's user. Set it before `bind`."""
     _lease: socket.socket | None = None
     _address: tuple[str, int] | None = None
 
@@ -53,6 +64,8 @@ class MachineSocket(socket.socket):
         self._lease = socket.socket(socket.AF_UNIX)
         self._lease.connect(forwarder_path)
         protocol = "udp" if self.type == socket.SOCK_DGRAM else "tcp"
+        if self.is_private:
+            protocol = "private"
         self._lease.sendall(f"listen {protocol} {host} {port} {inner_port}".encode())
         code, host_port = self._lease.recv(_RESPONSE_BYTES).decode().split()
         if int(code):

@@ -20,7 +20,9 @@ from labkit.records.labs.labs import current_lab
 
 
 def needs_own_client(program: str, argv: Sequence[str]) -> bool:
-    """Return whether a lesson needs labkit's client for a line, instead of `program`."""
+    """Return whether a line needs labkit's client instead of `program`."""
+    if argv[0] == "kubectl" and _opens_shared_port(CommandLine(argv)):
+        return True
     is_exercise = bool(opened_exercise()[0])
     if argv[0] == "helm" or not (is_exercise or current_lab()):
         return False
@@ -30,6 +32,13 @@ def needs_own_client(program: str, argv: Sequence[str]) -> bool:
     if is_exercise and (line.verb == "edit" or (line.reads_input and os.isatty(0))):
         return True  # only labkit's clients record keystrokes and edits
     return argv[0] != "kubectl" and _differs_from_cell(program, line)
+
+
+def _opens_shared_port(line: CommandLine) -> bool:
+    """Return whether the real kubectl would open the lab's cluster to every local user unasked."""
+    has_address = any(word.startswith(("--address", "--unix-socket", "-u")) for word in line.argv)
+    is_listener = line.verb in ("port-forward", "proxy")
+    return is_listener and line.is_for_lab and (line.is_valid or not has_address)
 
 
 def _differs_from_cell(docker: str, line: CommandLine) -> bool:

@@ -104,7 +104,7 @@ TABLE = Tree(
             "images:serve",
             operands=(0, 0),
             flags="""
---all-write       | Let other machines push and delete without a password
+--all-write       | Let other users and machines push and delete without a password
 --collect-garbage | Remove unreferenced content, then exit; not while the registry is running
 --htpasswd string | Require a login from this file of bcrypt entries, as written by htpasswd -B
 --listen string   | Address to listen on, as [HOST]:PORT; :5000 means all interfaces (default "127.0.0.1:5000")

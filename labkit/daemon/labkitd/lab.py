@@ -21,13 +21,14 @@ from labkit.base.tasks import failing_tasks
 from labkit.base.types import JsonDict
 from labkit.daemon.common.files import remove_directory
 from labkit.daemon.common.machine import Machine
+from labkit.daemon.common.other_labs import ask_lessons_for_ports, is_in_other_lab
 from labkit.daemon.common.version import ENGINE_VERSION
 from labkit.daemon.controlplane.supervisor import ControlProcesses
 from labkit.daemon.docker_host.host import Host, open_host
 from labkit.daemon.labkitd.anchor_watch import AnchorWatch
 from labkit.daemon.labkitd.boxes import BoxRegistry
 from labkit.daemon.labkitd.hand_made import HandMade
-from labkit.daemon.labkitd.lesson import Lesson, ask_lessons_for_ports
+from labkit.daemon.labkitd.lesson import Lesson
 from labkit.daemon.labkitd.missing_features import MissingFeatures
 from labkit.daemon.labkitd.volume_trash import VolumeTrash
 from labkit.daemon.swarm.agent.membership import Membership
@@ -168,6 +169,7 @@ class Lab:
         is_lesson = MACHINE_PORTS.uses_spares = paths.own != paths
         MACHINE_PORTS.has_priority = not is_lesson  # until a client says that it is in use
         MACHINE_PORTS.ask_other_labs = partial(ask_lessons_for_ports, paths)
+        MACHINE_PORTS.is_in_other_lab = partial(is_in_other_lab, paths)
         host = await open_host(
             paths, machine.probe, machine.host, node=machine.node, groups=groups, resumes=is_lesson
         )

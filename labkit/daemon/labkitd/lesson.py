@@ -11,13 +11,12 @@ import json
 import logging
 import os
 import time
-from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Protocol
 
 from labkit.base.errors import LabkitError, Unavailable
 from labkit.base.files.stored_file import replace_file
-from labkit.base.lab.machine_ports import MACHINE_PORTS, Port
+from labkit.base.lab.machine_ports import MACHINE_PORTS
 from labkit.base.lab.paths import LabPaths
 from labkit.base.lab.usage import USAGE
 from labkit.base.linux.available_memory import available_bytes
@@ -28,7 +27,6 @@ from labkit.daemon.uml.kernel_selection import inside
 from labkit.host.engine.containers.suspension import workload_of
 from labkit.host.engine.reports.startup import is_starting
 from labkit.records.labs.budget import Budget, Demand, labs_to_stop, shared_budget
-from labkit.records.labs.labs import all_labs
 
 if TYPE_CHECKING:
     from labkit.base.types import JsonDict
@@ -48,23 +46,6 @@ _POLL_S = 0.05
 _RESUME_TIMEOUT_S = 20.0
 _SERVICES_TIMEOUT_S = 3.0
 _HEALTH_WAIT_NS = 3 * 10**9
-_SIBLING_TIMEOUT_S = 5.0
-
-
-async def ask_lessons_for_ports(paths: LabPaths, ports: Sequence[Port]) -> None:
-    """Make the other lessons' labs give up these ports. One that does not respond keeps them."""
-    import aiohttp
-
-    for lab in all_labs(paths):
-        if lab.paths.home == paths.home or not lab.paths.lab_socket.exists():
-            continue
-        connector = aiohttp.UnixConnector(str(lab.paths.lab_socket))
-        with suppress(aiohttp.ClientError, OSError):
-            async with (
-                asyncio.timeout(_SIBLING_TIMEOUT_S),
-                aiohttp.ClientSession(connector=connector) as session,
-            ):
-                await session.post("http://lab/v1/ports/give-up", json={"ports": ports})
 
 
 class _Lab(Protocol):

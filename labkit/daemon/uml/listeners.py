@@ -10,6 +10,8 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
+from labkit.base.lab.paths import LabPaths
+from labkit.base.network.local_peer import is_own_connection
 from labkit.daemon.common.sockets import listen_unix
 from labkit.daemon.uml.relay import Relay
 
@@ -17,7 +19,7 @@ _DATAGRAM_BYTES_MAX = 65535
 _IDLE_S = 60.0
 _CLIENTS_MAX = 256
 _REQUEST = re.compile(
-    r"unix nodes/\w[\w.-]*/docker\.sock|(tcp|udp) [\w.:%-]* \d{1,5} \d{1,5}", re.ASCII
+    r"unix nodes/\w[\w.-]*/docker\.sock|(tcp|udp|private) [\w.:%-]* \d{1,5} \d{1,5}", re.ASCII
 )
 
 
@@ -52,20 +54,26 @@ class _UnixListener(HostListener):
             self._path.parent.rmdir()
 
 
-def accept(carrier: Relay, listener: socket.socket, target: str) -> None:
-    """Relay every client of `listener` to `target` in the UML kernel."""
+def accept(
+    carrier: Relay, listener: socket.socket, target: str, *, is_private: bool = False
+) -> None:
+    """Relay every client of `listener`, or only this user's, to `target` in the UML kernel."""
     listener.setblocking(False)
 
     def accept_client() -> None:
         with contextlib.suppress(OSError):
-            carrier.forward(listener.accept()[0], target)
+            connection = listener.accept()[0]
+            if is_private and not is_own_connection(connection):
+                connection.close()
+            else:
+                carrier.forward(connection, target)
 
     carrier.watch(listener.fileno(), accept_client)
 
 
 def open_listener(carrier: Relay, run: Path, words: Sequence[str]) -> HostListener:
     """Listen on `unix nodes/NODE/docker.sock` (in the run directory) or `tcp|udp ADDRESS PORT
-    INNER_PORT`.
+    INNER_PORT`. `private` is `tcp` for this user alone.
 
     Raises OSError if the address is in use, and for any other request, since requests come from the
     untrusted UML kernel.
@@ -75,6 +83,9 @@ def open_listener(carrier: Relay, run: Path, words: Sequence[str]) -> HostListen
     kind, name, *ports = words
     if kind == "unix":
         return _UnixListener(carrier, run, name)
+    is_private = kind == "private"
+    if is_private:
+        kind = "tcp"
     host_port, guest_port = map(int, ports)
     family = socket.AF_INET6 if ":" in name else socket.AF_INET
     target = f"{kind} {'::1' if ':' in name else '127.0.0.1'} {guest_port}"
@@ -88,11 +99,28 @@ def open_listener(carrier: Relay, run: Path, words: Sequence[str]) -> HostListen
         if kind == "udp":
             return _UdpListener(carrier, listener, target)
         listener.listen(socket.SOMAXCONN)
-        accept(carrier, listener, target)
+        accept(carrier, listener, target, is_private=is_private)
     except BaseException:
         listener.close()
         raise
     return HostListener(carrier, listener)
+
+
+def ask_other_labs(paths: LabPaths, port: tuple[str, int]) -> socket.socket:
+    """Return a socket that will receive whether another of the learner's labs has a port."""
+    import asyncio
+    import threading
+
+    from labkit.daemon.common.other_labs import is_in_other_lab
+
+    ours, theirs = socket.socketpair()
+
+    def answer() -> None:
+        with ours, contextlib.suppress(OSError):
+            ours.sendall(b"yes" if asyncio.run(is_in_other_lab(paths, port)) else b"no")
+
+    threading.Thread(target=answer, daemon=True).start()
+    return theirs
 
 
 class _UdpListener(HostListener):

@@ -31,7 +31,7 @@ from labkit.base.packages.uml_installation import installation_advice
 from labkit.base.packages.unpacked_packages import find_system_program
 from labkit.daemon.uml import initial_disk, kernel, kernel_selection, slirp
 from labkit.daemon.uml.host_sync import HostStatusReporter
-from labkit.daemon.uml.listeners import accept, open_listener
+from labkit.daemon.uml.listeners import accept, ask_other_labs, open_listener
 from labkit.daemon.uml.memory_reclaim import Console, MemoryBalloon
 from labkit.daemon.uml.process import kill, spawn
 from labkit.daemon.uml.relay import Relay
@@ -170,6 +170,8 @@ class Guest:
         if tokens[0] == "exit" and tokens[-1].isdecimal():
             self._code = int(tokens[-1][:3])
             self._relay.after(_OUTPUT_DRAIN_S if self._open_outputs else 0, self._relay.stop)
+        if self._is_lab and re.fullmatch(r"other-lab (tcp|udp) \d{1,5}", target, re.ASCII):
+            return ask_other_labs(self._paths, (tokens[1], int(tokens[2])))
         if tokens[0] != "listen" or not self._is_lab:
             raise OSError(errno.ECONNREFUSED, f"nothing is at {target}")
         ours, theirs = socket.socketpair()

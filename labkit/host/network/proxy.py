@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Protocol
 from labkit.base.lab.machine_ports import MACHINE_PORTS, Port, open_listener
 from labkit.base.lab.publish_on import publish_addresses
 from labkit.base.lab.usage import USAGE, Usage
+from labkit.base.network.local_peer import is_own_connection
 
 if TYPE_CHECKING:
     from labkit.host.network.bridge_driver import BridgeDriver
@@ -121,11 +122,11 @@ def check_port(protocol: str, port: int) -> None:
                 raise
 
 
-def open_tcp_proxy(
+def open_private_proxy(
     listen: tuple[str, int], target: tuple[str, int] | TargetResolver, plumbing: BridgeDriver
 ) -> TcpProxy:
-    """Open a TCP proxy whose target may be looked up for each connection."""
-    return TcpProxy(open_listener("tcp", *listen), target, plumbing)
+    """Open a TCP proxy for the lab's user alone. The target may be looked up per connection."""
+    return _PrivateProxy(open_listener("tcp", *listen, is_private=True), target, plumbing)
 
 
 async def _pump(source: socket.socket, sink: socket.socket) -> None:
@@ -238,6 +239,15 @@ class TcpProxy:
         for task in tuple(self._tasks):
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
+
+
+class _PrivateProxy(TcpProxy):
+    async def _serve(self, connection: socket.socket) -> None:
+        if is_own_connection(connection):
+            await super()._serve(connection)
+        else:
+            _reset_on_close(connection)
+            connection.close()
 
 
 class MachineListener(TcpProxy):

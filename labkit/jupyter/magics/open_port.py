@@ -1,10 +1,9 @@
 """`%lab open web:80`: a browser URL for a port of a container, a Service or the machine.
 
 The daemon forwards an unpublished port to loopback. Browsers send cookies to every port of a host,
-so each container gets its own host name, `web.localhost`; otherwise it would receive JupyterLab's
-login cookie. If JupyterLab is remote, jupyter-server-proxy serves the port under Jupyter's own
-address, and no separate name is possible. The URL for an engine on another machine names
-that machine. In the container image, a relay leads from a port of the user's computer.
+so each container gets its own host name, `web.localhost`. If JupyterLab is remote, it serves the
+page itself (server/page_proxy.py). The URL for an engine on another machine names that machine. In
+the container image, a relay leads from a port of the user's computer.
 """
 
 from __future__ import annotations
@@ -33,6 +32,7 @@ from labkit.client.lesson_labs import spare_ports
 from labkit.client.targets.selection import ClusterTarget, current_namespace, other_cluster
 from labkit.jupyter.magics.exited import exit_error
 from labkit.jupyter.magics.line import NotebookKernel
+from labkit.jupyter.server import ROUTE
 from labkit.views.common.output import show
 from labkit.views.common.style import as_code, with_style
 
@@ -295,10 +295,7 @@ def _for_browser(port: int, host: str) -> tuple[str, str]:
             "this address is one of the machine that JupyterLab runs on; with "
             "`pip install jupyter-server-proxy` there, it opens in your browser too"
         )
-    return f"{server.base}proxy/{port}/", (
-        "this page is shown under JupyterLab’s own address and could act with your login: open "
-        "only what you trust"
-    )
+    return f"{server.base}{ROUTE}/open/{port}/", ""
 
 
 def _html(url: str, name: str, notes: list[str], state: str) -> str:

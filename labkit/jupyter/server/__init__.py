@@ -20,8 +20,18 @@ def _jupyter_server_extension_points() -> list[dict[str, str]]:
     return [{"module": "labkit.jupyter.server"}]
 
 
+def _link_jupyter_server_extension(serverapp: Any) -> None:
+    """Change the settings that the server reads before it loads its extensions."""
+    from labkit.jupyter.server.secret_path import choose_secret_path
+    from labkit.jupyter.server.terminal_clients import serves_course
+
+    if serves_course(serverapp):
+        choose_secret_path(serverapp)
+
+
 def _load_jupyter_server_extension(serverapp: Any) -> None:
     """Protect the server's kernels, register the extension's routes, and prepare a hub's user."""
+    from importlib.util import find_spec
     from pathlib import Path
 
     from tornado.ioloop import IOLoop
@@ -33,11 +43,17 @@ def _load_jupyter_server_extension(serverapp: Any) -> None:
     from labkit.jupyter.server.hub import is_course_hub, prepare_hub_user
     from labkit.jupyter.server.private_kernels import make_kernels_private
     from labkit.jupyter.server.redirect_file import move_redirect_file
+    from labkit.jupyter.server.secret_path import hide_secret_path
     from labkit.jupyter.server.terminal_clients import serves_course
 
     os.environ[SERVER_VARIABLE] = "1"
     make_kernels_private(serverapp)
+    hide_secret_path(serverapp)
     add_handlers(serverapp)
+    if find_spec("jupyter_server_proxy"):
+        from labkit.jupyter.server.page_proxy import add_page_proxy
+
+        add_page_proxy(serverapp)
     add_disk_handler(serverapp)
     add_editing_handlers(serverapp)
     if serves_course(serverapp):

@@ -8,6 +8,7 @@ from __future__ import annotations
 import atexit
 import os
 import shutil
+import sys
 import tempfile
 from pathlib import Path
 from typing import Any
@@ -24,6 +25,7 @@ def make_kernels_private(serverapp: Any) -> None:
 
     def create_private_manager(*args: Any, **kwargs: Any) -> Any:
         manager = create_manager(*args, **kwargs)
+        _protect_debugger(manager.kernel_spec)
         if not _protect(manager):
             serverapp.log.warning(
                 "labkit: other users of this machine may be able to read the kernel %s, which "
@@ -42,6 +44,15 @@ def _is_configured(config: Any) -> bool:
             if policy != "auto" or "transport" in section:
                 return True
     return False
+
+
+def _protect_debugger(spec: Any) -> None:
+    """Load labkit's guard into an ipykernel that runs with this server's Python."""
+    if spec is None or "kernel_provisioner" in spec.metadata:
+        return
+    # Jupyter replaces these two names with its own interpreter.
+    if "ipykernel_launcher" in spec.argv and spec.argv[0] in ("python", "python3", sys.executable):
+        spec.argv = [*spec.argv, "--ext=labkit.jupyter.private_debugger"]
 
 
 def _protect(manager: Any) -> bool:

@@ -8,6 +8,7 @@ import socket
 import threading
 
 from labkit.base.errors import CommandError, LabkitError
+from labkit.base.network.local_peer import is_admitted
 from labkit.base.types import JsonDict
 from labkit.commands.browser_links import link_urls
 from labkit.commands.grammar.tree import Command
@@ -94,6 +95,9 @@ def port_forward(call: Call) -> int:
         while True:
             for listener in select.select(list(listeners), [], [])[0]:
                 connection, _ = listener.accept()
+                if not is_admitted(listener, connection):
+                    connection.close()
+                    continue
                 port = listeners[listener]
                 call.out(f"Handling connection for {listener.getsockname()[1]}")
                 thread = threading.Thread(

@@ -8,6 +8,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 from labkit.base.errors import CommandError
+from labkit.base.network.local_peer import is_admitted
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 
@@ -31,6 +32,11 @@ _HOP_BY_HOP_HEADERS = frozenset(
     {"connection", "keep-alive", "transfer-encoding", "host", "te", "upgrade"}
 )
 _CHUNK = 1 << 16
+
+
+class _Server(ThreadingHTTPServer):
+    def verify_request(self, request: Any, _address: Any) -> bool:
+        return is_admitted(self.socket, request)
 
 
 def proxy(call: Call) -> int:
@@ -86,7 +92,7 @@ def proxy(call: Call) -> int:
             """Suppress the access log."""
 
     try:
-        server = ThreadingHTTPServer((flags["address"], flags["port"]), Handler)
+        server = _Server((flags["address"], flags["port"]), Handler)
     except OSError as error:
         raise CommandError(
             f"error: listen tcp {flags['address']}:{flags['port']}: {error.strerror}",

@@ -52,7 +52,7 @@ def options_from(argv: Sequence[str], environ: Mapping[str, str]) -> argparse.Na
     parser.add_argument(
         "--all-write",
         action="store_true",
-        help="let other machines push and delete; without a password, only this machine can",
+        help="let anyone push and delete; without a password, only you can",
     )
     parser.add_argument(
         "--name",

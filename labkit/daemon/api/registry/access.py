@@ -1,7 +1,7 @@
 """Access control of the registry.
 
-Any client may read. Without accounts only this machine may write, so a classroom's image server
-serves only what was pushed locally. Web pages may do neither, because of DNS rebinding: registry
+Any client may read. Without accounts only its owner may write, so a classroom's image server
+serves only what the instructor pushed. Web pages may do neither, because of DNS rebinding: registry
 clients send no Origin and use the registry's own host name.
 """
 
@@ -10,11 +10,12 @@ from __future__ import annotations
 import socket
 from collections.abc import Collection
 from functools import cache
-from ipaddress import IPv6Address, ip_address
+from ipaddress import ip_address
 from urllib.parse import urlsplit
 
 from aiohttp import web
 
+from labkit.base.network.local_peer import is_own_connection
 from labkit.daemon.api.registry.errors import RegistryError
 from labkit.daemon.api.registry.htpasswd import Accounts
 
@@ -24,7 +25,7 @@ _READING = ("GET", "HEAD")
 class Access:
     """The access policy. With `accounts`, authenticated clients have full access.
 
-    Otherwise all clients may read, and `all_write` lets other machines write. `names` are
+    Otherwise all clients may read, and `all_write` lets them write too. `names` are
     additional host names of this registry.
     """
 
@@ -43,10 +44,10 @@ class Access:
                 challenge = {"WWW-Authenticate": self._accounts.challenge}
                 raise RegistryError("UNAUTHORIZED", headers=challenge)
             return
-        if request.method not in _READING and not self._all_write and not is_local_client(request):
+        if request.method not in _READING and not self._all_write and not is_owner(request):
             raise RegistryError(
                 "DENIED",
-                message="only the machine that this registry runs on may change it; start it with "
+                message="only the user who started this registry may change it; start it with "
                 "--htpasswd FILE to require a user name and password instead",
             )
 
@@ -94,16 +95,7 @@ def _machine_names() -> frozenset[str]:
     return frozenset({socket.gethostname().lower(), socket.getfqdn().lower()})
 
 
-def is_local_client(request: web.Request) -> bool:
-    """Return whether the client is local: it uses a loopback address or the address it called."""
-    peer, local = (request.get_extra_info(name) for name in ("peername", "sockname"))
-    if not isinstance(peer, tuple) or not isinstance(local, tuple):
-        return isinstance(peer, str)  # a unix socket
-    # A link-local IPv6 address ends in `%ZONE`, and an IPv6 socket may show an IPv4 peer as
-    # ::ffff:A.B.C.D.
-    addresses = [ip_address(str(end[0]).partition("%")[0]) for end in (peer, local)]
-    client_ip, server_ip = (
-        address.ipv4_mapped or address if isinstance(address, IPv6Address) else address
-        for address in addresses
-    )
-    return client_ip.is_loopback or client_ip == server_ip
+def is_owner(request: web.Request) -> bool:
+    """Return whether the client is a process of the user who runs the registry, or of root."""
+    connection = request.get_extra_info("socket")
+    return connection is not None and is_own_connection(connection)

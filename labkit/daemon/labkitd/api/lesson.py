@@ -80,6 +80,11 @@ async def spare_ports(_: Call[Lab]) -> web.Response:
     return json_response({f"{number}/{protocol}": spare for (protocol, number), spare in spares})
 
 
+async def listening_ports(_: Call[Lab]) -> web.Response:
+    """GET /v1/ports/listening: list the ports of the machine that this lab publishes on."""
+    return json_response([(port[0], MACHINE_PORTS.local(port)) for port in MACHINE_PORTS.published])
+
+
 async def give_up_ports(call: Call[Lab]) -> web.Response:
     """POST /v1/ports/give-up {"ports": [["tcp", 8080]]}: move a lesson's ports to spare ones."""
     body = await call.body()
@@ -96,5 +101,6 @@ ROUTES: tuple[Route, ...] = (
     post("/v1/lesson", set_rank),
     post("/v1/lesson/hold", hold),
     get("/v1/ports", spare_ports),
+    get("/v1/ports/listening", listening_ports),
     post("/v1/ports/give-up", give_up_ports),
 )

@@ -1,6 +1,6 @@
 """On-demand forwarding of a loopback port to a container's unpublished port.
 
-`%lab open web:80` uses this. The kernel chooses the port number, and only this machine can connect.
+`%lab open web:80` uses this. The kernel chooses the port, and only the lab's user can connect.
 A forward is tied to one container, whose address is looked up for each connection. It therefore
 survives restarts and network changes, and never reaches another container that reuses the address.
 It closes when the container is removed or the daemon exits. It is not stored in the container's
@@ -38,7 +38,7 @@ class _Forwards:
 
     def open(self, identifier: str, port: int) -> int:
         """Return the local port that forwards to a container port, opening it if necessary."""
-        from labkit.host.network.proxy import open_tcp_proxy
+        from labkit.host.network.proxy import open_private_proxy
 
         plumbing = self._engine.plumbing
         if plumbing is None:
@@ -57,7 +57,7 @@ class _Forwards:
                 except LabkitError:
                     return None
 
-            self._proxies[key] = open_tcp_proxy((_LOOPBACK, 0), find, plumbing)
+            self._proxies[key] = open_private_proxy((_LOOPBACK, 0), find, plumbing)
         return self._proxies[key].port
 
     def _on_event(self, event: dict[str, Any]) -> None:

@@ -62,7 +62,8 @@ class MeshPorts:
                 try:
                     check_port(*port)
                 except OSError as error:
-                    warnings.append(_warning(port, error))
+                    gets_spare = await MACHINE_PORTS.gets_spare(port)
+                    warnings.append(_warning(port, error, gets_spare=gets_spare))
         return warnings
 
     async def _open_proxy(self, port: Port) -> None:
@@ -84,9 +85,8 @@ class MeshPorts:
             self._open[port] = node, proxy
 
 
-def _warning(port: Port, error: OSError) -> str:
+def _warning(port: Port, error: OSError, *, gets_spare: bool = False) -> str:
     protocol, number = port
-    gets_spare = MACHINE_PORTS.uses_spares and port not in MACHINE_PORTS.published
     if error.errno == errno.EADDRINUSE and gets_spare:
         return (
             f"port {number}/{protocol} on this machine is in use outside this lesson, so the "

@@ -76,12 +76,11 @@ def test_a_port_on_the_loopback_of_a_remote_engine_is_refused(opened):
         opened("web", engine="ssh://engine.test", host_ip="127.0.0.1")
 
 
-def test_a_missing_alternative_address_is_explained(opened, monkeypatch):
+def test_a_remote_jupyter_serves_the_page_itself(opened, monkeypatch):
     monkeypatch.setattr(open_port.importlib.util, "find_spec", lambda name: object())
     server = JupyterServer("127.0.0.1", 8888, "/user/ann/", "t", is_public=True)
     text, _ = opened("web", server)
-    assert text.startswith("/user/ann/proxy/8080/\n")
-    assert "could act with your login" in text
+    assert text == "/user/ann/labkit/open/8080/\n"
 
 
 def test_a_service_opens_at_its_node_port_under_a_host_name_of_its_own(monkeypatch):

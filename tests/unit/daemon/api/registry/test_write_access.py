@@ -26,7 +26,7 @@ _CHANGES = [
 async def from_elsewhere(pusher: Pusher, monkeypatch):
     """A client of another machine, at a registry that has an image already."""
     await pusher.image("library/nginx", "latest", b"layer")
-    monkeypatch.setattr(access, "is_local_client", lambda _: False)
+    monkeypatch.setattr(access, "is_owner", lambda _: False)
     return pusher.client
 
 
@@ -47,31 +47,10 @@ async def test_a_remote_client_can_read(from_elsewhere):
 
 
 async def test_a_remote_client_can_write_when_all_write_is_set(tmp_path, monkeypatch):
-    monkeypatch.setattr(access, "is_local_client", lambda _: False)
+    monkeypatch.setattr(access, "is_owner", lambda _: False)
     app = build_registry_app(Storage(tmp_path), access=Access(None, all_write=True))
     async with TestClient(TestServer(app)) as client:
         await Pusher(client).image("library/nginx", "latest", b"layer")
-
-
-@pytest.mark.parametrize(
-    ("peer", "local", "here"),
-    [
-        (("127.0.0.1", 40000), ("127.0.0.1", 5000), True),
-        (("10.1.2.3", 40000), ("10.1.2.3", 5000), True),
-        (("::1", 40000, 0, 0), ("::1", 5000, 0, 0), True),
-        (("::ffff:10.1.2.3", 40000, 0, 0), ("::ffff:10.1.2.3", 5000, 0, 0), True),
-        (("fe80::1%eth0", 40000, 0, 2), ("fe80::1%eth0", 5000, 0, 2), True),
-        (("10.1.2.4", 40000), ("10.1.2.3", 5000), False),
-        (("::ffff:10.1.2.4", 40000, 0, 0), ("::ffff:10.1.2.3", 5000, 0, 0), False),
-        (None, None, False),
-    ],
-)
-def test_a_local_client_is_recognized_by_its_address(peer, local, here):
-    class Request:
-        def get_extra_info(self, name):
-            return {"peername": peer, "sockname": local}[name]
-
-    assert access.is_local_client(Request()) is here
 
 
 @pytest.mark.parametrize(
