@@ -24,7 +24,8 @@ from labkit.grading.handin.hand_in_summary import HandIn
 from labkit.grading.handin.hint_counts import hint_counts
 from labkit.grading.handin.last_check import last_check, remember_check
 from labkit.grading.handin.own_additions import GradedNotebook, sources_by_id, without_harmful_cells
-from labkit.grading.handin.packing import Work, collect_work, secret_in, with_variants
+from labkit.grading.handin.packing import Work, collect_work, with_variants
+from labkit.grading.handin.secret_values import RedactedWork
 from labkit.grading.replay.progress import report_progress, showing_progress
 from labkit.grading.replay.receipts import visible_score
 from labkit.grading.reports.result import Result
@@ -125,6 +126,9 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
     saved = work.notebook
     history = ExerciseHistory(None, exercise.name, path)
     work.notebook = history.with_restarts(saved)
+    has_restarts = work.notebook != saved
+    redacted = RedactedWork(work, exercise, history.typed_commands())
+    work = redacted.keeping()
     target = path.with_name(f"{exercise.name}.zip")
     outcome = HandIn(
         exercise=exercise.name,
@@ -136,17 +140,14 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
         hidden_points=hidden_points(exercise.folder),
         written_points=sum(question.points for question in written_questions(exercise.notebook)),
     )
-    if secret := secret_in(work.notebook):
-        outcome.warnings.append(
-            f"The notebook itself seems to hold {secret}. If it is a real one, remove it from the "
-            "cell or its output, and hand in again."
-        )
     for answer in written_answers(exercise, parse_notebook(saved), work.files):
         if not (answer.text or answer.pictures):
             outcome.warnings.append(
                 f"A written answer is empty, and is worth {answer.points:g}. Double-click its "
                 "cell, write your answer, and hand in again."
             )
+    if labels := redacted.labels(redacted.found_values()):
+        outcome.notes.append(f"the file has dummies for your secrets: {', '.join(labels)}")
     records = []
     if progress := progress_to_send(path.parent):
         data, outcome.progress = progress
@@ -169,18 +170,28 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
     except (LabkitError, OSError) as error:
         outcome.reason = error.message if isinstance(error, LabkitError) else str(error)
         return outcome
-    if work.notebook != saved:
+    if has_restarts:
         outcome.notes.append("the packed notebook starts the incident again where you did")
+
+    def grade(version: Work) -> Result:
+        return _grade(_pack(version, records, receipt), exercise)
+
+    target_score = sum(receipt.last_check.values()) or outcome.max
+    if (score := visible_score(result)) is not None and score < target_score:
+        needed, result = redacted.needed_values(result, grade)
+        work = redacted.keeping(needed)
+        for label in redacted.labels(needed):
+            outcome.warnings.append(
+                f"The file holds {label} after all, because a dummy lowers your mark. If it is a "
+                "real secret, use a made-up one, and hand in again before you upload."
+            )
     sources = sources_by_id(work.notebook)
     added = [cell_id for cell_id in history.added_cells() if cell_id in sources]
     if added and visible_score(result) is not None:
-
-        def grade(notebook: bytes) -> Result:
-            return _grade(_pack(replace(work, notebook=notebook), records, receipt), exercise)
-
-        target_score = sum(receipt.last_check.values()) or outcome.max
         whole = GradedNotebook(work.notebook, result)
-        best = without_harmful_cells(whole, added, target_score, grade)
+        best = without_harmful_cells(
+            whole, added, target_score, lambda notebook: grade(replace(work, notebook=notebook))
+        )
         work.notebook, result = best.notebook, best.result
         outcome.dropped_cells = [sources[cell_id] for cell_id in added if cell_id in best.dropped]
         outcome.added_cells = [sources[cell_id] for cell_id in added if cell_id not in best.dropped]

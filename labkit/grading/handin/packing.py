@@ -96,7 +96,7 @@ def with_variants(receipt: Receipt, notebook: Path) -> Receipt:
     return replace(receipt, variants=recorded_variants(), drawn_seed=stored_seed(copy))
 
 
-def secret_in(data: bytes) -> str:
+def _secret_in(data: bytes) -> str:
     """Return the kind of credential that a file's content holds, or ""."""
     text = data.replace(b"\0", b"")  # not `decode`: PowerShell's `>>` adds UTF-16 to any file
     for kind, pattern in _SECRETS.items():
@@ -113,7 +113,7 @@ def _read_attachment(directory: Path, name: str) -> Attachment:
     if _CREDENTIAL_FILES.fullmatch(path.name):
         raise InvalidParameter("it holds credentials")
     data = read_file(path)
-    if secret := secret_in(data):
+    if secret := _secret_in(data):
         raise InvalidParameter(f"it holds {secret}")
     return Attachment(name, data, os.access(path, os.X_OK))
 

@@ -11,7 +11,8 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.errors import Conflict, InvalidParameter, LabkitError
+from labkit.base.files.private_directory import make_private
 from labkit.client import ownership
 from labkit.client.lesson_labs import select
 from labkit.jupyter.magics.exercise_names import SavedNames
@@ -71,6 +72,7 @@ class ExerciseSetup(Stage):
         """The grade ID of each given cell, by its cell ID and by its text."""
         self._answer_ids: set[str] = set()
         self._has_images = False
+        self._has_drawn_seed = False
         self.missing_images: list[str] = []
         self.history: ExerciseHistory | None = None
         self._wants_lab = self._has_begun = False
@@ -145,6 +147,8 @@ class ExerciseSetup(Stage):
         # Beside it, the files that a solution writes would go to the students.
         folder = history.path.parent
         is_authors = (folder / "checks.py").exists() and not (folder / HANDOUT).exists()
+        if is_attended(self._shell):
+            self._adopt(history.path)
         self._entry.needs_copy = is_authors and history.path.name == "solution.ipynb"
         self._entry.notebook = history.path
         self._entry.enter(f"exercise:{self._number}", own_lab=True)
@@ -160,6 +164,27 @@ class ExerciseSetup(Stage):
             )
         if self._entry.lab:
             SavedNames(self._shell, self._entry.lab.paths.home).restore()
+
+    def _adopt(self, notebook: Path) -> None:
+        """Make an exercise that labkit has not copied the learner's own. Raises Conflict.
+
+        A Jupyter server has done that already, but an editor such as VS Code opens the file itself.
+        """
+        from labkit.grading.submissions.given_cells import notebook_seed
+        from labkit.lessons.copy.adoption import adopt
+        from labkit.records.course.notebook_file import read_notebook
+
+        if (notebook.parent / HANDOUT).is_dir():
+            make_private(notebook.parent)
+        with suppress(LabkitError, OSError):  # the exercise works with any seed
+            self._has_drawn_seed |= adopt(notebook) is not None
+        if not self._has_drawn_seed or "seed" not in self._shell.user_ns:
+            return
+        if self._shell.user_ns["seed"] != notebook_seed(read_notebook(notebook)):
+            raise Conflict(
+                f"{notebook.name} now has your own seed, which this editor does not show yet",
+                hint="close the notebook without saving, open it again, and run it from the top",
+            )
 
     def _begin_history(self, history: ExerciseHistory) -> None:
         # A solution's author goes on editing the notebook and the checks where they are.

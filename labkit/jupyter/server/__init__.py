@@ -37,6 +37,7 @@ def _load_jupyter_server_extension(serverapp: Any) -> None:
     from tornado.ioloop import IOLoop
 
     from labkit.base.linux.heap import keep_heap_trimmed
+    from labkit.jupyter.server.cloned_copies import adopt_when_opened
     from labkit.jupyter.server.disk_handler import add_disk_handler
     from labkit.jupyter.server.editing_handlers import add_editing_handlers
     from labkit.jupyter.server.handlers import add_handlers
@@ -49,6 +50,7 @@ def _load_jupyter_server_extension(serverapp: Any) -> None:
     os.environ[SERVER_VARIABLE] = "1"
     make_kernels_private(serverapp)
     hide_secret_path(serverapp)
+    adopt_when_opened(serverapp)
     add_handlers(serverapp)
     if find_spec("jupyter_server_proxy"):
         from labkit.jupyter.server.page_proxy import add_page_proxy

@@ -16,7 +16,7 @@ from typing import Any
 from labkit.base.errors import InvalidParameter
 from labkit.base.files.stored_file import replace_file
 from labkit.base.files.text_files import read_text
-from labkit.lessons.copy.cell_merge import hashes
+from labkit.lessons.copy.cell_merge import has_work, hashes
 from labkit.records.course.course_config import Course
 from labkit.records.course.course_copy import MARK, STATE
 from labkit.records.course.course_directory import SOURCE
@@ -66,7 +66,7 @@ def _seeds_in_exercises(folder: Path, course: Course) -> Counter[int]:
     return counts
 
 
-def _seed_cells(cells: Sequence[Mapping[str, Any]]) -> list[int]:
+def _seed_indexes(cells: Sequence[Mapping[str, Any]]) -> list[int]:
     """Return the indexes of the parameters cells that set a seed."""
     indexes = []
     for index, cell in enumerate(cells):
@@ -76,10 +76,20 @@ def _seed_cells(cells: Sequence[Mapping[str, Any]]) -> list[int]:
     return indexes
 
 
+def seed_cells(document: Mapping[str, Any]) -> list[Any]:
+    """Return the cells of an exercise's notebook that set its seed."""
+    return [document["cells"][index] for index in _seed_indexes(document["cells"])]
+
+
+def is_begun(document: Mapping[str, Any], given: Mapping[str, str]) -> bool:
+    """Return whether a notebook has work, which may depend on the seed that it has."""
+    return any(has_work(cell, given) for cell in document["cells"])
+
+
 def seeded(document: Mapping[str, Any], seed: int) -> dict[str, Any]:
     """Return an exercise's notebook with `seed` in its parameters cell, if it has one."""
     cells = list(document["cells"])
-    for index in _seed_cells(cells):
+    for index in _seed_indexes(cells):
         source = with_seed(source_of(cells[index]), seed)
         cells[index] = {**cells[index], "source": source.splitlines(keepends=True)}
     return {**document, "cells": cells}
@@ -87,5 +97,4 @@ def seeded(document: Mapping[str, Any], seed: int) -> dict[str, Any]:
 
 def was_given_unseeded(document: Mapping[str, Any], given: Mapping[str, str]) -> bool:
     """Return whether the hashes `given` are of the exercise with the course's default seed."""
-    cells = [document["cells"][index] for index in _seed_cells(document["cells"])]
-    return hashes(cells).items() <= given.items()
+    return hashes(seed_cells(document)).items() <= given.items()

@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
+from labkit.base.files.private_directory import make_private
 from labkit.base.files.stored_file import locked, replace_file
 from labkit.base.files.text_files import read_text
 from labkit.base.files.written_files import WrittenFiles
@@ -36,7 +37,13 @@ from labkit.lessons.copy.cell_merge import (
     merge_chapter,
     unapplied_corrections,
 )
-from labkit.lessons.copy.copy_seed import ensure_seed, seeded, stored_seed, was_given_unseeded
+from labkit.lessons.copy.copy_seed import (
+    ensure_seed,
+    is_begun,
+    seeded,
+    stored_seed,
+    was_given_unseeded,
+)
 from labkit.lessons.copy.generated_page import write_page
 from labkit.lessons.copy.manifest import Manifest, read_manifest, write_manifest
 from labkit.lessons.copy.start_page import start_page
@@ -152,6 +159,7 @@ def copy_course(
     result.notices += replacement_notices(course.replaced)
     try:
         folder.mkdir(parents=True, exist_ok=True)
+        make_private(folder)
         with locked(folder / MARK):
             is_new = not (folder / MARK).exists()
             manifest = read_manifest(folder)
@@ -226,7 +234,7 @@ def _takes_seed(name: str, document: Mapping[str, Any], manifest: Manifest, fold
     if not was_given_unseeded(document, given) or not (folder / name).is_file():
         return True
     theirs = _read_notebook(folder / name)
-    return theirs is not None and not any(has_work(cell, given) for cell in theirs["cells"])
+    return theirs is not None and not is_begun(theirs, given)
 
 
 def _without_dead_links(text: str, page: str, course: Course) -> str:

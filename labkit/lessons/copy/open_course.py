@@ -24,6 +24,7 @@ from labkit.records.course.course_directory import (
     course_files,
     course_of,
     is_course,
+    protect_originals,
 )
 
 
@@ -50,6 +51,7 @@ def _folder_to_open(course: str, *, trust: bool) -> Path:
     path, surface = Path(course).resolve(), TerminalSurface()
     if is_course(path) and (course or load_course(path).id != load_course(builtin_course()).id):
         print(f"labkit: opening {path} for writing; its cells and checks are code that will run")
+        protect_originals(path)
         return path
     if is_own_copy(path):
         result = update_copy(path, surface, trust=trust)
@@ -142,7 +144,7 @@ def open_lab(paths: LabPaths, argv: Sequence[str]) -> int:
     ]
     if not any(arg.startswith(("--ip", "--ServerApp.ip")) for arg in argv):
         # Browsers send a host's cookies to all its ports. The course's pages are at localhost, so
-        # the cookie that logs in here belongs to another name.
+        # they get no login cookie even if a configured login keeps the base URL from being secret.
         command.append("--ServerApp.ip=127.0.0.1")
     # Without a tty Jupyter starts login shells, in which Debian's /etc/profile resets PATH.
     settings = {"shell_command": [os.environ.get("SHELL") or shutil.which("bash") or "sh"]}

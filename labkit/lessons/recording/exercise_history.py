@@ -52,7 +52,7 @@ if TYPE_CHECKING:
 
     from labkit.lessons.checks.report import Unsaved
     from labkit.lessons.recording.terminal_cells import TerminalWork
-    from labkit.lessons.recording.typed_command import History
+    from labkit.lessons.recording.typed_command import History, TypedCommand
     from labkit.lessons.recording.unsaved_work import SavedNotebook
 
 
@@ -214,6 +214,10 @@ class ExerciseHistory(Stage):
             offered = [_digest(source) for _, source in work.offered]
             self._add("offer", "offer", "", "", {"offered": offered, "cells": list(saved.cells)})
         return work
+
+    def typed_commands(self) -> list[TypedCommand]:
+        """Return the commands that were typed in this exercise's terminals."""
+        return list(self._read(self._saved()).commands.values())
 
     def added_cells(self) -> list[str]:
         """Return the IDs of the saved cells that came from an offer, and were not edited since."""

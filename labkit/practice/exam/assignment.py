@@ -13,6 +13,7 @@ from shlex import quote
 from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
+from labkit.base.files.private_directory import make_private
 from labkit.base.files.text_files import read_text
 from labkit.commands.grammar.tree import Call
 from labkit.grading.submissions.given_cells import notebook_seed
@@ -199,13 +200,14 @@ def assign(call: Call) -> None:
             fields = {"name": name, "id": secrets.token_hex(8), "minutes": minutes, "tasks": tasks}
             (folder / EXAM_FILE).write_text(json.dumps(fields, indent=1), encoding="utf-8")
             (folder / f"{name}.ipynb").write_text(notebook_text(cells), encoding="utf-8")
+            make_private(folder)
             folder.rename(directory)
     except OSError as error:
         raise SystemFailure(f"cannot write to {directory}: {error.strerror or error}") from error
     path = quote(str(directory))
     say(
         call,
-        f"Wrote {directory}, an exam of {minutes} minutes. Keep it private. Next:",
+        f"Wrote {directory}, an exam of {minutes} minutes. Next:",
         f"    labkit exercise validate {path}",
         f"    labkit exercise release {path}",
         f"    labkit grade {path} --submissions handed-in --out grades",

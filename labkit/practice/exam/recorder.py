@@ -14,10 +14,10 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter
+from labkit.base.files.private_directory import make_private
 from labkit.client import inherited
 from labkit.client.lab_selection import selected
 from labkit.client.lesson_labs import hold, release
-from labkit.commands.terminal import TerminalSurface
 from labkit.lessons.checks.state.inventory import selected_inventory
 from labkit.lessons.recording.capture import record_run, stream, used_variables
 from labkit.lessons.recording.command_line import CommandLine, flagged_files
@@ -46,6 +46,7 @@ class Recorder:
     def __init__(self, directory: Path) -> None:
         self.exam = Exam.load(directory)
         self.directory = self.exam.folder
+        make_private(self.directory)
         self._store = Store(self.directory / exam_journal.JOURNAL)
         self.attempt = ExamAttempt(self._store.facts(), self.exam.minutes)
 
@@ -185,10 +186,6 @@ def run_in_exam(directory: Path, argv: Sequence[str], run: Callable[[], int]) ->
     task = recorder.attempt.open_task
     _ensure_files_are_recorded(recorder, task, argv)
     line, parsed = shlex.join(argv), CommandLine(argv)
-    if parsed.sets_secret or parsed.masked() != parsed.argv:
-        TerminalSurface().hint(
-            "an exam's record holds your commands' passwords too: use no real one"
-        )
     lab = recorder.lab(task)
     if os.environ.get(VIEW_HOME_VARIABLE) not in (None, str(lab.paths.home)):
         raise Conflict(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import math
 import os
 import re
@@ -26,9 +27,10 @@ from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.location import name_ignored_settings
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.session import program, say
-from labkit.practice.exam.attempt import METADATA_KEY
+from labkit.practice.exam.attempt import METADATA_KEY, ExamEntry
 from labkit.practice.exam.definition import TASKS, UNOPENED, Exam, ExamTask, identity
 from labkit.practice.exam.recorder import Recorder, task_lab
+from labkit.practice.exam.redacted_journal import redact_journal
 from labkit.practice.exam.state_recording import record_states
 from labkit.practice.exam.upgrade import JOURNAL_VERSION
 from labkit.records import exam_journal
@@ -110,8 +112,8 @@ def start(call: Call) -> None:
     say(
         call,
         f"Open a task with `{program(call)} exam task NUMBER`, and work in this directory. Your "
-        "commands, cells and files are recorded and handed in, so use no real password. At the "
-        f"end, run `{program(call)} exam finish`.",
+        "commands, cells and files are recorded and handed in. At the end, "
+        f"run `{program(call)} exam finish`.",
     )
     name_ignored_settings(call, "exam", "labkit env --builtin practice")
 
@@ -250,21 +252,27 @@ def extend(call: Call) -> None:
     say(call, f"Now {_time_left(_running(call))}. The instructor will see this extension.")
 
 
-def _record_states(call: Call, recorder: Recorder) -> None:
+def _opened_drills(recorder: Recorder) -> dict[str, Drill]:
     drills = {}
     for task in recorder.exam.tasks:
         if task.kinds and (work := recorder.attempt.work_on(task.name)):
             drills[task.name] = variant(work[0]["seed"], task.kinds, recorder.directory / task.name)
+    return drills
+
+
+def _record_states(call: Call, recorder: Recorder) -> None:
     say(call, "Recording the state of your labs. This can take a minute.")
-    if failed := record_states(recorder, drills):
+    if failed := record_states(recorder, _opened_drills(recorder)):
         say(call, f"The lab of {', '.join(failed)} could not be read. Your recorded work counts.")
 
 
-def _holds(path: Path, work: Work) -> bool:
+def _holds(path: Path, name: str, entries: Sequence[ExamEntry]) -> bool:
+    """Return whether a file is the hand-in of this journal. Its dummies may differ."""
     try:
         with zipfile.ZipFile(path) as archive:
-            return archive.read(f"{work.exercise}/{work.exercise}.ipynb") == work.notebook
-    except (OSError, KeyError, zipfile.BadZipFile):
+            packed = json.loads(archive.read(f"{name}/{name}.ipynb"))["metadata"][METADATA_KEY]
+        return [entry["at"] for entry in packed] == [entry["at"] for entry in entries]
+    except (OSError, LookupError, TypeError, ValueError, zipfile.BadZipFile):
         return False
 
 
@@ -289,19 +297,22 @@ def finish(call: Call) -> None:
     target = recorder.directory / f"{name}-{student}.zip"
     if not is_elsewhere and not os.path.lexists(target):
         _record_states(call, recorder)
+    entries = exam_journal.read_entries(recorder.directory)
+    entries = redact_journal(entries, recorder.directory, _opened_drills(recorder))
     document = {
         "cells": [notebook_cell("markdown", "instructions", INSTRUCTIONS.format(name=name))],
-        "metadata": {METADATA_KEY: exam_journal.read_entries(recorder.directory)},
+        "metadata": {METADATA_KEY: entries},
         "nbformat": 4,
         "nbformat_minor": 5,
     }
     work = Work(name, serialize(document).encode(errors="replace"))
-    if os.path.lexists(target) and not _holds(target, work):
+    if not os.path.lexists(target):
+        replace_file(target, work.archive())
+    elif not _holds(target, name, entries):
         raise Conflict(
             f"cannot write {target}: another file has this name",
             hint=f"rename that file, and run {program(call)} exam finish again",
         )
-    replace_file(target, work.archive())
     exam_journal.marker_file().unlink(missing_ok=True)
     say(call, "The exam is finished. Hand in this file:", f"    {target}")
     for lab in all_labs():

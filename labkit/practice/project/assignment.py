@@ -128,7 +128,7 @@ def write_exercise(milestone: Milestone, directory: Path) -> None:
         ),
     }
     try:
-        directory.mkdir(parents=True)
+        directory.mkdir(mode=0o700, parents=True)
         for name, text in texts.items():
             (directory / name).write_text(text, encoding="utf-8")
         (directory / "project").mkdir()

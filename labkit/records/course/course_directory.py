@@ -7,6 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from labkit.base.errors import CommandError
+from labkit.base.files.private_directory import make_private
 from labkit.records.course.course_copy import MARK
 
 COURSE_FILE = "course.toml"
@@ -45,6 +46,17 @@ def course_settings() -> tuple[Path, dict[str, object]]:
 def is_course(directory: Path) -> bool:
     """Return whether `directory` holds a course as its author writes it."""
     return os.path.isfile(directory / COURSE_FILE) and not _is_shared(directory)
+
+
+def protect_originals(directory: Path) -> None:
+    """Make an author's course, exercise or exam private, if it is in their home directory.
+
+    Elsewhere, as in /srv, its owner has put it there for others. So is labkit's own course.
+    """
+    directory = directory.resolve()
+    is_in_home = directory.is_relative_to(Path.home().resolve())
+    if is_in_home and not directory.is_relative_to(builtin_course()):
+        make_private(directory)
 
 
 def _is_shared(directory: Path) -> bool:

@@ -36,7 +36,7 @@ from labkit.lessons.copy.origin import take_course, update_copy
 from labkit.lessons.copy.start_page import entries
 from labkit.lessons.outline.index import exercise_title
 from labkit.records.course.course_config import BUILTIN, Course, load_course
-from labkit.records.course.course_directory import COURSE_FILE
+from labkit.records.course.course_directory import COURSE_FILE, protect_originals
 from labkit.records.course.links import notebooks_of, supporting_files
 from labkit.records.course.published_list import PUBLISHED_RECORD, written_hashes
 from labkit.records.course.schedule import course_time, week_dates
@@ -202,6 +202,7 @@ def _report(call: Call, result: CopyResult) -> int:
 def _own_course() -> Course:
     for directory in (Path.cwd(), *Path.cwd().parents):
         if (directory / COURSE_FILE).is_file():
+            protect_originals(directory)
             return load_course(directory)
     raise CommandError(
         f"there is no {COURSE_FILE} in this directory or above it",

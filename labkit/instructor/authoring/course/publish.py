@@ -31,6 +31,7 @@ from labkit.instructor.authoring.exercise.release import release_exercise
 from labkit.instructor.authoring.toml_text import toml_lines
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.hidden_checks import without_checks
+from labkit.lessons.copy.adoption import record_published
 from labkit.lessons.copy.cell_merge import digest
 from labkit.lessons.copy.learner_copy import CopyResult, copy_course
 from labkit.lessons.copy.origin import files_in, install_source
@@ -170,6 +171,7 @@ def publish_changes(course: Course, out: Path, *, dry_run: bool = False) -> list
             return changes
         # Recorded first: an interrupted run may already have given students something.
         record_ids(course)
+        record_published(out)
         for folder in course.exercises.values():
             record_edition(Exercise.load(folder).in_course(course), course.root / "exercises")
         for name in changed:

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from labkit.base.errors import Conflict, InvalidParameter
+from labkit.base.files.private_directory import make_private
 from labkit.base.files.stored_file import replace_file
 from labkit.base.files.text_files import read_text
 from labkit.instructor.authoring.course.released_ids import record_own_exercise
@@ -116,6 +117,7 @@ def write_course(folder: Path, schedule: str, pages: dict[str, str]) -> None:
             ".labkit/\n.ipynb_checkpoints/\n__pycache__/\n"
         )
     _create(files)
+    make_private(folder)
 
 
 def _course_id(folder: Path) -> str:
@@ -156,6 +158,7 @@ def repeat_course(course: Course, folder: Path, start: datetime.date) -> datetim
         for path in used:
             if path and path.is_file() and path.is_relative_to(course.root):
                 copy_file(path, copy / path.relative_to(course.root))
+        make_private(copy)
         copy.rename(folder)
     return shift
 

@@ -22,7 +22,7 @@ from labkit.instructor.authoring.exercise.validation_record import validation_wa
 from labkit.instructor.gradebook.lms.roster import read_roster
 from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.exam.definition import Exam, is_exam
-from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.course_directory import builtin_course, protect_originals
 from labkit.records.course.incident_files import read_variant_lists
 from labkit.records.course.schedule import course_of
 
@@ -106,7 +106,10 @@ def validate(call: Call) -> int:
     """Run `labkit exercise validate`."""
     folder = Path(call.args[0])
     if not is_exam(folder):
-        return _validate(call, Exercise.load(folder))
+        exercise = Exercise.load(folder)
+        protect_originals(exercise.folder)
+        return _validate(call, exercise)
+    protect_originals(folder)
     status = 0
     for exercise in Exam.load(folder).exercises:
         call.surface.out(f"{exercise.name}\n")
@@ -146,10 +149,12 @@ def release(call: Call) -> None:
                 "an exam takes no --roster: each student's name selects a variant",
                 hint="leave it out",
             )
+        protect_originals(Path(call.args[0]))
         folder = release_exam(Exam.load(Path(call.args[0])), Path(call.flags["out"]))
         call.surface.out(f"{folder}: give each student a copy when the exam begins\n")
         return
     exercise = Exercise.load(Path(call.args[0]))
+    protect_originals(exercise.folder)
     exercise = exercise.in_course(course_of(exercise.folder))
     people = read_roster(Path(call.flags["roster"])).people if call.flags["roster"] else ()
     unvalidated = validation_warning(exercise)

@@ -23,7 +23,7 @@ def release_exam(exam: Exam, out: Path) -> Path:
     out.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=out, prefix=".releasing-") as staging:
         handout = Path(staging, exam.name)
-        handout.mkdir()
+        handout.mkdir(mode=0o700)
         for name in (EXAM_FILE, f"{exam.name}.ipynb"):
             shutil.copy(exam.folder / name, handout)
         for task, exercise in zip(exam.tasks, exam.exercises, strict=True):

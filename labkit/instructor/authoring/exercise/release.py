@@ -10,6 +10,7 @@ from pathlib import Path
 
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.files.git_ignore import hide_from_git
+from labkit.base.files.private_directory import make_private
 from labkit.base.files.text_files import read_text
 from labkit.grading.reports.result import slug
 from labkit.grading.submissions.given_cells import notebook_seed
@@ -63,6 +64,7 @@ def release_exercise(exercise: Exercise, out: Path, people: Sequence[Person] = (
             _keep_original(folder)
         write_deliveries(copies, exercise.name, people, seeds)
         hide_from_git(copies)
+        make_private(copies)
         return copies.rename(target)
 
 

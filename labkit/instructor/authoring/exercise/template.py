@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 
 from labkit.base.errors import Conflict, InvalidParameter
+from labkit.base.files.private_directory import make_private
 from labkit.instructor.authoring.exercise.incident_template import (
     borrowed_incident_files,
     own_incident_files,
@@ -97,6 +98,7 @@ def create_exercise(
     for path, text in files.items():
         (folder / path).parent.mkdir(parents=True, exist_ok=True)
         (folder / path).write_text(text, encoding="utf-8")
+    make_private(folder)
     return [folder / path for path in files]
 
 

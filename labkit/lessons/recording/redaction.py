@@ -1,0 +1,176 @@
+"""The secrets in work that is handed in, and the dummies that replace them.
+
+`docker run -e GITHUB_TOKEN` puts a value into the record that nobody typed, and `!env` prints it.
+Yet the grader must be able to repeat the work. So a secret is first found in one place, by its name
+or its format, and then replaced in every place by the same dummy of the same length. A password in
+.env then still matches the one in a command.
+
+What the exercise has supplied is no secret, and its checks may expect it.
+"""
+
+from __future__ import annotations
+
+import html
+import json
+import re
+from base64 import b64encode
+from collections.abc import Collection, Iterable, Mapping
+from typing import Any
+from urllib.parse import quote
+
+_CREDENTIAL_NAME = re.compile(
+    r"(?i)(pass(word|wd|phrase)?|pwd|secret|token|credentials?|(^|[_-]|api)key|_pat|_auth)$"
+)
+_RANDOM_VALUE = re.compile(r"(?=.*\d)(?=.*[a-z])(?=.*[A-Z])[\w+=-]{20,}|[0-9a-f]{32}")
+_URL_PASSWORD = re.compile(r"://[^\s/:@]*:([^\s/@]+)@")
+_NOT_SECRET = re.compile(
+    r"[/$~{<]|\.\.?/"  # a path or a reference
+    r"|SWM(TKN|KEY)-|[0-9a-f]{12}$"  # a token that the lab's swarm or an incident has drawn
+    r"|[a-z_.-]{,15}$|[A-Z_]{,15}$"  # a word, which may mean something else in another place
+)
+_ISSUED_TOKEN = re.compile(
+    r"(?<![\w-])((?:gh[pousr]_|github_pat_|glpat-|dckr_[po]at_|xox[abprs]-|sk-|[sr]k_live_"
+    r"|hf_|npm_|pypi-|AIza)(?=[\w-]*[A-Z])(?=[\w-]*\d)[\w-]{20,}|A[KS]IA[A-Z0-9]{16}\b)"
+)
+_KEY_MATERIAL = (
+    re.compile(r"(?s)-----BEGIN [A-Z0-9 ]{,30}PRIVATE KEY[A-Z ]{,6}-----(.{,20000}?)(?:-----|\Z)"),
+    re.compile(r"Private-Lines: \d+\s+([\w+/=\s]+?)\s+Private-MAC"),
+    re.compile(r"""(?:client-key-data|"auth"|_authToken)"?[:=] ?"?([\w+/=-]{12,})"""),
+)
+_KEY_LINE = re.compile(r"(?m)(?:^|\\n)[ \t]*([\w+/=-]{8,})(?=[ \t\r]*$|\\n)")
+_LOGIN = re.compile(r"(?m)^.*(?:(?:docker|registry) login|--docker-password).*")
+_LAB_REGISTRY = re.compile(r"localhost|\b\d+(\.\d+){3}\b|\{\w+\}|\.test\b|\bregistry:")
+_LOGIN_PASSWORD = re.compile(r"""(?: -p|-password|\becho(?: -n)?)[ =]["']?([^\s"'$|{-][^\s"']*)""")
+_ASSIGNMENT = re.compile(r"""([\w.-]{1,80})=("[^"\n]*"|'[^'\n]*'|[^\s"']+)""")
+_ENV_FILE = re.compile(r"(^|/)\.env[^/]*$|\.env$")
+
+
+class Secrets:
+    """The secrets of one hand-in. `supplied` is the text of everything that the exercise gave.
+
+    Call the `find` methods for all parts of the work, and then `replace` for each part.
+    """
+
+    def __init__(self, supplied: str) -> None:
+        self._supplied = supplied
+        self.labels: dict[str, str] = {}
+        """What to call each secret value in a message."""
+
+    def _add(self, value: str, label: str) -> None:
+        if len(value) >= 8 and value not in self._supplied:
+            self.labels.setdefault(value, label)
+
+    def find_in_variables(self, variables: Mapping[str, str]) -> None:
+        """Find the values whose names say that they are secret, and the passwords in URLs."""
+        for name, value in variables.items():
+            candidates = _URL_PASSWORD.findall(value)
+            if not candidates and _CREDENTIAL_NAME.search(name):
+                candidates = [value]
+            for candidate in candidates:
+                if not _NOT_SECRET.match(candidate):
+                    self._add(candidate, f"the value of {name}")
+
+    def find_in_inherited(self, variables: Mapping[str, str]) -> None:
+        """Find secrets among the variables that a command inherited, also under other names."""
+        self.find_in_variables(variables)
+        for name, value in variables.items():
+            if _RANDOM_VALUE.fullmatch(value) and not _NOT_SECRET.match(value):
+                self._add(value, f"the value of {name}")
+
+    def find_in_assignments(self, text: str) -> None:
+        """Find the secrets that a text assigns as NAME=VALUE."""
+        for name, value in _ASSIGNMENT.findall(text):
+            if name == "--from-literal":
+                name, _, value = value.strip("\"'").partition("=")
+            self.find_in_variables({name: value.strip("\"'")})
+
+    def find_in_text(self, text: str) -> None:
+        """Find tokens and keys by their format, and the passwords for outside registries."""
+        for token in _ISSUED_TOKEN.findall(text):
+            self._add(token, "an access token")
+        for pattern in _KEY_MATERIAL:
+            for material in pattern.findall(text):
+                for line in _KEY_LINE.findall(material):
+                    self._add(line, "a private key or a login")
+        for line in _LOGIN.findall(text):
+            for password in _LOGIN_PASSWORD.findall(line) if is_outside_login(line) else ():
+                self.add_password(password)
+
+    def add_password(self, password: str) -> None:
+        """Add the password for a registry."""
+        self._add(password, "a registry's password")
+
+    def find_in_file(self, name: str, data: bytes) -> None:
+        """Find the secrets in a file."""
+        text = data.replace(b"\0", b"").decode(errors="replace")  # PowerShell writes UTF-16
+        if _ENV_FILE.search(name):
+            self.find_in_assignments(text)
+        self.find_in_text(text)
+
+    def replace(self, text: str, kept: Collection[str] = ()) -> str:
+        """Return a text with a dummy for each secret, apart from the values in `kept`."""
+        for spelling, dummy in self._replacements(kept):
+            text = text.replace(spelling, dummy)
+        return text
+
+    def replace_in_bytes(self, data: bytes, kept: Collection[str] = ()) -> bytes:
+        """Return a file's content with a dummy for each secret."""
+        for spelling, dummy in self._replacements(kept):
+            for encoding in ("utf-8", "utf-16-le"):
+                data = data.replace(
+                    *(text.encode(encoding, "replace") for text in (spelling, dummy))
+                )
+        return data
+
+    def replace_in_json(self, value: Any, kept: Collection[str] = ()) -> Any:
+        """Return a copy of a JSON value with a dummy for each secret in its strings."""
+        replacements = self._replacements(kept)
+
+        def replaced(item: Any) -> Any:
+            if isinstance(item, dict):
+                return {key: replaced(child) for key, child in item.items()}
+            if isinstance(item, list):
+                return list(map(replaced, item))
+            for spelling, dummy in replacements if isinstance(item, str) else ():
+                item = item.replace(spelling, dummy)
+            return item
+
+        return replaced(value)
+
+    def _replacements(self, kept: Collection[str]) -> list[tuple[str, str]]:
+        """Return each spelling of a secret with that of its dummy, the longest first."""
+        pairs: dict[str, str] = {}
+        for number, value in enumerate(self.labels, 1):
+            if value not in kept:
+                filler = "x" if value.lower() == value else "X"
+                dummy = f"dummy{number}".ljust(len(value), filler)
+                pairs |= zip(_spellings(value), _spellings(dummy), strict=True)
+        return sorted(pairs.items(), key=lambda pair: -len(pair[0]))
+
+
+def _spellings(value: str) -> list[str]:
+    """Return a value as it appears in text, JSON, HTML, a URL and a Kubernetes Secret."""
+    data = value.encode(errors="replace")
+    encoded = [b64encode(data).decode(), b64encode(data + b"\n").decode()]
+    return [value, json.dumps(value)[1:-1], html.escape(value), quote(data, safe=""), *encoded]
+
+
+def is_issued_token(value: str) -> bool:
+    """Return whether a value has the format of a service's token, which no check can need."""
+    return bool(_ISSUED_TOKEN.fullmatch(value))
+
+
+def is_outside_login(line: str) -> bool:
+    """Return whether a command line logs in to a registry that is not in the lab."""
+    return bool(_LOGIN.search(line)) and not _LAB_REGISTRY.search(line)
+
+
+def strings_in(value: Any) -> Iterable[str]:
+    """Yield the texts in a JSON value. A list of lines, as notebooks store them, is one text."""
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, list) and all(isinstance(item, str) for item in value):
+        yield "\n".join(line.removesuffix("\n") for line in value)
+    elif isinstance(value, list | dict):
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from strings_in(item)
