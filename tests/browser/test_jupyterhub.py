@@ -1,7 +1,8 @@
 """Three ordinary users work on chapter 09 at once under a real JupyterHub.
 
-It needs `jupyterhub` on PATH, in an environment that any user may run and that has labkit's wheel
-and jupyterhub-idle-culler, and `configurable-http-proxy`. It creates and removes Unix users.
+It needs `jupyterhub` on PATH, in an environment that any user may run and that has labkit's wheel,
+jupyterhub-idle-culler and jupyter-server-proxy, and `configurable-http-proxy`. It creates and
+removes Unix users.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 import json
 import os
 import pwd
+import re
 import secrets
 import shutil
 import socket
@@ -237,3 +239,68 @@ def test_three_students_have_a_lab_each_and_resume_after_culling(
         text = page.evaluate(EXECUTE, "!curl -s localhost:{port}/visits")
         assert "Visits: " in text, page.evaluate(OUTPUTS)
         page.context.close()
+
+
+PAGE_SERVER = r"""
+from aiohttp import web
+
+async def handle(request):
+    if request.path == "/socket":
+        socket = web.WebSocketResponse()
+        await socket.prepare(request)
+        await socket.send_str(f"socket [{request.headers.get('Cookie', '')}]")
+        await socket.receive()
+        return socket
+    text = f"{request.method} [{request.headers.get('Cookie', '')}]"
+    response = web.Response(text=text, content_type="text/html")
+    response.set_cookie("_xsrf", "own")
+    return response
+
+app = web.Application()
+app.router.add_route("*", "/{path:.*}", handle)
+runner = web.AppRunner(app)
+await runner.setup()
+await web.TCPSite(runner, "127.0.0.1", 0).start()
+print(runner.addresses[0][1])
+"""
+OPEN_PAGE = """
+from labkit.jupyter.magics.open_port import _for_browser
+print(_for_browser({port}, "web.localhost")[0])
+"""
+AS_THE_PAGE = """async api => {
+    const attempt = promise => promise.catch(() => 'refused');
+    const json = {method: 'PUT', headers: {'Content-Type': 'application/json'}, body: '{}'};
+    const socket = new WebSocket(location.href.replace('http', 'ws') + 'socket');
+    const message = new Promise(resolve => socket.onmessage = event => resolve(event.data));
+    return [
+        window.origin,
+        await attempt(fetch(api, {credentials: 'include'}).then(response => response.status)),
+        await attempt(fetch('data', json).then(response => response.text())),
+        await message,
+    ];
+}"""
+
+
+def test_a_page_behind_the_hub_works_and_has_no_login(hub: Hub, browser: Any) -> None:
+    student, classmate, _ = hub.users
+    for user in (student, classmate):
+        write_answered_chapter(user)
+    lab, other = log_in(browser, hub, student), log_in(browser, hub, classmate)
+    wait_for_kernel(lab)
+    wait_for_kernel(other)
+    port = int(lab.evaluate(EXECUTE, PAGE_SERVER))
+    link = hub.url + lab.evaluate(EXECUTE, OPEN_PAGE.format(port=port)).strip()
+    page = lab.context.new_page()
+    page.goto(link)
+    assert page.inner_text("body") == "GET []"
+    page.reload()
+    assert page.inner_text("body") == "GET [_xsrf=own]"
+    results = page.evaluate(AS_THE_PAGE, f"{hub.url}/user/{student}/api/contents")
+    assert results == ["null", "refused", "PUT []", "socket []"]
+    assert [c["name"] for c in lab.context.cookies() if c["value"] == "own"] == [
+        "labkit-page-_xsrf"
+    ]
+    for url in (link, re.sub(r"/page/\w+/", "/page/0/", page.url)):
+        assert other.goto(url).status == 403
+    for opened in (lab, other):
+        opened.context.close()

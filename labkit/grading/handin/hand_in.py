@@ -188,10 +188,12 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
     sources = sources_by_id(work.notebook)
     added = [cell_id for cell_id in history.added_cells() if cell_id in sources]
     if added and visible_score(result) is not None:
+
+        def grade_notebook(notebook: bytes) -> Result:
+            return grade(replace(work, notebook=notebook))
+
         whole = GradedNotebook(work.notebook, result)
-        best = without_harmful_cells(
-            whole, added, target_score, lambda notebook: grade(replace(work, notebook=notebook))
-        )
+        best = without_harmful_cells(whole, added, target_score, grade_notebook)
         work.notebook, result = best.notebook, best.result
         outcome.dropped_cells = [sources[cell_id] for cell_id in added if cell_id in best.dropped]
         outcome.added_cells = [sources[cell_id] for cell_id in added if cell_id not in best.dropped]

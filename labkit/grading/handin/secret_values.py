@@ -97,7 +97,8 @@ def _score(result: Result) -> float:
 
 def _supplied_text(exercise: Exercise) -> str:
     """Return the exercise's own files, and the variables that its cells have computed."""
-    texts = list(recorded_variables(LabPaths.from_environment().home).values())
+    variables = recorded_variables(LabPaths.from_environment().home)
+    texts = list(filter(None, variables.values()))
     for path in filter(os.path.isfile, exercise.folder.rglob("*")):
         with suppress(InvalidParameter):  # it is too large to hold a setting
             texts.append(read_file(path).decode(errors="replace"))

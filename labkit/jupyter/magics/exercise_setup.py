@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError
-from labkit.base.files.private_directory import make_private
 from labkit.client import ownership
 from labkit.client.lesson_labs import select
 from labkit.jupyter.magics.exercise_names import SavedNames
@@ -26,6 +25,7 @@ from labkit.records.course.course_location import exercise_files
 from labkit.records.course.editions import HANDOUT
 from labkit.records.course.exercise_mark import BEGIN_LINE, has_begin_line, is_exercise_notebook
 from labkit.records.course.exercise_settings import read_exercise_settings
+from labkit.records.course.seed_cell import seed_in
 from labkit.records.grader_mode import is_nbgrader_running
 from labkit.records.labs.labs import is_enabled
 
@@ -148,7 +148,11 @@ class ExerciseSetup(Stage):
         folder = history.path.parent
         is_authors = (folder / "checks.py").exists() and not (folder / HANDOUT).exists()
         if is_attended(self._shell):
-            self._adopt(history.path)
+            from labkit.lessons.copy.adoption import adopt
+
+            # A Jupyter server has done this already, but VS Code opens the file itself.
+            with suppress(LabkitError, OSError):  # the exercise works with any seed
+                self._has_drawn_seed |= adopt(history.path) is not None
         self._entry.needs_copy = is_authors and history.path.name == "solution.ipynb"
         self._entry.notebook = history.path
         self._entry.enter(f"exercise:{self._number}", own_lab=True)
@@ -165,24 +169,16 @@ class ExerciseSetup(Stage):
         if self._entry.lab:
             SavedNames(self._shell, self._entry.lab.paths.home).restore()
 
-    def _adopt(self, notebook: Path) -> None:
-        """Make an exercise that labkit has not copied the learner's own. Raises Conflict.
-
-        A Jupyter server has done that already, but an editor such as VS Code opens the file itself.
-        """
+    def _require_drawn_seed(self, cell: CellRun) -> None:
+        """Raise Conflict while the editor shows the notebook as it was before it got its seed."""
+        if not self._has_drawn_seed or self.history is None or seed_in(cell.source) is not None:
+            return
         from labkit.grading.submissions.given_cells import notebook_seed
-        from labkit.lessons.copy.adoption import adopt
         from labkit.records.course.notebook_file import read_notebook
 
-        if (notebook.parent / HANDOUT).is_dir():
-            make_private(notebook.parent)
-        with suppress(LabkitError, OSError):  # the exercise works with any seed
-            self._has_drawn_seed |= adopt(notebook) is not None
-        if not self._has_drawn_seed or "seed" not in self._shell.user_ns:
-            return
-        if self._shell.user_ns["seed"] != notebook_seed(read_notebook(notebook)):
+        if self._shell.user_ns.get("seed") != notebook_seed(read_notebook(self.history.path)):
             raise Conflict(
-                f"{notebook.name} now has your own seed, which this editor does not show yet",
+                f"{self.history.path.name} now has your own seed, which this editor does not show",
                 hint="close the notebook without saving, open it again, and run it from the top",
             )
 
@@ -253,6 +249,7 @@ class ExerciseSetup(Stage):
         try:
             if self._wants_lab:  # no cell may fall back on the learner's lab
                 self.begin("")
+            self._require_drawn_seed(cell)
             self._enter(cell, is_given=bool(grade_id))
         except LabkitError as error:
             cell.rejection = CellRejectedError.of(error)

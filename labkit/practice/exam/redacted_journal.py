@@ -71,10 +71,8 @@ def _supplied_text(
     texts: list[str] = []
     for entry in entries:
         if entry["kind"] == "built":
-            texts += [
-                *strings_in(entry),
-                *recorded_variables(Path(entry["paths"]["home"])).values(),
-            ]
+            variables = recorded_variables(Path(entry["paths"]["home"]))
+            texts += [*strings_in(entry), *filter(None, variables.values())]
     for drill in drills.values():
         texts += [*drill.values.values(), drill.description, drill.prepare]
         texts += [*drill.files(broken=False).values(), *drill.files(broken=True).values()]

@@ -11,6 +11,7 @@ from labkit.instructor.authoring.exercise.incident_template import (
     borrowed_incident_files,
     own_incident_files,
 )
+from labkit.records.course.course_directory import is_course
 from labkit.records.course.notebook_file import notebook_cell, notebook_text
 
 TEMPLATE_FLAGS = """
@@ -98,7 +99,8 @@ def create_exercise(
     for path, text in files.items():
         (folder / path).parent.mkdir(parents=True, exist_ok=True)
         (folder / path).write_text(text, encoding="utf-8")
-    make_private(folder)
+    if not any(map(is_course, folder.absolute().parents)):
+        make_private(folder)
     return [folder / path for path in files]
 
 
