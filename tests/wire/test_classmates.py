@@ -93,6 +93,7 @@ def test_an_opened_port_is_the_students_and_a_published_one_everyones(student, k
     opened = f"http://127.0.0.1:{student.python('-c', FORWARD).strip()}"
     port = student.labkit("docker", "port", "web", "80").split()[0].rpartition(":")[2]
     assert fetch_as(STUDENT, opened, "--retry", "5", "--retry-all-errors") == "page\n"
+    assert fetch_as(0, opened) == "page\n"  # such as WSL's relay for a browser in Windows
     assert fetch_as(CLASSMATE, opened) == ""
     assert fetch_as(CLASSMATE, f"http://127.0.0.1:{port}") == "page\n"
 

@@ -11,7 +11,7 @@ import os
 import socket
 import struct
 import sys
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import NamedTuple
 
@@ -35,6 +35,31 @@ class _Socket(NamedTuple):
     inode: int
 
 
+class _View(NamedTuple):
+    """A socket for sock_diag, and this process's user as that socket's replies number it."""
+
+    netlink: socket.socket
+    uid: int
+
+
+_machine_view: _View | None = None
+
+
+def keep_machine_view() -> None:
+    """Prepare to enter a user namespace, in which root and strangers would have the same ID.
+
+    The kernel reports IDs as they were where the netlink socket was opened. Afterwards, only one
+    thread may ask about connections.
+    """
+    global _machine_view
+    with suppress(OSError):
+        _machine_view = _View(_open_netlink(), os.geteuid())
+
+
+def _open_netlink() -> socket.socket:
+    return socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, _NETLINK_SOCK_DIAG)
+
+
 def is_own_connection(connection: socket.socket) -> bool:
     """Return whether this process's user, or root, has opened an accepted connection.
 
@@ -52,7 +77,7 @@ def is_own_connection(connection: socket.socket) -> bool:
         return peer.address.is_loopback and "microsoft" in os.uname().release.lower()
     if client == (0, 0):
         return False  # the client has closed it, and the kernel reports any such socket as root's
-    return client.uid in (0, os.geteuid())
+    return client.uid in (0, _machine_view.uid if _machine_view else os.geteuid())
 
 
 def is_admitted(listener: socket.socket, connection: socket.socket) -> bool:
@@ -77,7 +102,7 @@ def _ask_sock_diag(source: _Endpoint, target: _Endpoint) -> _Socket | None:
     )
     with (
         suppress(OSError, struct.error),
-        socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, _NETLINK_SOCK_DIAG) as netlink,
+        nullcontext(_machine_view.netlink) if _machine_view else _open_netlink() as netlink,
     ):
         netlink.send(request)
         kind, state, uid, inode = _RESPONSE.unpack_from(netlink.recv(4096, socket.MSG_DONTWAIT))

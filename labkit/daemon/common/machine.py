@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import Unsupported
 from labkit.base.lab.paths import LabPaths
+from labkit.base.network.local_peer import keep_machine_view
 
 if TYPE_CHECKING:
     from labkit.host.isolation.findings import Finding, Probe
@@ -78,6 +79,7 @@ def prepare_machine(paths: LabPaths, mode: str) -> Machine:
             finding for finding in examine(paths, capabilities) if finding.name != outbound.name
         )
         findings = (*others, outbound)
+        keep_machine_view()
         anchor.enter_user_namespace(host)
     _lower_oom_score()
     return Machine(capabilities.mode, capabilities, host, findings=findings)
