@@ -18,7 +18,7 @@ def test_the_setup_waits_until_the_editor_has_the_drawn_seed(tmp_path, monkeypat
     assert main(["course", "new", str(tmp_path / "cs"), "--start", "2020-01-06"]) == 0
     monkeypatch.chdir(tmp_path / "cs")
     assert main(["course", "publish", "../out", "--until", "2020-01-06"]) == 0
-    copy = Path(shutil.copytree("../out", tmp_path / "clone"))
+    copy = Path(shutil.copytree("../out", tmp_path / "laptop" / "clone"))
     notebook = copy / "exercises" / NAME / f"{NAME}.ipynb"
     monkeypatch.setenv("JPY_SESSION_NAME", notebook.name)
     manager, client = start_new_kernel(cwd=notebook.parent)

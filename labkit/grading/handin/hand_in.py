@@ -25,7 +25,7 @@ from labkit.grading.handin.hint_counts import hint_counts
 from labkit.grading.handin.last_check import last_check, remember_check
 from labkit.grading.handin.own_additions import GradedNotebook, sources_by_id, without_harmful_cells
 from labkit.grading.handin.packing import Work, collect_work, with_variants
-from labkit.grading.handin.secret_values import RedactedWork
+from labkit.grading.handin.secret_values import RedactedWork, supplied_text
 from labkit.grading.replay.progress import report_progress, showing_progress
 from labkit.grading.replay.receipts import visible_score
 from labkit.grading.reports.result import Result
@@ -127,7 +127,7 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
     history = ExerciseHistory(None, exercise.name, path)
     work.notebook = history.with_restarts(saved)
     has_restarts = work.notebook != saved
-    redacted = RedactedWork(work, exercise, history.typed_commands())
+    redacted = RedactedWork(work, supplied_text(exercise, path.parent), history.typed_commands())
     work = redacted.keeping()
     target = path.with_name(f"{exercise.name}.zip")
     outcome = HandIn(

@@ -11,6 +11,7 @@ import os
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.lab.paths import LabPaths
@@ -22,30 +23,32 @@ from labkit.grading.reports.result import Result
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.recording.redaction import Secrets, is_issued_token, strings_in
 from labkit.lessons.recording.typed_command import TypedCommand
-from labkit.records.course.notebook_file import parse_document, parse_notebook, read_file, serialize
+from labkit.records.course.editions import HANDOUT
+from labkit.records.course.notebook_file import parse_notebook, read_file, serialize
 
 
 class RedactedWork:
     """The versions of a student's work that lack its secrets."""
 
-    def __init__(self, work: Work, exercise: Exercise, commands: Iterable[TypedCommand]) -> None:
+    def __init__(self, work: Work, supplied: str, commands: Iterable[TypedCommand]) -> None:
         self._work = work
-        self._secrets = secrets = Secrets(_supplied_text(exercise))
+        self._secrets = secrets = Secrets(supplied)
         for command in commands:
             secrets.find_in_inherited(command.environment)
         secrets.find_in_variables(os.environ)
         for file in work.files:
             secrets.find_in_file(file.path, file.data)
-        self._document = parse_document(work.notebook)
+        self._document = parse_notebook(work.notebook).document
         for text in strings_in(self._document):
             secrets.find_in_text(text)
 
     def keeping(self, kept: Collection[str] = ()) -> Work:
         """Return the work with dummies, but with the values in `kept` in its code and files."""
         document = self._secrets.replace_in_json(self._document)
-        for cell, original in zip(document["cells"], self._document["cells"], strict=True):
-            if kept and cell["cell_type"] == "code":
-                cell["source"] = self._secrets.replace_in_json(original["source"], kept)
+        for index, cell in enumerate(self._document.get("cells", ()) if kept else ()):
+            if isinstance(cell, dict) and cell.get("cell_type") == "code":
+                source = self._secrets.replace_in_json(cell.get("source", ""), kept)
+                document["cells"][index]["source"] = source
         notebook = self._work.notebook
         if document != self._document:
             notebook = serialize(document).encode(errors="backslashreplace")
@@ -95,11 +98,18 @@ def _score(result: Result) -> float:
     return visible_score(result) or 0.0
 
 
-def _supplied_text(exercise: Exercise) -> str:
-    """Return the exercise's own files, and the variables that its cells have computed."""
+def supplied_text(exercise: Exercise, directory: Path) -> str:
+    """Return the exercise's own files, and the variables that its cells have computed.
+
+    `directory` is where the student has worked.
+    """
+    paths = list(filter(os.path.isfile, exercise.folder.rglob("*")))
+    if (directory / "checks.py").exists() and not (directory / HANDOUT).exists():
+        # The original was lost, and the exercise was recovered with the student's files in it.
+        paths = [exercise.notebook_path, exercise.folder / "checks.py"]
     variables = recorded_variables(LabPaths.from_environment().home)
     texts = list(filter(None, variables.values()))
-    for path in filter(os.path.isfile, exercise.folder.rglob("*")):
+    for path in paths:
         with suppress(InvalidParameter):  # it is too large to hold a setting
             texts.append(read_file(path).decode(errors="replace"))
     return "\n".join(texts)

@@ -16,6 +16,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.lessons.copy.cell_merge import hashes
 from labkit.lessons.copy.copy_seed import ensure_seed, is_begun, seed_cells, seeded
 from labkit.lessons.copy.manifest import read_manifest, write_manifest
+from labkit.lessons.copy.upgrade import is_beside_its_course
 from labkit.records.course.course_config import load_course
 from labkit.records.course.course_copy import MARK, copy_around
 from labkit.records.course.course_directory import SOURCE
@@ -43,7 +44,9 @@ def adopt(notebook: Path) -> int | None:
     Raises LabkitError and OSError.
     """
     folder = copy_around(notebook)
-    if folder is None or not (folder / SOURCE).is_dir() or _published_record(folder).exists():
+    if folder is None or not (folder / SOURCE).is_dir():
+        return None
+    if _published_record(folder).exists() or is_beside_its_course(folder):
         return None
     make_private(folder)
     name = notebook.absolute().relative_to(folder).as_posix()

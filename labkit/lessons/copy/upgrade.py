@@ -7,13 +7,14 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from labkit.base.errors import InvalidParameter
+from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.files.written_files import WrittenFiles
 from labkit.client.trash.displaced import trash_unrecorded
 from labkit.client.trash.files import FileTrash
 from labkit.lessons.copy.cell_merge import hashes
 from labkit.lessons.copy.manifest import FORMAT, Manifest
-from labkit.records.course.course_config import Course
+from labkit.records.course.course_config import Course, load_course
+from labkit.records.course.course_directory import COURSE_FILE, SOURCE
 from labkit.records.course.links import GLOSSARY, notebooks_of, supporting_files
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import parse_document
@@ -60,3 +61,13 @@ def upgrade_hashes(given: Mapping[str, str], cells: Iterable[Mapping[str, Any]])
             if hashes([{**cell, "source": source}]).items() <= given.items():
                 upgraded |= hashes([cell])
     return upgraded
+
+
+def is_beside_its_course(folder: Path) -> bool:
+    """Return whether a published directory is its author's, which 0.10.0 did not record."""
+    for file in folder.parent.glob(f"*/{COURSE_FILE}"):
+        with suppress(LabkitError):
+            is_same_user = file.stat().st_uid == folder.stat().st_uid
+            if is_same_user and load_course(file.parent).id == load_course(folder / SOURCE).id:
+                return True
+    return False

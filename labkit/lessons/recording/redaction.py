@@ -38,6 +38,8 @@ _KEY_MATERIAL = (
     re.compile(r"""(?:client-key-data|"auth"|_authToken)"?[:=] ?"?([\w+/=-]{12,})"""),
 )
 _KEY_LINE = re.compile(r"(?m)(?:^|\\n)[ \t]*([\w+/=-]{8,})(?=[ \t\r]*$|\\n)")
+_KEY_RUN = re.compile(r"[A-Za-z0-9+/=]{40,}")
+"""A line of a key after a log's prefix, or in a key that was joined into one line."""
 _LOGIN = re.compile(r"(?m)^.*(?:(?:docker|registry) login|--docker-password).*")
 _LAB_REGISTRY = re.compile(r"localhost|\b\d+(\.\d+){3}\b|\{\w+\}|\.test\b|\bregistry:")
 _LOGIN_PASSWORD = re.compile(r"""(?: -p|-password|\becho(?: -n)?)[ =]["']?([^\s"'$|{-][^\s"']*)""")
@@ -90,7 +92,7 @@ class Secrets:
             self._add(token, "an access token")
         for pattern in _KEY_MATERIAL:
             for material in pattern.findall(text):
-                for line in _KEY_LINE.findall(material):
+                for line in _KEY_LINE.findall(material) + _KEY_RUN.findall(material):
                     self._add(line, "a private key or a login")
         for line in _LOGIN.findall(text):
             for password in _LOGIN_PASSWORD.findall(line) if is_outside_login(line) else ():

@@ -1,6 +1,7 @@
 """A hand-in has dummies for the student's secrets, and still gets its mark. All are made up."""
 
 import json
+import shutil
 from base64 import b64encode
 
 import pytest
@@ -45,6 +46,13 @@ def test_a_secret_is_replaced_everywhere_by_the_same_dummy(desk, monkeypatch, ca
     assert (desk / NOTEBOOK).read_bytes() == saved
 
 
+def test_a_students_files_do_not_pass_for_the_exercises_if_the_original_is_lost(desk):  # noqa: F811
+    shutil.rmtree(desk / ".handout")
+    put(desk, {".env": b"API_KEY=MadeUp-5678\n"})
+    hand_in.main([])
+    assert contents(desk)[".env"].startswith(b"API_KEY=dummy")
+
+
 def test_only_a_value_that_the_mark_needs_is_packed_and_named(desk, capsys):  # noqa: F811
     put(desk, {".env": b"DB_PASSWORD=Needed-1234\nAPI_KEY=MadeUp-5678\n"})
     code = f"if '4321-dedeeN'[::-1] == 'Needed-1234':\n    {tiny.SUM}"
@@ -86,6 +94,7 @@ def test_what_the_exercise_gave_and_what_is_no_secret_stays(line):
         "    client-key-data: MadeUpAAAAAAAAAAAA==\n",
         '{"auths": {"ghcr.io": {"auth": "MadeUpAAAAAAAAAA"}}}',
         repr(KEY),
+        KEY.splitlines()[0] + "\nweb-1  | " + "MadeUp+4" * 8,
         "<pre>" + KEY.replace("\n", "\r\n") + "-----END",
         "DATABASE_URL=postgres://app:MadeUp-pass@db/shop",
     ],

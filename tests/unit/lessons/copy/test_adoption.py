@@ -6,6 +6,8 @@ import stat
 from pathlib import Path
 from types import SimpleNamespace
 
+import pytest
+
 from labkit.jupyter.server.cloned_copies import adopt_when_opened
 from labkit.lessons.copy.adoption import adopt
 from labkit.lessons.copy.copy_seed import stored_seed
@@ -22,7 +24,7 @@ from tests.unit.lessons.copy.test_copy_seed import (  # noqa: F401
 
 def clone(name):
     course("publish ../out")
-    return Path(shutil.copytree("../out", f"../{name}")).resolve()
+    return Path(shutil.copytree("../out", f"../hub/{name}")).resolve()
 
 
 def mode(path):
@@ -57,11 +59,14 @@ def test_begun_work_keeps_its_seed_and_an_update_keeps_both():
     assert not list(copy.rglob("*.new.ipynb"))
 
 
-def test_the_instructor_may_open_the_published_directory():
-    course("publish ../out")
-    before = mode("../out")
-    assert adopt(Path("../out", FIRST).resolve()) is None
-    assert (seeds("../out"), mode("../out")) == ([0, 0], before)
+@pytest.mark.parametrize(("out", "is_recorded"), [("../www/out", True), ("../out", False)])
+def test_the_instructor_may_open_the_published_directory(out, is_recorded, tmp_path):
+    course(f"publish {out}")
+    if not is_recorded:  # as after 0.10.0
+        shutil.rmtree(tmp_path / "home" / "published-courses")
+    before = mode(out)
+    assert adopt(Path(out, FIRST).resolve()) is None
+    assert (seeds(out), mode(out)) == ([0, 0], before)
 
 
 def test_a_course_and_a_copy_of_an_earlier_release_become_private(tmp_path, monkeypatch):
