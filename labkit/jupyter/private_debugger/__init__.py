@@ -29,7 +29,7 @@ def make_listeners_private() -> None:
     create_server = sockets.create_server
 
     def create_private_server(*args: Any, **kwargs: Any) -> socket.socket:
-        server = create_server(*args, **kwargs)
+        server = create_server(*args, **kwargs)  # type: ignore[no-untyped-call]
         timeout_s = server.gettimeout()
         listener = _PrivateListener(fileno=server.detach())
         listener.settimeout(timeout_s)
@@ -45,4 +45,5 @@ def load_ipython_extension(_shell: object) -> None:
     except ImportError:
         return
     make_listeners_private()
-    api.adapter = sys.modules[__name__]  # debugpy runs the `__main__` of this package
+    # debugpy then runs the `__main__` of this package.
+    api.adapter = sys.modules[__name__]  # type: ignore[attr-defined]

@@ -42,7 +42,7 @@ class _LinkHandler(JupyterHandler):
     auth_resource = "terminals"
 
     @web.authenticated
-    @authorized(action="execute")
+    @authorized
     def get(self, port: str) -> None:
         self.redirect(_page_path(self.base_url, port))
 

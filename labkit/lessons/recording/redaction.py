@@ -44,6 +44,10 @@ _LOGIN = re.compile(r"(?m)^.*(?:(?:docker|registry) login|--docker-password).*")
 _LAB_REGISTRY = re.compile(r"localhost|\b\d+(\.\d+){3}\b|\{\w+\}|\.test\b|\bregistry:")
 _LOGIN_PASSWORD = re.compile(r"""(?: -p|-password|\becho(?: -n)?)[ =]["']?([^\s"'$|{-][^\s"']*)""")
 _ASSIGNMENT = re.compile(r"""([\w.-]{1,80})=("[^"\n]*"|'[^'\n]*'|[^\s"']+)""")
+_TYPED_ASSIGNMENT = re.compile(
+    r"""(?:\b([A-Z][A-Z0-9_]+)|--from-literal[= ]["']?([\w.-]+))=["']?([^\s"'(]+)(?![^\s"'])"""
+)
+"""Not any NAME=VALUE: `key=value:NoSchedule` is a taint, and `secret=db-login` a reference."""
 _ENV_FILE = re.compile(r"(^|/)\.env[^/]*$|\.env$")
 
 
@@ -79,12 +83,10 @@ class Secrets:
             if _RANDOM_VALUE.fullmatch(value) and not _NOT_SECRET.match(value):
                 self._add(value, f"the value of {name}")
 
-    def find_in_assignments(self, text: str) -> None:
-        """Find the secrets that a text assigns as NAME=VALUE."""
-        for name, value in _ASSIGNMENT.findall(text):
-            if name == "--from-literal":
-                name, _, value = value.strip("\"'").partition("=")
-            self.find_in_variables({name: value.strip("\"'")})
+    def find_in_command(self, text: str) -> None:
+        """Find the secrets that a command assigns to a variable, or to the key of a Secret."""
+        for variable, key, value in _TYPED_ASSIGNMENT.findall(text):
+            self.find_in_variables({variable or key: value})
 
     def find_in_text(self, text: str) -> None:
         """Find tokens and keys by their format, and the passwords for outside registries."""
@@ -106,7 +108,8 @@ class Secrets:
         """Find the secrets in a file."""
         text = data.replace(b"\0", b"").decode(errors="replace")  # PowerShell writes UTF-16
         if _ENV_FILE.search(name):
-            self.find_in_assignments(text)
+            for variable, value in _ASSIGNMENT.findall(text):
+                self.find_in_variables({variable: value.strip("\"'")})
         self.find_in_text(text)
 
     def replace(self, text: str, kept: Collection[str] = ()) -> str:
@@ -119,9 +122,7 @@ class Secrets:
         """Return a file's content with a dummy for each secret."""
         for spelling, dummy in self._replacements(kept):
             for encoding in ("utf-8", "utf-16-le"):
-                data = data.replace(
-                    *(text.encode(encoding, "replace") for text in (spelling, dummy))
-                )
+                data = data.replace(spelling.encode(encoding, "replace"), dummy.encode(encoding))
         return data
 
     def replace_in_json(self, value: Any, kept: Collection[str] = ()) -> Any:

@@ -34,7 +34,7 @@ def redact_journal(
         secrets.find_in_inherited(entry.get("environment", {}))
         secrets.find_in_text(text)
         if entry.get("task") in drills:
-            secrets.find_in_assignments(text)
+            secrets.find_in_command(text)
         if entry["kind"] == "command" and is_outside_login(text):
             logins.add(entry["id"])
         elif entry["kind"] == "input":
@@ -74,8 +74,8 @@ def _supplied_text(
             variables = recorded_variables(Path(entry["paths"]["home"]))
             texts += [*strings_in(entry), *filter(None, variables.values())]
     for drill in drills.values():
-        texts += [*drill.values.values(), drill.description, drill.prepare]
-        texts += [*drill.files(broken=False).values(), *drill.files(broken=True).values()]
+        # Their statements, files, scripts and repairs.
+        texts += [*drill.values.values(), drill.fill(f"{drill.scenario!r} {drill.faults!r}")]
     for path in (directory / UNOPENED).rglob("*"):
         with suppress(OSError):  # a directory
             texts.append(path.read_text(encoding="utf-8", errors="replace"))

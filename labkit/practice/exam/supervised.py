@@ -255,7 +255,8 @@ def extend(call: Call) -> None:
 def _opened_drills(recorder: Recorder) -> dict[str, Drill]:
     drills = {}
     for task in recorder.exam.tasks:
-        if task.kinds and (work := recorder.attempt.work_on(task.name)):
+        is_drill = task.kinds and session.is_known(task.kinds)  # another labkit may finish it
+        if is_drill and (work := recorder.attempt.work_on(task.name)):
             drills[task.name] = variant(work[0]["seed"], task.kinds, recorder.directory / task.name)
     return drills
 

@@ -17,7 +17,7 @@ def test_the_journal_is_handed_in_with_dummies(exam, monkeypatch):  # noqa: F811
     monkeypatch.setenv("CAMPUS_TOKEN", "MadeUp-in-shell")
     recorder = start(exam, "ada")
     drill = variant(exam.seed("ada", "task-1"), exam.tasks[0].kinds, Path())
-    given = f"docker run -e TOKEN={drill.values['token']} -e KEY={drill.values['image']} x"
+    given = f"docker run -e TOKEN={drill.values['token']} x key=a1:NoSchedule"
     command(recorder, given)
     command(recorder, "kubectl create secret generic db --from-literal=password=MadeUp-typed1")
     command(recorder, "docker run -e A=MadeUp-in-shell x")
