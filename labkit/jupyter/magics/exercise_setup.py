@@ -11,7 +11,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.errors import Conflict, InvalidParameter, LabkitError
 from labkit.client import ownership
 from labkit.client.lesson_labs import select
 from labkit.jupyter.magics.exercise_names import SavedNames
@@ -25,6 +25,7 @@ from labkit.records.course.course_location import exercise_files
 from labkit.records.course.editions import HANDOUT
 from labkit.records.course.exercise_mark import BEGIN_LINE, has_begin_line, is_exercise_notebook
 from labkit.records.course.exercise_settings import read_exercise_settings
+from labkit.records.course.seed_cell import seed_in
 from labkit.records.grader_mode import is_nbgrader_running
 from labkit.records.labs.labs import is_enabled
 
@@ -71,6 +72,7 @@ class ExerciseSetup(Stage):
         """The grade ID of each given cell, by its cell ID and by its text."""
         self._answer_ids: set[str] = set()
         self._has_images = False
+        self._has_drawn_seed = False
         self.missing_images: list[str] = []
         self.history: ExerciseHistory | None = None
         self._wants_lab = self._has_begun = False
@@ -145,6 +147,12 @@ class ExerciseSetup(Stage):
         # Beside it, the files that a solution writes would go to the students.
         folder = history.path.parent
         is_authors = (folder / "checks.py").exists() and not (folder / HANDOUT).exists()
+        if is_attended(self._shell):
+            from labkit.lessons.copy.adoption import adopt
+
+            # A Jupyter server has done this already, but VS Code opens the file itself.
+            with suppress(LabkitError, OSError):  # the exercise works with any seed
+                self._has_drawn_seed |= adopt(history.path) is not None
         self._entry.needs_copy = is_authors and history.path.name == "solution.ipynb"
         self._entry.notebook = history.path
         self._entry.enter(f"exercise:{self._number}", own_lab=True)
@@ -160,6 +168,19 @@ class ExerciseSetup(Stage):
             )
         if self._entry.lab:
             SavedNames(self._shell, self._entry.lab.paths.home).restore()
+
+    def _require_drawn_seed(self, cell: CellRun) -> None:
+        """Raise Conflict while the editor shows the notebook as it was before it got its seed."""
+        if not self._has_drawn_seed or self.history is None or seed_in(cell.source) is not None:
+            return
+        from labkit.grading.submissions.given_cells import notebook_seed
+        from labkit.records.course.notebook_file import read_notebook
+
+        if self._shell.user_ns.get("seed") != notebook_seed(read_notebook(self.history.path)):
+            raise Conflict(
+                f"{self.history.path.name} now has your own seed, which this editor does not show",
+                hint="close the notebook without saving, open it again, and run it from the top",
+            )
 
     def _begin_history(self, history: ExerciseHistory) -> None:
         # A solution's author goes on editing the notebook and the checks where they are.
@@ -228,6 +249,7 @@ class ExerciseSetup(Stage):
         try:
             if self._wants_lab:  # no cell may fall back on the learner's lab
                 self.begin("")
+            self._require_drawn_seed(cell)
             self._enter(cell, is_given=bool(grade_id))
         except LabkitError as error:
             cell.rejection = CellRejectedError.of(error)
