@@ -16,7 +16,12 @@ from labkit.client.trash import notice
 from labkit.client.trash.files import remove_tree
 from labkit.records.labs.disk_usage import pulled_names
 from labkit.records.labs.labs import LessonLab, all_labs, exclusive
-from labkit.records.labs.trash import MAX_BYTES, TrashDirectory, TrashItem, files_in
+from labkit.records.labs.trash import TrashDirectory, TrashItem, files_in
+
+_DATA_PATTERNS = ("hosts/*/docker/volumes", "kube/volumes", DISK)
+"""The paths in a home that have the learner's data."""
+_SMALL_BYTES = 10**7
+"""The size below which a lab is worth more than the room that it takes."""
 
 
 class LabTrash(TrashDirectory):
@@ -38,7 +43,7 @@ class LabTrash(TrashDirectory):
         lab = next((lab for lab in all_labs(self._own) if lab.name == item.origin), None)
         if lab is None or not (self.data(item) / LESSON_RECORD).exists():
             raise NotFound(
-                f"cannot restore {item.title}: its lesson or its files are gone",
+                f"cannot restore {item.title}: its lesson, or its images and containers, are gone",
                 hint=f"open the lesson first, or look at {self.data(item)}",
             )
         with exclusive(lab):
@@ -80,10 +85,37 @@ class LabTrash(TrashDirectory):
                     statuses += [path.lstat(), *files_in(path).values()]
         return sum(status.st_blocks * 512 for status in statuses)
 
-    def _shrink(self, items: list[TrashItem]) -> None:
-        """Delete the largest labs whole, because one that lacks a file could not be restored."""
-        items = sorted(items, key=lambda item: item.size)
-        while sum(item.size for item in items) > MAX_BYTES:
-            largest = items.pop()
-            self.delete(largest)
-            self._report_dropped(f"{largest.title} (too large to keep)")
+    def _shrink(self, items: list[TrashItem], excess_bytes: int) -> None:
+        """Give up the labs' images and containers first, and only then files of their volumes."""
+        remaining = []
+        for item in sorted(items, key=lambda item: -item.size):
+            reduced = self._reduce_to_volumes(item) if excess_bytes > 0 else item
+            excess_bytes -= item.size - reduced.size
+            remaining.append(reduced)
+        if excess_bytes > 0:
+            super()._shrink(remaining, excess_bytes)
+
+    def _reduce_to_volumes(self, item: TrashItem) -> TrashItem:
+        """Delete all of a lab but its volumes, which can then be read but not restored."""
+        home = self.data(item)
+        if item.size < _SMALL_BYTES or not (home / LESSON_RECORD).exists():
+            return item
+        kept = [path for pattern in _DATA_PATTERNS for path in home.glob(pattern)]
+        reduced = item._replace(title=f"the volumes of {item.title} (the disk was short)")
+        self._describe(reduced)
+        (home / LESSON_RECORD).unlink()  # first, so that a kill leaves no half lab to restore
+        _remove_all_but(home, kept)
+        reduced = reduced._replace(size=self._measure(item))
+        self._describe(reduced)
+        self._report_dropped(f"the images and containers of {item.title} (the disk is short)")
+        return reduced
+
+
+def _remove_all_but(directory: Path, kept: list[Path]) -> None:
+    for path in set(directory.iterdir()).difference(kept):
+        if path.is_symlink() or not path.is_dir():
+            path.unlink()
+        elif any(path in other.parents for other in kept):
+            _remove_all_but(path, kept)
+        else:
+            remove_tree(path)

@@ -193,10 +193,10 @@ def _trash_directories(own: LabPaths) -> list[TrashDirectory]:
 
 
 def expire_trash(paths: LabPaths) -> None:
-    """Apply the limits to all of a learner's trash, also to that of stopped labs."""
+    """Shrink all of a learner's trash if the disk is short, also that of stopped labs."""
     for trash in _trash_directories(paths.own):
         with suppress(OSError):  # the next call tries again
-            trash.expire(time.time())
+            trash.make_room(time.time())
 
 
 # -- the grader's images ---------------------------------------------------------------------------

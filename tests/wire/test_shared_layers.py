@@ -11,7 +11,7 @@ from labkit.client.lab_trash import LabTrash
 from labkit.client.lesson_labs import discard, use
 from labkit.client.shutdown import take_down
 from labkit.client.storage import list_parts
-from labkit.records.labs.trash import MAX_AGE_DAYS, files_in
+from labkit.records.labs.trash import files_in
 
 from .test_lesson_labs import enter, own, run
 
@@ -84,14 +84,17 @@ def test_a_node_shares_what_it_loads_and_survives_the_loss_of_the_cache(own, con
 
 
 @pytest.mark.slow
-def test_a_trashed_lab_expires_with_its_layers_although_nothing_else_is_trashed(own, context):
+def test_a_trashed_lab_keeps_its_layers_until_the_disk_is_short(own, context, monkeypatch):
     lab, trash = enter(own, 1), LabTrash(own)
     run(lab.paths, f"docker build -qt film {context}")
     discard(lab)
     [item] = trash.items()
     assert min(item.size, sizes(own)["trash"]) > 4 * FILM_BYTES
-    old = item._replace(time=item.time - (MAX_AGE_DAYS + 1) * 86400)
+    old = item._replace(time=item.time - 1000 * 86400)
     (trash.path / item.id / "item.json").write_text(json.dumps(old._asdict()))
     enter(own, 2)
-    assert trash.items() == []
+    assert trash.items() == [old]
+    monkeypatch.setattr("labkit.records.labs.trash.KEPT_BYTES", 0)
+    monkeypatch.setattr("labkit.records.labs.trash.shortage_bytes", lambda _: 1)
+    enter(own, 3)
     assert copies(own) == 0

@@ -16,6 +16,8 @@ WAY_OUT = (
 _RESERVE = "labkit-reserve"
 _RESERVE_BYTES = 16 << 20
 _FULL_BYTES = 2 << 20
+_ROOM_BYTES = 2 << 30
+"""The free space that a lesson may need for its images and builds."""
 
 
 def require_free_space(action: str, *directories: Path, needed_mib: int = 1) -> None:
@@ -56,6 +58,18 @@ def is_nearly_full(directory: Path) -> bool:
         if disk.f_bavail * disk.f_frsize <= _RESERVE_BYTES:
             return not has_room(directory, _RESERVE_BYTES + 1)
     return False
+
+
+def shortage_bytes(directory: Path) -> int:
+    """Return how much must be freed for the disk to have room: 2 GiB, or a tenth of a small one.
+
+    Raises OSError.
+    """
+    disk = os.statvfs(directory)
+    room = min(_ROOM_BYTES, disk.f_blocks * disk.f_frsize // 10)
+    if (free := disk.f_bavail * disk.f_frsize) < room:
+        return room - free
+    return 0 if has_room(directory, _RESERVE_BYTES) else _ROOM_BYTES
 
 
 def adjust_reserve(home: Path) -> None:

@@ -10,11 +10,14 @@ import shutil
 import subprocess
 from pathlib import Path
 
+from labkit.base.files.disk_space import shortage_bytes
 from labkit.base.lab.lab_state import AS_OWNER
 from labkit.base.lab.paths import LabPaths
 from labkit.client.trash import notice
 from labkit.records.course.course_copy import STATE, copy_around, hide_trash_from_git
-from labkit.records.labs.trash import MAX_AGE_DAYS, TrashDirectory, TrashItem, copy_whole
+from labkit.records.labs.trash import TrashDirectory, TrashItem, copy_whole
+
+_SNAPSHOT_AGE_S = 90 * 86400
 
 
 class FileTrash(TrashDirectory):
@@ -55,11 +58,11 @@ class FileTrash(TrashDirectory):
             return []
         return [self.finish(item)]
 
-    def expire(self, now: float) -> None:
-        """Apply the limits, also to the snapshots of chapters that were never left."""
-        super().expire(now)
+    def make_room(self, now: float) -> None:
+        """Also delete the old snapshots of chapters that were never left, if the disk is short."""
+        super().make_room(now)
         for index in list(self.snapshots.glob("*/index.json")):
-            if now - index.stat().st_mtime > MAX_AGE_DAYS * 86400:
+            if now - index.stat().st_mtime > _SNAPSHOT_AGE_S and shortage_bytes(self.path):
                 remove_tree(index.parent)
 
     def destination(self, item: TrashItem) -> Path:

@@ -21,17 +21,12 @@ from labkit.commands.surface import Surface, Table
 from labkit.commands.terminal import TerminalSurface
 from labkit.records.course.course_copy import current_copy
 from labkit.records.labs.trash import (
-    MAX_AGE_DAYS,
-    MAX_BYTES,
     TrashItem,
     files_in,
     volume_trash_path,
 )
 
-_LIMITS = (
-    f"Items stay for {MAX_AGE_DAYS} days. Above {format_size(MAX_BYTES)} of files or of volumes, "
-    "the largest files go after one day."
-)
+_LIMITS = "Items stay while the disk has room. After that, images and the largest files go first."
 TABLE = Command(
     "",
     "[list [ID...] | restore ID... | empty [ID...]]",

@@ -1,4 +1,4 @@
-"""The storage format and the limits of the course's trash.
+"""The storage format of the course's trash, and what it gives up when the disk is short.
 
 An item is a directory ID with `item.json` and `data/`. The description is written first, so an item
 that a kill interrupts is still listed. Each kind of trash is on the file system of what it takes:
@@ -20,13 +20,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from labkit.base.files.disk_space import shortage_bytes
 from labkit.base.files.stored_file import replace_file
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.listing import abbreviate
 
-MAX_AGE_DAYS = 90
-MAX_BYTES = 10**9
-"""The size of one trash directory above which its largest files are deleted."""
+KEPT_BYTES = 100 * 10**6
+"""The size up to which a trash directory loses nothing: another program has filled the disk."""
 _DAY_S = 86400
 _ID = re.compile(r"[0-9a-f]{8}")
 
@@ -78,7 +78,7 @@ class TrashDirectory:
         remove_tree: Callable[[Path], None],
         report_dropped: Callable[[str], None] = lambda _: None,
     ) -> None:
-        """`report_dropped` receives a description of whatever the limits delete."""
+        """`report_dropped` receives a description of whatever `make_room` deletes."""
         self.path = path
         self._remove_tree = remove_tree
         self._report_dropped = report_dropped
@@ -105,11 +105,11 @@ class TrashDirectory:
         return item
 
     def finish(self, item: TrashItem, size: int | None = None) -> TrashItem:
-        """Store the size of a filled item, measured unless it is given, and apply the limits."""
+        """Store the size of a filled item, measured unless it is given, and make room."""
         item = item._replace(size=self._measure(item) if size is None else size)
         with suppress(OSError):  # the files are safe already
             self._describe(item)
-            self.expire(time.time())
+            self.make_room(time.time())
         return item
 
     def items(self) -> list[TrashItem]:
@@ -122,36 +122,31 @@ class TrashDirectory:
         """Delete an item permanently."""
         self._remove_tree(self.path / item.id)
 
-    def expire(self, now: float) -> None:
-        """Delete what exceeds the limits, but nothing from the last day.
+    def make_room(self, now: float) -> None:
+        """Delete as much as the disk is short of, but nothing from the last day."""
+        items = [item for item in self.items() if not self.data(item).is_symlink()]
+        older = [item for item in items if now - item.time > _DAY_S]
+        total = sum(item.size for item in older)
+        if total > KEPT_BYTES and (shortage := shortage_bytes(self.path)):
+            self._shrink(older, min(shortage, total - KEPT_BYTES))
 
-        The largest files go first, so that an image archive does not take the notes beside it.
-        """
-        older = []
-        for item in self.items():
-            age_days = (now - item.time) / _DAY_S
-            if age_days > MAX_AGE_DAYS:
-                self.delete(item)
-                self._report_dropped(f"{item.title} (older than {MAX_AGE_DAYS} days)")
-            elif age_days > 1 and not self.data(item).is_symlink():
-                older.append(item)
-        if sum(item.size for item in older) > MAX_BYTES:
-            self._shrink(older)
-
-    def _shrink(self, items: list[TrashItem]) -> None:
-        for item, names in self._excess_files(items).items():
+    def _shrink(self, items: list[TrashItem], excess_bytes: int) -> None:
+        """Delete the largest files, so that an image archive does not take the notes beside it."""
+        for item, names in self._largest_files(items, excess_bytes).items():
             self._drop_files(item, names)
 
-    def _excess_files(self, items: list[TrashItem]) -> dict[TrashItem, list[str]]:
-        """Return the largest files, as many as must go for the others to fit."""
+    def _largest_files(
+        self, items: list[TrashItem], excess_bytes: int
+    ) -> dict[TrashItem, list[str]]:
         links: dict[tuple[int, TrashItem, int], list[str]] = {}
         for item in items:
             for name, status in files_in(self.data(item)).items():
                 links.setdefault((status.st_size, item, status.st_ino), []).append(name)
         total = sum(size for size, _, _ in links)
+        wanted_total = max(total - excess_bytes, KEPT_BYTES)
         excess: dict[TrashItem, list[str]] = {}
         for size, item, inode in sorted(links, key=lambda file: -file[0]):
-            if total <= MAX_BYTES:
+            if total <= wanted_total:
                 break
             excess.setdefault(item, []).extend(links[size, item, inode])
             total -= size
@@ -160,7 +155,7 @@ class TrashDirectory:
     def _drop_files(self, item: TrashItem, names: list[str]) -> None:
         """Delete files of an item. Its title names them first, so that a kill hides no loss."""
         listed = abbreviate(names)
-        reduced = item._replace(title=f"{item.title}, without {listed} (too large to keep)")
+        reduced = item._replace(title=f"{item.title}, without {listed} (the disk was short)")
         self._describe(reduced)
         for name in names:
             try:
@@ -168,7 +163,7 @@ class TrashDirectory:
             except PermissionError:
                 self._remove_tree(self.data(item) / name)
         self._describe(reduced._replace(size=self._measure(item)))
-        self._report_dropped(f"{listed} of item {item.id} (too large to keep)")
+        self._report_dropped(f"{listed} of item {item.id} (the disk is short)")
 
     def _measure(self, item: TrashItem) -> int:
         sizes = {status.st_ino: status.st_size for status in files_in(self.data(item)).values()}
@@ -184,5 +179,5 @@ class TrashDirectory:
             title, owner, origin = (str(stored[key]) for key in ("title", "owner", "origin"))
             return TrashItem(name, title, owner, origin, float(stored["time"]), int(stored["size"]))
         except (OSError, ValueError, KeyError, TypeError):
-            # Its age is unknown, so it never expires.
+            # Its age is unknown, so it never loses a file.
             return TrashItem(name, f"unknown ({path} is damaged)", "", f"trash-{name}", time.time())

@@ -14,11 +14,13 @@ import pytest
 
 import labkit
 from labkit.base.errors import LabkitError, SystemFailure
+from labkit.base.lab.paths import LESSON_RECORD, LabPaths
 from labkit.client import ownership
+from labkit.client.lab_trash import LabTrash
 from labkit.client.trash import notice
 from labkit.client.trash.files import FileTrash
 from labkit.records.course.course_copy import MARK
-from labkit.records.labs.trash import MAX_AGE_DAYS, MAX_BYTES
+from labkit.records.labs.trash import KEPT_BYTES
 from tests.notebooks.writes import restore_all, trash
 
 OWNER = "chapter:09"
@@ -160,26 +162,51 @@ def test_a_directory_of_a_containers_user_is_restored_with_its_parent(work, monk
     assert contents(work.with_name("work-09.restored")) == {"site/index.html": "given"}
 
 
-def test_the_largest_files_go_first_and_none_on_its_first_day(work: Path, capsys) -> None:
+def test_only_a_short_disk_takes_files_and_the_largest_first(
+    work: Path, capsys, monkeypatch
+) -> None:
     Path("image.tar").touch()
-    os.truncate("image.tar", MAX_BYTES + 1)
+    os.truncate("image.tar", KEPT_BYTES + 1)
     os.link("image.tar", "site/link.tar")
     ownership.remove(OWNER)
     files = FileTrash.of(work)
     [item] = files.items()
+    files.make_room(time.time() + 1000 * DAY_S)
+    monkeypatch.setattr("labkit.records.labs.trash.shortage_bytes", lambda _: 1 << 40)
+    files.make_room(time.time())
     assert (files.data(item) / "image.tar").exists()
 
-    files.expire(time.time() + 2 * DAY_S)
+    files.make_room(time.time() + 2 * DAY_S)
     notice.flush()
     assert "dropped from the trash: image.tar, site/link.tar" in capsys.readouterr().out
     assert "without image.tar, site/link.tar" in trash().stdout
     assert contents(files.data(item)) == {"site/index.html": "given"}
     assert files.items()[0].size == len("given")
 
-    files.expire(time.time() + (MAX_AGE_DAYS + 1) * DAY_S)
+    files.make_room(time.time() + 1000 * DAY_S)
+    assert contents(files.data(item)) == {"site/index.html": "given"}
+
+
+@pytest.mark.parametrize(("shortage", "volumes"), [(1, ["big", "notes"]), (1 << 40, ["notes"])])
+def test_a_short_disk_takes_a_labs_images_before_its_volumes(
+    tmp_path: Path, monkeypatch, shortage: int, volumes: list[str]
+) -> None:
+    labs = LabTrash(LabPaths(tmp_path / "home", tmp_path / "run"))
+    item = labs.create("the lab chapter-07", OWNER, "chapter-07")
+    docker = labs.data(item) / "hosts/default/docker"
+    sizes = {"overlay2/a/file": 2 * 10**7, "volumes/big/file": KEPT_BYTES, "volumes/notes/file": 5}
+    for name, size in sizes.items():
+        (docker / name).parent.mkdir(parents=True)
+        with open(docker / name, "wb") as file:
+            os.posix_fallocate(file.fileno(), 0, size)
+    (labs.data(item) / LESSON_RECORD).touch()
+    labs.finish(item)
+    monkeypatch.setattr("labkit.records.labs.trash.shortage_bytes", lambda _: shortage)
+    labs.make_room(time.time() + 2 * DAY_S)
     notice.flush()
-    assert "older than 90 days" in capsys.readouterr().out
-    assert files.items() == []
+    assert os.listdir(docker) == ["volumes"]
+    assert sorted(path.parent.name for path in docker.glob("volumes/*/file")) == volumes
+    assert labs.items()[0].title.startswith("the volumes of the lab chapter-07")
 
 
 def test_git_stages_nothing_of_the_trash(work: Path) -> None:
