@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
-from shlex import quote
 
 from labkit.base.dockerapi.image_reference import Reference, parse
 from labkit.base.dockerapi.labels import STAND_IN_LABEL
@@ -106,12 +105,13 @@ def _download(client: Client, name: str, image: LockedImage | None, surface: Sur
     try:
         source = _pull_locked(client, image, surface)
     except Unavailable as error:
-        # A rate limit passes, but a stand-in would stay for the rest of the course.
-        if "toomanyrequests" in error.message:
-            raise Unavailable(
-                f"cannot fetch {name}: {error.message}",
-                hint=f"try again after that, or accept a stand-in: docker pull {quote(name)}",
-            ) from error
+        from labkit.host.offline import bundles
+        from labkit.host.offline.pull import TRY_LATER
+
+        # A busy registry might answer the next request, but with a version that is not locked.
+        is_busy = TRY_LATER in error.message or "toomanyrequests" in error.message
+        if is_busy and bundles.find(parse(image.name).with_default_tag()) is None:
+            raise
         _pull_offline(client, image, reference, surface)
         return
     _tag(client, source, reference)

@@ -4,9 +4,10 @@ The source of an image is chosen in this order, and reported in the output:
 
 1. A name with a registry (`127.0.0.1:5000/x`, `ghcr.io/x`) is pulled only from there.
 2. With `LABKIT_OFFLINE=1`, official names get stand-ins without any request.
-3. Otherwise docker.io or its mirrors are tried. If that fails, the catalog builds a stand-in and
-   the pull gives the reason. The next pull tries again and replaces the stand-in, with a warning
-   about the volumes that it wrote.
+3. Otherwise docker.io or its mirrors are tried. If they cannot be reached, the catalog builds a
+   stand-in and the pull gives the reason. The next pull tries again and replaces the stand-in, with
+   a warning about the volumes that it wrote.
+4. If they are only slow or busy, the pull fails, unless the machine has the real image already.
 
 A node's first pull of an official image takes the lab host's, which pulls it if necessary. What
 another of the learner's labs has pulled or built comes from their cache (store/cache.py).
@@ -26,7 +27,7 @@ from labkit.base.errors import InvalidParameter, LabkitError, NotFound, Unavaila
 from labkit.host.image.platforms import architecture
 from labkit.host.image.registry import availability
 from labkit.host.image.registry.cached_pull import restore_cached
-from labkit.host.image.registry.errors import Blocked, RateLimited, RegistryTimeout
+from labkit.host.image.registry.errors import Blocked, RegistryBusy, RegistryTimeout
 from labkit.host.image.registry.pull_options import PullOptions
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.store.lending import borrow
@@ -43,6 +44,9 @@ from labkit.host.offline.tags import is_plausible_tag
 from labkit.host.offline.volume_writers import exchange_warning
 
 _CATALOG = Catalog()
+_RETRY_TIMEOUT_FACTOR = 3
+TRY_LATER = "try again later, or restart the lab with LABKIT_OFFLINE=images to get stand-ins"
+"""The end of the error of a pull from a busy registry. Docker's API has no field for a hint."""
 _BUNDLE_NOTICE = "Bundle: {reason}; this image comes from the bundle that was loaded here"
 
 
@@ -97,14 +101,8 @@ async def _pull(
     source_state = availability.state(options.offline)
     # Without a recorded failure, the cause is the configuration or a missing route.
     is_offline = source_state.source == "stand-in" and source_state.failure is None
-    # Trying is cheap, except after a timeout: each new image would wait for it again.
-    skips_timeout = (
-        source_state.failure is RegistryTimeout
-        and entry is not None
-        and store.find_id(str(parsed)) is None
-    )
     reason = source_state.why
-    if (is_hub and options.registry.mirrors) or not (is_offline or skips_timeout):
+    if (is_hub and options.registry.mirrors) or not is_offline:
         has_started = False
         try:
             async for line in _download(store, parsed, options):
@@ -113,19 +111,36 @@ async def _pull(
         except Unavailable as error:
             # The registry has answered and the client has seen its progress: too late for a
             # stand-in.
-            if has_started or (parsed.digest and isinstance(error, RateLimited | Blocked)):
+            if has_started or (parsed.digest and isinstance(error, Blocked)):
                 raise
             reason = (
                 availability.record_failure(error)
                 if is_hub
                 else f"{parsed.domain} cannot be reached"
             )
+            is_busy = isinstance(error, RegistryBusy)
+            if is_busy and not await asyncio.to_thread(_has_real_image, store, parsed, options):
+                message = f"cannot pull {parsed.familiar}: {reason}; {TRY_LATER}"
+                raise type(error)(message) from error
         else:
             if is_hub:
                 availability.record_attempt("registry", "docker.io answers")
             return
     async for line in _pull_stand_in(store, parsed, entry, options, catalog, reason):
         yield line
+
+
+def _has_real_image(store: ImageStore, reference: Reference, options: PullOptions) -> bool:
+    """Return whether `_pull_stand_in` finds the registry's own image on this machine."""
+    image_id = store.find_id(str(reference))
+    if image_id is not None and store.get(image_id).origin in (reference.domain, "load"):
+        return True
+    if not reference.digest and bundles.find(reference) is not None:
+        return True
+    if store.cache is None or image_id is not None or options.platform:
+        return False
+    cached = store.cache.find(reference)
+    return cached is not None and not cached.is_stand_in
 
 
 def _may_borrow(store: ImageStore, lab_store: ImageStore, reference: Reference) -> bool:
@@ -142,14 +157,26 @@ def _is_copy_of(store: ImageStore, image_id: str, reference: Reference) -> bool:
     return reference.name in repositories or store.get(image_id).origin == "load"
 
 
-def _download(
+async def _download(
     store: ImageStore, reference: Reference, options: PullOptions
 ) -> AsyncIterator[dict[str, Any]]:
+    """Pull from the registry, and wait longer in a second attempt if it does not answer."""
     # Imported late because aiohttp's client uses much memory.
     from labkit.host.image.registry.pull import download, download_all
 
     downloader = download_all if options.all_tags else download
-    return downloader(store, reference, options.registry, options.platform)
+    registry, has_started = options.registry, False
+    try:
+        async for line in downloader(store, reference, registry, options.platform):
+            has_started = True
+            yield line
+    except RegistryTimeout:
+        if has_started:  # each layer has had its own attempts
+            raise
+        timeout_s = registry.connect_seconds * _RETRY_TIMEOUT_FACTOR
+        registry = replace(registry, connect_seconds=timeout_s)
+        async for line in downloader(store, reference, registry, options.platform):
+            yield line
 
 
 def _not_available_error(reference: Reference, catalog: Catalog, reason: str) -> LabkitError:

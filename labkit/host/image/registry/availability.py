@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
-from labkit.host.image.registry.errors import RegistryTimeout, RegistryUnreachable
+from labkit.host.image.registry.errors import RegistryBusy, RegistryTimeout, RegistryUnreachable
 
 _FAILURE_TTL_S = 60.0
 _PROXIES = ("https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY")
@@ -79,16 +79,16 @@ def record_attempt(source: str, why: str, failure: type[LabkitError] | None = No
 
 
 def record_failure(error: LabkitError) -> str:
-    """Record a failed request to docker.io, and return the reason to show for a stand-in."""
+    """Record a failed request to docker.io, and return the reason to show to the user."""
     if isinstance(error, RegistryUnreachable):
         reason = "docker.io cannot be reached"
     elif isinstance(error, RegistryTimeout):
-        reason = (
-            "docker.io did not answer in time (a slow connection or a firewall; pull again later)"
-        )
+        reason = "docker.io did not answer in time"
     else:
         reason = f"the request to docker.io failed ({error.message})"
-    record_attempt("stand-in", reason, type(error))
+    record_attempt(
+        "registry" if isinstance(error, RegistryBusy) else "stand-in", reason, type(error)
+    )
     return reason
 
 
@@ -100,7 +100,7 @@ def state(offline: bool | None = None) -> SourceState:
         return SourceState("stand-in", "LABKIT_OFFLINE is set")
     if not has_route() and not os.environ.get("LABKIT_REGISTRY_MIRRORS"):
         return SourceState("stand-in", "this machine has no route to docker.io")
-    if time.monotonic() - _last_attempt_at > _FAILURE_TTL_S and _last.source == "stand-in":
+    if time.monotonic() - _last_attempt_at > _FAILURE_TTL_S and _last.failure is not None:
         return _UNKNOWN
     return _last
 

@@ -30,6 +30,7 @@ from labkit.base.errors import (
 from labkit.base.lab.machine_ports import MACHINE_PORTS
 from labkit.host.image.registry.auth import Authorizer, parse_challenges
 from labkit.host.image.registry.endpoints import Endpoint, endpoints, is_loopback
+from labkit.host.image.registry.errors import RegistryBusy
 from labkit.host.image.registry.options import RegistryOptions
 from labkit.host.image.registry.responses import (
     Redirects,
@@ -156,7 +157,8 @@ class RegistryClient:
                         raise blocked(response.url.host, (await read_error(response))[1])
                     # A 401 proves that it is a registry too; authentication happens per request.
                     if response.status not in (200, 401):
-                        raise Unavailable(f'Get "{url}": unexpected status {response.status}')
+                        error_class = RegistryBusy if response.status >= 500 else Unavailable
+                        raise error_class(f'Get "{url}": unexpected status {response.status}')
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError) as error:
             await stack.aclose()
             raise redirects.failure(url, error) from error
@@ -310,7 +312,7 @@ class RegistryClient:
         if status == 404 and is_pull:
             return NotFound(f"{what} not found: manifest unknown: {message or 'manifest unknown'}")
         if status >= 500:
-            return Unavailable(f"received unexpected HTTP status: {answer}")
+            return RegistryBusy(f"received unexpected HTTP status: {answer}")
         return SystemFailure(f"{what}: the registry answered {answer}")
 
     # -- pulling ---------------------------------------------------------------------------

@@ -7,11 +7,15 @@ class RegistryUnreachable(Unavailable):
     """A registry's name does not resolve, or the connection to it is refused."""
 
 
-class RegistryTimeout(Unavailable):
+class RegistryBusy(Unavailable):
+    """A registry fails in a way that passes, so that a stand-in would outlast the reason for it."""
+
+
+class RegistryTimeout(RegistryBusy):
     """A registry did not answer in time."""
 
 
-class RateLimited(Unavailable):
+class RateLimited(RegistryBusy):
     """A registry answered 429 Too Many Requests."""
 
 

@@ -152,7 +152,7 @@ async def test_the_rate_limit_names_the_login_and_the_mirror(hub, store):
 
 
 async def test_a_pull_of_the_other_kind_names_the_volumes_of_all_hosts(hub, store, nodes):
-    hub.refusal = "/manifests/", 429
+    hub.refusal = "/manifests/", 403
     for host, volume in ((store, "orders"), (nodes[0], "votes")):
         await pulled(host, "hello-world")
         (host.root / "volumes" / volume).mkdir(parents=True)

@@ -10,7 +10,7 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
-from labkit.base.errors import Forbidden, LabkitError
+from labkit.base.errors import Forbidden, LabkitError, Unavailable
 from labkit.host.image.registry import availability, endpoints
 from labkit.host.image.registry.options import RegistryOptions
 from labkit.host.image.registry.pull_options import PullOptions
@@ -120,24 +120,35 @@ async def test_access_denied_suggests_that_the_repository_does_not_exist(store, 
 
 
 @pytest.mark.parametrize(("status", "reason"), [(429, "rate limit"), (503, "503")])
-async def test_the_next_pull_replaces_a_stand_in_but_never_the_reverse(store, hub, status, reason):
+async def test_a_busy_registry_gives_no_stand_in_but_keeps_a_real_image(store, hub, status, reason):
     hub.failing_path, hub.status = "/latest", status
-    assert reason in await pull_output(store, "hello-world", platform="")
+    with pytest.raises(Unavailable, match=f"{reason}.*try again later"):
+        await pull_output(store, "hello-world", platform="")
+    assert store.find_id("hello-world") is None
+    hub.failing_path = ""
+    await pull_output(store, "hello-world")
+    hub.failing_path = "/latest"
+    assert "keeping the image" in await pull_output(store, "hello-world", platform="")
+
+
+async def test_the_next_pull_replaces_a_stand_in_but_never_the_reverse(store, hub):
+    hub.failing_path, hub.status = "/v2/", 403
+    assert "filter" in await pull_output(store, "hello-world", platform="")
     assert store.get("hello-world").origin == "stand-in"
     hub.failing_path = ""
     await pull_output(store, "hello-world")
     assert store.get("hello-world").origin == "docker.io"
-    hub.failing_path = "/latest"
+    hub.failing_path = "/v2/"
     assert "keeping the image" in await pull_output(store, "hello-world", platform="")
     assert store.get("hello-world").origin == "docker.io"
 
 
-async def test_a_timeout_is_named_and_waited_for_only_once(store, hub):
+async def test_a_silent_registry_gives_no_stand_in_and_is_asked_again(store, hub):
     hub.is_hanging = True
-    output = await pull_output(store, "hello-world", replace(QUICK, connect_seconds=0.05), "")
-    assert "did not answer in time" in output
+    with pytest.raises(Unavailable, match=r"did not answer in time.*LABKIT_OFFLINE=images"):
+        await pull_output(store, "hello-world", replace(QUICK, connect_seconds=0.05), "")
+    assert store.find_id("hello-world") is None
     hub.is_hanging = False
-    assert "did not answer in time" in await pull_output(store, "hello-world:linux", platform="")
     assert "Stand-in" not in await pull_output(store, "hello-world")
 
 
