@@ -9,8 +9,7 @@ from __future__ import annotations
 import os
 import shlex
 import sys
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from labkit.jupyter.magics.definitions import MAGICS, Magic
@@ -109,16 +108,6 @@ class _Loaded:
             self.session.controller.close()
             self.session.controller = None
 
-    @contextmanager
-    def escapes_for(self, code: str) -> Iterator[None]:
-        """Point `!docker` at the lab while `code` runs outside a cell."""
-        escapes = type(self.shell_escapes)()
-        escapes.start_cell(cell := CellRun(code))
-        try:
-            yield
-        finally:
-            escapes.finish_cell(cell)
-
 
 def load_ipython_extension(ipython: InteractiveShell) -> None:
     """Register the magics and tab completion, and start the daemon. Idempotent."""
@@ -175,7 +164,6 @@ def unload_ipython_extension(ipython: InteractiveShell) -> None:
     loaded.update_watcher.uninstall()
     loaded.kernel_lab.end_visit()
     loaded.exercise_setup.uninstall()
-    loaded.shell_escapes.finish_cell(cell)
     if loaded.session.has_jobs:
         loaded.session.jobs.stop_all()
     if loaded.session.controller is not None:

@@ -1,7 +1,8 @@
-"""`!docker`, `!kubectl` and `%%bash`: pointing a cell's shell commands at the lab.
+"""`!docker`, `!kubectl` and `%%bash`: pointing a notebook's shell commands at the lab.
 
-The environment changes only while such a cell runs. A program that already reaches an engine or a
-cluster of the user's own keeps doing so, and the first cell that names it says which is which.
+The environment changes only while such a command runs, wherever it is written. A program that
+already reaches an engine or a cluster of the user's own keeps doing so, and the first command that
+names it says which is which.
 In a lesson it does not: see `client/inherited.py`.
 """
 
@@ -12,7 +13,9 @@ import re
 import shlex
 import shutil
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import wraps
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError
@@ -27,10 +30,8 @@ if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
 
-_ESCAPE = re.compile(
-    r"^\s*%%(bash|sh|script|sx|system|!)|(^|;) *do\s|(^\s*|=\s*)(!|%(sx|system)\s|eval\s)",
-    re.MULTILINE,
-)
+_SCRIPT_MAGICS = ("bash", "script", "sh")
+_CLIENT = re.compile(r"(?<![\w.-])(docker|docker-compose|kubectl)\s")
 _TEMPLATE_OPTION = re.compile(
     r"""(?:--format|--template|(?<!\S)-f|go-template)[= ]*("[^"]*"|'[^']*'|\S*\{\{.*?\}\})"""
 )
@@ -42,15 +43,14 @@ _SCRIPT = re.compile(r"\s*(sh|bash|git|\S+\.sh)(\s|$)")
 
 
 class ShellEscapes(Stage):
-    """The stage that sets the environment of a cell's shell commands."""
+    """The stage that sets the environment of shell commands."""
 
     slot = Slot.SHELL_ESCAPES
     sees_nested_cells = True
 
     def __init__(self) -> None:
         self._shell: InteractiveShell | None = None
-        self._path_prefix = ""
-        self._added: dict[str, str] = {}
+        self._script_magics: dict[str, Callable[..., object]] = {}
         self._explained: set[str] = set()
 
     def install(self, shell: InteractiveShell) -> None:
@@ -61,8 +61,25 @@ class ShellEscapes(Stage):
         """
         self._shell = shell
         expand: Callable[..., str] = shell.var_expand
-        run: Callable[[str], object] = shell.system
-        self._replaced = {"var_expand": expand, "system": run}
+        capture: Callable[..., object] = shell.getoutput
+        run_piped: Callable[[str], object] = shell.system_piped
+        self._replaced = {
+            "var_expand": expand,
+            "system": shell.system,
+            "system_piped": run_piped,
+            "getoutput": capture,
+        }
+
+        def system_piped(cmd: str) -> None:
+            expanded = shell.var_expand(cmd, depth=1)
+            with _without_expansion(shell):
+                if _CLIENT.search(expanded) and not expanded.rstrip().endswith("&"):
+                    _run_client(shell, expanded)
+                else:
+                    run_piped(expanded)
+
+        # A terminal's shell, and the grader's, have a `system` of their own.
+        run: Callable[[str], object] = system_piped if shell.system == run_piped else shell.system
 
         def system(cmd: str) -> Any:
             follow_choice(shell)
@@ -73,23 +90,26 @@ class ShellEscapes(Stage):
                 print(f"!{program} cannot read what you type: use a terminal.", file=sys.stderr)
                 cmd = f"</dev/null {cmd}"
             # `run` would expand the variables of this frame instead of the cell's.
-            expanded, current = shell.var_expand(cmd, depth=1), shell.var_expand
+            expanded = shell.var_expand(cmd, depth=1)
             if command := env_command(expanded):
                 shell.user_ns["_exit_code"] = switch_engine(command)
                 return None
-            _set_methods(shell, var_expand=lambda text, *_, **__: text)
             try:
-                run(_with_lab_clients(expanded))
+                with _without_expansion(shell), self._lab_environment(expanded):
+                    run(_with_lab_clients(expanded))
             except UnboundLocalError as error:
                 # IPython's handler of an interrupt fails if the command has not started yet.
                 if isinstance(error.__context__, KeyboardInterrupt):
                     raise error.__context__ from None
                 raise
-            finally:
-                _set_methods(shell, var_expand=current)
             if shell.user_ns.get("_exit_code"):
                 _advise(expanded)
             return None
+
+        def getoutput(cmd: str, split: bool = True, depth: int = 0) -> object:
+            follow_choice(shell)
+            with self._lab_environment(cmd):
+                return capture(cmd, split, depth + 1)
 
         def mask(option: re.Match[str]) -> str:
             return _ACTION.sub(lambda action: action[0].translate(_MASK), option[0])
@@ -102,44 +122,79 @@ class ShellEscapes(Stage):
             return str(expand(cmd, depth + 1, **options)).translate(_UNMASK)
 
         _set_methods(shell, var_expand=var_expand, system=system)
+        _set_methods(shell, system_piped=system_piped, getoutput=getoutput)
+        for name in _SCRIPT_MAGICS:
+            if magic := shell.find_cell_magic(name):
+                self._script_magics[name] = magic
+                shell.register_magic_function(self._with_lab_environment(magic), "cell", name)
 
     def uninstall(self, shell: InteractiveShell) -> None:
         """Undo `install`."""
         _set_methods(shell, **self._replaced)
+        for name, magic in self._script_magics.items():
+            shell.register_magic_function(magic, "cell", name)
 
-    def start_cell(self, cell: CellRun) -> None:
-        """Put the lab's clients on PATH if the cell runs shell commands."""
+    def start_cell(self, _cell: CellRun) -> None:
+        """Follow the engine and the cluster that the learner has chosen meanwhile."""
         if self._shell is not None:
             follow_choice(self._shell)
-        source = cell.source
-        if self._path_prefix or not _ESCAPE.search(source):
-            return
+
+    def _with_lab_environment(self, magic: Callable[..., object]) -> Callable[..., object]:
+        @wraps(magic)
+        def run_script(line: str, cell: str) -> object:
+            with self._lab_environment(cell):
+                return magic(line, cell)
+
+        return run_script
+
+    @contextmanager
+    def _lab_environment(self, command: str) -> Iterator[None]:
+        """Put the lab's clients on PATH, and set the variables for other clients."""
         from labkit.commands.lab.shell import wrappers_without
 
         paths = LabPaths.from_environment()
         try:
             own = _own_programs(paths)
-            self._path_prefix = f"{wrappers_without(own)}{os.pathsep}"
             variables = _variables(paths, own)
+            path = f"{wrappers_without(own)}{os.pathsep}{os.environ.get('PATH', os.defpath)}"
+            changes = {name: value for name, value in variables.items() if not os.getenv(name)}
+            changes["PATH"] = path
         except (LabkitError, OSError):
-            return  # `%docker` explains a broken lab or context; this cell may need neither
-        os.environ["PATH"] = self._path_prefix + os.environ.get("PATH", os.defpath)
-        self._added = {name: value for name, value in variables.items() if not os.getenv(name)}
-        os.environ.update(self._added)
+            own, changes = {}, {}  # `%docker` explains a broken lab; this command may not need it
         for program, notice in own.items():
-            is_named = re.search(rf"(?<![\w%/.-]){program}\s", source)
+            is_named = re.search(rf"(?<![\w%/.-]){program}\s", command)
             if notice and is_named and notice not in self._explained:
                 self._explained.add(notice)
                 print(notice, file=sys.stderr)
+        before = {name: os.environ[name] for name in changes if name in os.environ}
+        os.environ.update(changes)
+        try:
+            yield
+        finally:
+            for name in changes.keys() - before.keys():
+                os.environ.pop(name, None)
+            os.environ.update(before)
 
-    def finish_cell(self, _cell: CellRun) -> None:
-        """Undo `start_cell`, keeping what the cell itself has changed."""
-        if self._path_prefix and "PATH" in os.environ:
-            os.environ["PATH"] = os.environ["PATH"].replace(self._path_prefix, "", 1)
-        for name, value in self._added.items():
-            if os.environ.get(name) == value:
-                del os.environ[name]
-        self._path_prefix, self._added = "", {}
+
+@contextmanager
+def _without_expansion(shell: InteractiveShell) -> Iterator[None]:
+    """Keep IPython from expanding the variables of a line that has been expanded already."""
+    expand = shell.var_expand
+    _set_methods(shell, var_expand=lambda text, *_, **__: text)
+    try:
+        yield
+    finally:
+        _set_methods(shell, var_expand=expand)
+
+
+def _run_client(shell: InteractiveShell, command: str) -> None:
+    from subprocess import CalledProcessError
+
+    from labkit.jupyter.magics.shell_line import run_shell_line
+
+    code = shell.user_ns["_exit_code"] = run_shell_line(command)
+    if code and getattr(shell, "system_raise_on_error", False):
+        raise CalledProcessError(code, command)
 
 
 def _with_lab_clients(command: str) -> str:

@@ -6,7 +6,7 @@ import ast
 import re
 import sys
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
@@ -65,8 +65,6 @@ class Extension(Protocol):
     def exercise_directory(self) -> Path: ...
 
     def end_activities(self, reason: str) -> None: ...
-
-    def escapes_for(self, code: str) -> AbstractContextManager[None]: ...
 
 
 @dataclass
@@ -169,8 +167,7 @@ def hidden(shell: InteractiveShell) -> Iterator[Recording]:
 def execute(shell: InteractiveShell, code: str, names: dict[str, Any]) -> None:
     """Run `code`, which may use magics, with `names` as its variables."""
     source = _as_python(shell, code)
-    with _shell_escapes(shell, code):
-        exec(compile(source, shell.compile.cache(source), "exec"), names)  # noqa: S102 - the chapter's code
+    exec(compile(source, shell.compile.cache(source), "exec"), names)  # noqa: S102 - the chapter's code
 
 
 def evaluate(shell: InteractiveShell, code: str, names: Mapping[str, Any] | None = None) -> Any:
@@ -181,20 +178,15 @@ def evaluate(shell: InteractiveShell, code: str, names: Mapping[str, Any] | None
     scope = dict(shell.user_ns if names is None else names)
     tree = ast.parse(_as_python(shell, code))
     last = tree.body.pop() if tree.body else None
-    with _shell_escapes(shell, code):
-        exec(compile(tree, "<outcome>", "exec"), scope)  # noqa: S102 - the chapter's own code
-        if not isinstance(last, ast.Expr):
-            raise InvalidParameter("the last line must be an expression: which choice came true")
-        return eval(compile(ast.Expression(last.value), "<outcome>", "eval"), scope)  # noqa: S307
+    exec(compile(tree, "<outcome>", "exec"), scope)  # noqa: S102 - the chapter's own code
+    if not isinstance(last, ast.Expr):
+        raise InvalidParameter("the last line must be an expression: which choice came true")
+    return eval(compile(ast.Expression(last.value), "<outcome>", "eval"), scope)  # noqa: S307
 
 
 def _as_python(shell: InteractiveShell, code: str) -> str:
     """Translate magics, without automagic, which would take the line `env["X"]` for `%env`."""
     return str(shell.input_transformer_manager.transform_cell(code))
-
-
-def _shell_escapes(shell: InteractiveShell, code: str) -> AbstractContextManager[None]:
-    return extension_of(shell).escapes_for(code) if has_extension(shell) else nullcontext()
 
 
 def has_extension(shell: InteractiveShell) -> bool:

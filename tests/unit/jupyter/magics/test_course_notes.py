@@ -37,6 +37,32 @@ def test_shell_commands_reach_the_lab_during_their_cell(shell, installed, folder
     assert (os.environ["PATH"], os.environ.get("DOCKER_HOST")) == (before, None)
 
 
+@pytest.mark.parametrize(
+    "call", ["system('{}')", "getoutput('{}')", "run_cell_magic('sh', '', '{}')"]
+)
+def test_a_shell_command_reaches_the_lab_outside_any_cell(
+    shell, installed, folders, tmp_path, call
+):
+    eval("shell." + call.format(f"command -v docker > {tmp_path}/client"))
+    assert Path((tmp_path / "client").read_text().strip()).is_relative_to(folders)
+
+
+def test_an_endless_docker_line_is_bounded_and_may_clean_up_after_an_interrupt(
+    shell, installed, tmp_path, capsys
+):
+    (tmp_path / "docker.sock").touch()
+    (installed / "docker").write_text(
+        "#!/bin/sh\ntrap 'sleep 0.5; echo stopped; exit' INT\n"
+        f"seq 200000; kill -INT {os.getpid()}; while :; do sleep 0.1; done\n"
+    )
+    result = shell.run_cell("!docker logs -f web\nwent_on = True")
+    output = capsys.readouterr().out
+    assert isinstance(result.error_in_exec, KeyboardInterrupt)
+    assert "stopped" in output
+    assert len(output) < 100_000
+    assert "went_on" not in shell.user_ns
+
+
 def test_an_own_engine_is_kept_and_named_once(shell, installed, tmp_path, capsys):
     (tmp_path / "docker.sock").touch()
     for _ in range(2):
