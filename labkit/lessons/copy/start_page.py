@@ -26,6 +26,7 @@ from labkit.lessons.progress.store import (
 from labkit.records.course.course_config import PROJECT, Route, Section, load_course, number_of
 from labkit.records.course.course_directory import SOURCE, builtin_course
 from labkit.records.course.links import GLOSSARY
+from labkit.records.course.markdown import escape_markdown
 from labkit.records.course.published_list import LIST_FILE, read_list
 from labkit.records.course.schedule import week_dates
 
@@ -165,7 +166,7 @@ def start_page(course: Path, copy: Path | None = None, notice: str = "") -> str:
     config = load_course(course)
     navigation = Navigation(config, chosen_route())
     contents = _contents(navigation)
-    lines = [f"# {config.title}", "", *_upgrade_lines(course)]
+    lines = [f"# {escape_markdown(config.title)}", "", *_upgrade_lines(course)]
     if course / _PICTURE in config.files:
         lines += [f"![{_ABOUT_PICTURE}]({_PICTURE})", ""]
     if config.page:
@@ -224,8 +225,8 @@ def _continue_lines(navigation: Navigation, contents: list[ContentsLine]) -> lis
     lines = []
     for title, entry in upcoming.items():
         if entry:
-            route = f" ({title})" if title else ""
-            lines += [f"**{verb} here:** {_link(entry.chapter)}, {entry.title}{route}.", ""]
+            part = escape_markdown(f"{entry.title} ({title})" if title else entry.title)
+            lines += [f"**{verb} here:** {_link(entry.chapter)}, {part}.", ""]
     if not lines and navigation.ends_with_choice:
         return ["You have finished your route. **Choose what comes next:**", ""]
     if not lines and navigation.route.is_excerpt:
@@ -287,7 +288,7 @@ def _route_choice(navigation: Navigation, contents: list[ContentsLine]) -> list[
         minutes = route_minutes(navigation, contents, route)
         time = _format_minutes(minutes).replace(" ", "&nbsp;")
         choice = "✓&nbsp;Yours" if route is navigation.route else f"[Choose](#route={quote(name)})"
-        lines.append(f"| **{route.title}** | {time} | {route.about} | {choice} |")
+        lines.append(f"| **{escape_markdown(route.title)}** | {time} | {route.about} | {choice} |")
     return [*lines, "", "You can change at any time: what you finish counts on every route.", ""]
 
 
@@ -303,7 +304,7 @@ def _routes_section(navigation: Navigation, contents: list[ContentsLine]) -> lis
             links = "all chapters, in order"
         if navigation.has_last_page and not route.is_excerpt:
             links += f", then {_LAST_LINK}"
-        title = route.title
+        title = escape_markdown(route.title)
         if route.about and len(routes) == 1:  # otherwise the table of routes says it
             title += f": {route.about}"
         chosen = " (yours)" if navigation.routes == [route] else ""
@@ -323,7 +324,7 @@ def _section(navigation: Navigation, section: Section, contents: list[ContentsLi
         contents = _on_route(contents, navigation.route)
     dates = week_dates(course, section)
     date = f" ({dates.release_text})" if dates.release else ""
-    lines = ["", f"## {section.title}{date}", ""]
+    lines = ["", f"## {escape_markdown(section.title)}{date}", ""]
     if dates.due:
         lines += [f"**Due {dates.due_text}.**", ""]
     taken = _of_chapters(contents, [number_of(path) for path in section.chapters])
@@ -343,7 +344,7 @@ def _section(navigation: Navigation, section: Section, contents: list[ContentsLi
             link = f"[{exercise_title(exercise)}](exercises/{name}/{name}.ipynb)"
             lines += ["", f"Exercise: {link}, {exercise_minutes(exercise)} min"]
     for path in section.files:
-        lines += ["", f"File: [{path.name}]({quote(path.relative_to(course.root).as_posix())})"]
+        lines += ["", f"File: {_file_link(path, course.root)}"]
     return lines
 
 
@@ -373,11 +374,15 @@ def _versions_section(copy: Path) -> list[str]:
         "*.earlier*.md": "the page before the update; delete it unless you wrote notes in it",
     }
     links = [
-        f"- [{path.name}]({quote(path.relative_to(copy).as_posix())}): {description}"
+        f"- {_file_link(path, copy)}: {description}"
         for pattern, description in patterns.items()
         for path in sorted(copy.glob(pattern))
     ]
     return ["", "## Kept by an update", "", *links] if links else []
+
+
+def _file_link(path: Path, root: Path) -> str:
+    return f"[{escape_markdown(path.name)}]({quote(path.relative_to(root).as_posix())})"
 
 
 def _link(chapter: ChapterInfo) -> str:
@@ -395,5 +400,7 @@ def _row(parts: list[ContentsLine], section: Section, milestones: list[Milestone
         if step.chapter == chapter.number:
             mark = "✓" if step.number in milestones_done() else "○"
             practice.append(f"{mark} [Milestone {step.number}]({PROJECT}), {step.minutes} min")
-    titles = "<br>".join(f"{'✓' if part.done else '○'} {part.title}" for part in parts)
+    titles = "<br>".join(
+        f"{'✓' if part.done else '○'} {escape_markdown(part.title)}" for part in parts
+    )
     return f"| {_link(chapter)} | {titles} | {_required_minutes(parts)} | {'<br>'.join(practice)} |"

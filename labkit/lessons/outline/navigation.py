@@ -14,6 +14,7 @@ from labkit.lessons.outline.index import ChapterInfo, chapters_of, exercise_titl
 from labkit.lessons.outline.lesson import Lesson, Part, Step
 from labkit.lessons.outline.project import MilestoneStep, milestone_steps
 from labkit.records.course.course_config import PROJECT, Course, Route
+from labkit.records.course.markdown import escape_markdown
 from labkit.records.course.markup import is_on_route, source_of
 
 LAST_PAGE = "notebooks/leaving-the-lab.md"
@@ -24,7 +25,7 @@ _AFTER_OPENING = re.compile(r"^(?=\*\*You need|\*\*Other engines|!\[|## )|\Z", r
 
 def part_link(part: Part) -> str:
     """Return a Markdown link to a part of the open chapter."""
-    return f"[{part.title}](#cell-id={part.id})"
+    return f"[{escape_markdown(part.title)}](#cell-id={part.id})"
 
 
 def _part_names(parts: Iterable[Part]) -> str:
@@ -170,13 +171,13 @@ class Navigation:
                 below, text = _cleanup_of(lesson, part) or following, "your route ends here."
                 if self._way_on and self._way_on.about:
                     text += f" Your next goal: *{self._way_on.about}.*"
-            lines = [f"> **{self.route.title}:** {text}"]
+            lines = [f"> **{escape_markdown(self.route.title)}:** {text}"]
             for item in later[:1] or self.next_steps(chapter):
                 lines += [">", f"> {_as_one_link(item)}"]
             signpost = _text_cell(f"labkit-skip-{part.number}", lines)
             cells.insert(_position_above(cells, below), signpost)
         if taken and cells[0]["cell_type"] == "markdown":
-            text = f"> **{self.route.title}:** {self._parts_to_take(lesson)}"
+            text = f"> **{escape_markdown(self.route.title)}:** {self._parts_to_take(lesson)}"
             title, _, rest = source_of(cells[0]).partition("\n")
             cells[0] = {**cells[0], "source": f"{title}\n\n{text}\n\n{rest.lstrip()}"}
 
@@ -218,7 +219,10 @@ class Navigation:
         steps = {r.title: self._continuation(r, chapter.number) for r in routes or self.routes}
         if len(set(steps.values())) == 1:
             return [*lines, f"- {steps.popitem()[1]}"]
-        return [*lines, *(f"- **{title}:** {step}" for title, step in steps.items())]
+        return [
+            *lines,
+            *(f"- **{escape_markdown(title)}:** {step}" for title, step in steps.items()),
+        ]
 
     def _continuation(self, route: Route, number: str) -> str:
         """Return the sentence that links to what follows a chapter.
@@ -232,7 +236,7 @@ class Navigation:
                 return f"Continue with {part}{self.link(later)}"
         if self._way_on:  # the course panel changes the route for this fragment
             target = f"../start.md#route={quote(self._way_on.name)}"
-            return f"Continue with the route [{self._way_on.title}]({target})"
+            return f"Continue with the route [{escape_markdown(self._way_on.title)}]({target})"
         if self.ends_with_choice:
             return "Choose what comes next on the [start page](../start.md)"
         if self.has_last_page:

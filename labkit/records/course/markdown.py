@@ -1,4 +1,4 @@
-"""Parsing of Markdown for its links, and for its text without comments.
+"""Markdown: its links, its text without comments, and the escaping of plain text.
 
 Pure: nothing in here touches a kernel or a disk.
 """
@@ -15,6 +15,7 @@ _MAY_LINK = re.compile(r"\][(:]|(?i:src|href)\s*=")
 # The second form is a link definition that nothing uses: [//]: # (text)
 _COMMENT_START = re.compile(r"<!--|^\[[^\]\n]*\]: *(?:#|<>) +[(\"']", re.MULTILINE)
 _LABEL = "\ue000"  # a private-use character
+_MARKUP = re.compile(r"[\\`*_~\[\]<>|{}$]|&(?=[#\w])|(?<!\S)#")
 
 
 @cache
@@ -39,6 +40,13 @@ class _HtmlLinks(HTMLParser):
 
     def handle_starttag(self, _tag: str, attrs: list[tuple[str, str | None]]) -> None:
         self.addresses += [value for name, value in attrs if value and name in ("src", "href")]
+
+
+def escape_markdown(text: str) -> str:
+    """Return one line of Markdown that shows `text` as it is, also in a link or a table's cell."""
+    # Every dialect reads a character reference, while each has its own backslash escapes.
+    escaped = _MARKUP.sub(lambda match: f"&#{ord(match[0])};", " ".join(text.split()))
+    return escaped.replace("&#36;", "<span>&#36;</span>")  # MathJax reads the rendered page
 
 
 def link_addresses(text: str) -> Iterator[str]:

@@ -12,6 +12,7 @@ from labkit.lessons.outline.index import lesson_of
 from labkit.lessons.outline.navigation import Navigation
 from labkit.records.course.course_config import BUILTIN, load_course
 from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.markdown import escape_markdown
 
 TIMETABLE = "timetable.md"
 _ROUTE = "workshop"
@@ -53,7 +54,9 @@ def _timetable(navigation: Navigation) -> str:
             elapsed = last_break = elapsed + _BREAK_MINUTES
         chapter = navigation.chapters[number]
         parts = navigation.required_parts(lesson_of(chapter))
-        titles = "<br>".join(f"{part.number}. {part.title} ({part.minutes} min)" for part in parts)
+        titles = "<br>".join(
+            f"{part.number}. {escape_markdown(part.title)} ({part.minutes} min)" for part in parts
+        )
         lines.append(_row(elapsed, f"[{chapter.title}](notebooks/{chapter.notebook.name})", titles))
         elapsed += 5 * math.ceil(sum(part.minutes for part in parts) / 5)
     return "\n".join([*lines, _row(elapsed, "*Questions, and what comes next*"), ""])

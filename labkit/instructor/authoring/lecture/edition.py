@@ -19,6 +19,7 @@ from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.records.course.course_config import Course
 from labkit.records.course.course_copy import STATE
 from labkit.records.course.links import supporting_files, without_links_outside
+from labkit.records.course.markdown import escape_markdown
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import document_text, read_document
 
@@ -127,7 +128,7 @@ def _notes(slides: list[Slide], lesson: Lesson) -> str:
     slide_parts = [slide.part for slide in slides]
     for part in lesson.parts:
         first_slide = slide_parts.index(part.number) + 1
-        plan.append(f"| {part.title} | {first_slide} | {part.minutes} |")
+        plan.append(f"| {escape_markdown(part.title)} | {first_slide} | {part.minutes} |")
     blocks, elapsed = [f"# Notes for {lesson.title}", "\n".join(plan)], 0.0
     for number, slide in enumerate(slides, 1):
         blocks += [f"### Slide {number}, at minute {elapsed:.0f}: {slide.title}", *slide.notes]

@@ -8,7 +8,6 @@ import tempfile
 import time
 from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import closing, contextmanager
-from html import escape
 from pathlib import Path
 
 from labkit.base.errors import CommandError, Conflict, LabkitError
@@ -27,6 +26,7 @@ from labkit.instructor.authoring.course.site.run import Run, keep_run
 from labkit.lessons.outline.index import ChapterInfo, chapters_of, lesson_of
 from labkit.records.course.course_config import Course, load_course
 from labkit.records.course.course_directory import SOURCE
+from labkit.records.course.markdown import escape_markdown
 from labkit.records.course.notebook_file import read_document
 
 _RECORD = ".labkit-site.json"
@@ -183,7 +183,7 @@ def _home_page(course: Course, pages: CoursePages, setup: str) -> str:
     view = pages.opening_view()
     return _HOME_PAGE.format(
         layout="hero" if view else "hero without-view",
-        title=escape(course.title),
+        title=escape_markdown(course.title),
         welcome=read_text(course.page) if course.page else "",
         first_page=pages.first_page(),
         view=view,

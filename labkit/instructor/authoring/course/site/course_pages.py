@@ -21,6 +21,7 @@ from labkit.lessons.outline.lesson import Lesson
 from labkit.lessons.outline.navigation import Navigation
 from labkit.records.course.course_config import Course, Section
 from labkit.records.course.links import AGENTS, links_in, supporting_files
+from labkit.records.course.markdown import escape_markdown
 from labkit.records.course.markup import is_on_route, read_marks, source_of
 from labkit.records.course.notebook_file import read_document
 from labkit.records.course.pictures import source_with_pictures
@@ -84,7 +85,7 @@ class CoursePages:
         """Return the course's contents as Markdown, for a page in the site's root."""
         lines = []
         for title, links in self._sections().items():
-            lines += [f"### {escape(title)}", ""]
+            lines += [f"### {escape_markdown(title)}", ""]
             lines += [f"- [{escape(text)}]({quote(page)})" for text, page in links]
             lines.append("")
         return "\n".join(lines)
@@ -116,7 +117,7 @@ class CoursePages:
             links += [(f"Exercise: {exercise_title(f)}", _exercise_page(f)) for f in week.exercises]
             times = [f"From {dates.release_text}"] if dates.release else []
             times += [f"due {dates.due_text}"] if dates.due else []
-            lines += [f"### {escape(week.title)}", ""]
+            lines += [f"### {escape_markdown(week.title)}", ""]
             if times:
                 lines += [escape(" · ".join(times)), "{ .aside }", ""]
             lines += [escape(week.about), ""]
