@@ -99,10 +99,10 @@ class ConnectionPool:
                 self._idle, self._idle_pid = [], os.getpid()
             while self._idle:
                 connection = self._idle.pop()
-                if connection.sock is not None and not _is_readable(connection.sock):
+                if connection.sock is not None and is_reusable(connection):
                     connection.sock.settimeout(timeout_s)
                     return connection
-                connection.close()  # closed by the engine, or has unexpected data
+                connection.close()
         return None
 
     def release(self, connection: http.client.HTTPConnection) -> None:
@@ -127,7 +127,10 @@ class ConnectionPool:
                 connection.close()
 
 
-def _is_readable(sock: socket.socket) -> bool:
+def is_reusable(connection: http.client.HTTPConnection) -> bool:
+    """Return whether the server has neither closed an idle connection nor sent anything on it."""
+    if connection.sock is None:
+        return False
     poller = select.poll()
-    poller.register(sock, select.POLLIN)
-    return bool(poller.poll(0))
+    poller.register(connection.sock, select.POLLIN)
+    return not poller.poll(0)

@@ -15,6 +15,7 @@ from urllib.parse import quote, urlencode, urlsplit
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.files.text_files import read_text
+from labkit.client.connection_pool import is_reusable
 from labkit.client.dialed_connection import DialedConnection
 from labkit.client.kubeconfig import KubeContext, encode_host
 from labkit.client.streams import StreamResponse
@@ -212,11 +213,15 @@ class KubeApi:
         headers = {"Accept": accept} | ({"Content-Type": content} if body is not None else {})
         self._refresh_credential()
         reused, self._idle_connection = self._idle_connection, None
+        if reused is not None and not is_reusable(reused):
+            reused.close()
+            reused = None
         connection = reused or self._new_connection(self._timeout_s)
         try:
             response = self._send(connection, method, path, query, body, headers)
         except CommandError:
-            if reused is None:
+            # The server may have acted on the request, so only one that reads is sent again.
+            if reused is None or method not in ("GET", "HEAD"):
                 raise
             connection = self._connect(self._timeout_s)  # the server had closed the idle one
             response = self._send(connection, method, path, query, body, headers)

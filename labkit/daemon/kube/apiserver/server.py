@@ -252,4 +252,6 @@ def _method_not_allowed() -> StatusError:
 
 
 def _quoted(text: str) -> str:
-    return text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", " ").replace("\r", " ")
+    """Return the content of a header's quoted string. HTTP forbids control characters in it."""
+    printable = "".join(char if char.isprintable() else repr(char)[1:-1] for char in text)
+    return printable.replace("\\", "\\\\").replace('"', '\\"')
