@@ -99,6 +99,41 @@ def _request(container: Json, resource: str) -> int:
     return amount(str(quantity)) if quantity else 0
 
 
+def storage_limits(pod: Json) -> dict[str, str]:
+    """Return the `ephemeral-storage` limits of the containers that keep running, by name."""
+    inits = pod["spec"].get("initContainers") or ()
+    sidecars = [container for container in inits if container.get("restartPolicy") == "Always"]
+    limits = {}
+    for container in (*sidecars, *pod["spec"]["containers"]):
+        resources = (container.get("resources") or {}).get("limits") or {}
+        if limit := resources.get("ephemeral-storage"):
+            limits[container["name"]] = str(limit)
+    return limits
+
+
+def storage_eviction_message(
+    pod: Json, written: Mapping[str, int], sizes: Mapping[str, int]
+) -> str:
+    """Return the eviction message if a pod exceeds a limit on `ephemeral-storage`, or "".
+
+    `written` has the bytes in each container's writable layer, and `sizes` those in each emptyDir.
+    """
+    limits = storage_limits(pod)
+    total_limit, used = sum(map(amount, limits.values())), sum(written.values())
+    for volume in pod["spec"].get("volumes") or ():
+        if (volume.get("emptyDir") or {}).get("medium") != "Memory":
+            used += sizes.get(volume["name"], 0)
+    if 0 < total_limit < used:
+        return (
+            "Pod ephemeral local storage usage exceeds the total limit of containers "
+            f"{_format_bytes(total_limit)}. "
+        )
+    for name, limit in limits.items():
+        if 0 < amount(limit) < written.get(name, 0):
+            return f'Container {name} exceeded its local ephemeral storage limit "{limit}". '
+    return ""
+
+
 def empty_dir_eviction_message(pod: Json, sizes: Mapping[str, int]) -> str:
     """Return the eviction message if an emptyDir exceeds its `sizeLimit`, or ""."""
     for volume in pod["spec"].get("volumes") or ():

@@ -11,6 +11,7 @@ from functools import partial
 from typing import NamedTuple
 
 from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.metadata import labels_of
 from labkit.base.kubeapi.pods import is_active
 from labkit.base.types import Json
 from labkit.cluster.kube.scheduler.node_info import NodeInfo
@@ -97,13 +98,27 @@ def anti_affinity_index(pod: Json) -> Iterable[str]:
     return ("all",) if anti_affinity.get(_REQUIRED) else ()
 
 
-def _term_matches(term: Json, namespace: str, other: Json, namespaces: Mapping[str, Json]) -> bool:
-    """Return whether an affinity term of a pod in `namespace` matches another pod."""
+def _selects(rule: Json, pod: Json, other: Json) -> bool:
+    """Return whether a term or constraint of `pod` selects the labels of another pod.
+
+    `matchLabelKeys` and `mismatchLabelKeys` compare with the values that `pod` itself has.
+    """
+    labels, other_labels = labels_of(pod), labels_of(other)
+    for field, must_equal in (("matchLabelKeys", True), ("mismatchLabelKeys", False)):
+        for key in rule.get(field) or ():
+            if key in labels and (other_labels.get(key) == labels[key]) != must_equal:
+                return False
+    return matches(rule.get("labelSelector"), other_labels)
+
+
+def _term_matches(term: Json, pod: Json, other: Json, namespaces: Mapping[str, Json]) -> bool:
+    """Return whether an affinity term of `pod` matches another pod."""
+    namespace = pod["metadata"].get("namespace", "default")
     metadata, selector = other["metadata"], term.get("namespaceSelector")
     names = term.get("namespaces") or ((namespace,) if selector is None else ())
     other_namespace = metadata.get("namespace", "")
     is_in_scope = other_namespace in names or matches(selector, namespaces.get(other_namespace))
-    return is_in_scope and matches(term.get("labelSelector"), metadata.get("labels"))
+    return is_in_scope and _selects(term, pod, other)
 
 
 def affinity_state_of(
@@ -115,13 +130,12 @@ def affinity_state_of(
     `namespaces` holds the labels of each namespace.
     """
     term_matches = partial(_term_matches, namespaces=namespaces or {})
-    namespace = pod["metadata"].get("namespace", "default")
     forbidden = []
     for other, node in repelling:
         terms = other["spec"]["affinity"]["podAntiAffinity"].get(_REQUIRED) or ()
         for term in terms:
             key = term.get("topologyKey", "")
-            if key in node.labels and term_matches(term, other["metadata"]["namespace"], pod):
+            if key in node.labels and term_matches(term, other, pod):
                 forbidden.append((key, frozenset((node.labels[key],))))
     if not has_pod_affinity(pod):
         return AffinityState((), (), forbidden, (), ()) if forbidden else None
@@ -137,13 +151,13 @@ def affinity_state_of(
         return frozenset(
             node.labels[key]
             for other, node in active
-            if key in node.labels and term_matches(term, namespace, other)
+            if key in node.labels and term_matches(term, pod, other)
         )
 
     required = []
     for term in pod_affinity.get(_REQUIRED) or ():
         domains = domains_of(term)
-        if not domains and term_matches(term, namespace, pod):
+        if not domains and term_matches(term, pod, pod):
             # The first pod of a group with affinity to itself may go anywhere.
             domains = frozenset(node.labels.get(term.get("topologyKey", ""), "") for node in rooms)
         required.append((term.get("topologyKey", ""), domains))
@@ -172,7 +186,6 @@ def _spread(
     rule: Json, pod: Json, active: Sequence[tuple[Json, NodeInfo]], nodes: Iterable[NodeInfo]
 ) -> SpreadConstraint:
     key, namespace = rule["topologyKey"], pod["metadata"].get("namespace")
-    selector = rule.get("labelSelector")
     domains = {
         node.name: node.labels[key]
         for node in nodes
@@ -182,13 +195,13 @@ def _spread(
     for other, node in active:
         metadata = other["metadata"]
         if node.name in domains and metadata.get("namespace") == namespace:
-            counts[domains[node.name]] += matches(selector, metadata.get("labels"))
+            counts[domains[node.name]] += _selects(rule, pod, other)
     return SpreadConstraint(
         key,
         int(rule.get("maxSkew") or 1),
         rule.get("whenUnsatisfiable", "DoNotSchedule") == "DoNotSchedule",
         counts,
-        int(matches(selector, pod["metadata"].get("labels"))),
+        int(_selects(rule, pod, pod)),
         rule.get("minDomains") or 1,
     )
 

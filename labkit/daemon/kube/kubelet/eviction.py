@@ -13,6 +13,7 @@ from labkit.cluster.kube.kubelet.eviction import (
     empty_dir_eviction_message,
     select_victim,
     shortages,
+    storage_eviction_message,
 )
 from labkit.daemon.kube.kubelet.volumes import Volumes
 
@@ -33,16 +34,25 @@ class NodePressure:
         return list(shortages(rules, {"memory": _memory(), "nodefs": (free, total)}))
 
     def pods_to_evict(
-        self, lacking: Sequence[Shortage], pods: Sequence[Json], used: Used
+        self,
+        lacking: Sequence[Shortage],
+        pods: Sequence[Json],
+        used: Used,
+        written: Mapping[str, Mapping[str, int]],
     ) -> dict[str, str]:
-        """Return the eviction message for each pod to evict, by uid. A shortage evicts one pod."""
+        """Return the eviction message for each pod to evict, by uid. A shortage evicts one pod.
+
+        `written` has the sizes of the writable layers of the pods that limit them.
+        """
         evictions = {}
         for pod in pods:
-            if any((item.get("emptyDir") or {}).get("sizeLimit")
-                   for item in pod["spec"].get("volumes") or ()):  # fmt: skip
-                reason = empty_dir_eviction_message(pod, self._volumes.sizes(pod))
-                if reason:
-                    evictions[pod["metadata"]["uid"]] = reason
+            uid, volumes = pod["metadata"]["uid"], pod["spec"].get("volumes") or ()
+            has_limit = any((volume.get("emptyDir") or {}).get("sizeLimit") for volume in volumes)
+            if has_limit or uid in written:
+                sizes = self._volumes.sizes(pod)
+                reason = empty_dir_eviction_message(pod, sizes)
+                if reason := reason or storage_eviction_message(pod, written.get(uid, {}), sizes):
+                    evictions[uid] = reason
         if lacking and not evictions and (selected := select_victim(lacking[0], pods, used)):
             evictions[selected[0]] = selected[1]
         return evictions

@@ -634,8 +634,9 @@ class Kubelet:
                 rules = (await self._client.ask("/usage", body))["eviction"]
             since = now
             desired = list(self._desired_pods.values())
+            written = await self._meter.written_bytes(desired)
             evictions = await asyncio.to_thread(
-                self._pressure.pods_to_evict, shortages, desired, pods
+                self._pressure.pods_to_evict, shortages, desired, pods, written
             )
             for uid, reason in evictions.items():
                 if self._workloads is not None:

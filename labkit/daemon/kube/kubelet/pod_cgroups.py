@@ -24,10 +24,18 @@ class PodCgroups:
         self._engine = engine
 
     def warnings_for(self, pod: Json) -> list[str]:
-        """Return a warning for each pod-level limit that this machine cannot enforce."""
-        if not container_config.cgroup_parent(pod):
-            return []
-        return self._engine.ports.runtime.cgroups.warnings_for(_limits_of(pod))
+        """Return a warning for each field with a limit that this machine cannot enforce."""
+        runtime, warnings = self._engine.ports.runtime, []
+        if container_config.cgroup_parent(pod):
+            warnings += [
+                f"spec.resources: {text}" for text in runtime.warnings_for(_limits_of(pod))
+            ]
+        for index, container in enumerate(pod["spec"]["containers"]):
+            settings = container_config.resource_settings(container.get("resources") or {})
+            if settings["NanoCpus"]:
+                for text in runtime.warnings_for(ResourceLimits(nano_cpus=settings["NanoCpus"])):
+                    warnings.append(f"spec.containers[{index}].resources.limits.cpu: {text}")
+        return warnings
 
     async def ensure(self, pod: Json) -> None:
         """Create or update a pod's cgroup. Raises LabkitError."""

@@ -289,7 +289,7 @@ class PodRuntime:
             messages.append(
                 "spec.hostUsers has no effect: in a rootless lab all pods share one user namespace"
             )
-        messages += [f"spec.resources: {warning}" for warning in self._cgroups.warnings_for(pod)]
+        messages += self._cgroups.warnings_for(pod)
         for message in messages:
             self._record_event(pod, actions.RecordEvent("NotImplemented", message, True))
 

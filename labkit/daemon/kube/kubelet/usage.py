@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import contextlib
 import time
+from collections.abc import Sequence
 from typing import Any, Protocol
 
 from labkit.base.errors import LabkitError
 from labkit.base.types import Json
+from labkit.cluster.kube.kubelet.eviction import storage_limits
 from labkit.daemon.workloads.containers import Containers
 
 
 class StatsPort(Protocol):
     """The part of an engine's container API that Meter needs."""
 
+    async def inspect(self, reference: str, *, size: bool = False) -> Json: ...
     async def stats(self, reference: str) -> dict[str, Any]: ...
 
 
@@ -53,6 +56,19 @@ class Meter:
         self.is_partial = not readings.keys() <= self._before.keys()
         self._before = readings
         return usage
+
+    async def written_bytes(self, pods: Sequence[Json]) -> dict[str, dict[str, int]]:
+        """Return the size of each writable layer, by pod uid, for the pods with a limit on it."""
+        written: dict[str, dict[str, int]] = {}
+        for pod in filter(storage_limits, pods):
+            uid = pod["metadata"]["uid"]
+            with contextlib.suppress(LabkitError, OSError):  # a container may have been removed
+                for container in await self._containers.find(f"io.kubernetes.pod.uid={uid}"):
+                    name = container.labels.get("io.kubernetes.container.name", "POD")
+                    if container.status == "running" and name != "POD":
+                        details = await self._engine.inspect(container.id, size=True)
+                        written.setdefault(uid, {})[name] = details["SizeRw"]
+        return written
 
 
 def _cpu_ns(sample: Json) -> int:

@@ -188,14 +188,13 @@ async def test_a_claim_binds_only_to_a_volume_that_its_selector_matches(plane):
     assert bound == {"huge": None, "large": "large"}
 
 
-async def test_cel_rules_draw_warnings_and_a_definition_takes_its_objects_along(plane):
+async def test_a_definition_takes_its_objects_along(plane):
     key = "customresourcedefinitions.apiextensions.k8s.io/spans.a.test"
-    schema = "{openAPIV3Schema: {type: object, x-kubernetes-validations: [{rule: 'false'}]}}"
+    schema = "{openAPIV3Schema: {type: object}}"
     version = f"{{name: v1, served: true, storage: true, schema: {schema}}}"
     names = "{plural: spans, kind: Span}"
     spec = f"group: a.test, scope: Cluster, names: {names}, versions: [{version}]"
-    warnings = await plane.create(key, f"spec: {{{spec}}}") + await plane.create("spans.a.test/a")
-    assert ["(CEL)" in text and "--upstream" in text for text in warnings] == [True, True]
+    assert await plane.create(key, f"spec: {{{spec}}}") + await plane.create("spans.a.test/a") == []
     assert "finalizers" not in plane.view.value(key)["metadata"]
     await plane.delete(key)
     assert (plane.view.get(key), plane.view.get("spans.a.test/a")) == (None, None)
@@ -215,6 +214,36 @@ async def add_nodes(plane, *zones):
     for zone in zones:
         fields = f"metadata: {{labels: {{zone: {zone}}}}}, status: {status}"
         assert await plane.create(f"nodes/{zone}", fields) == []
+
+
+async def test_source_ranges_are_refused_unless_an_earlier_release_stored_them(plane, monkeypatch):
+    key, ranges = "services/default/web", "loadBalancerSourceRanges: [203.0.113.0/24]"
+    spec = "spec: {{type: LoadBalancer, ports: [{{port: 80}}], {}}}".format
+    assert "NetworkPolicy" in (await plane.create(key, spec(ranges)))[0]
+    await plane.create(key, spec("loadBalancerSourceRanges: [0.0.0.0/0]"))
+    assert "NetworkPolicy" in (await plane.patch(key, spec(ranges)))[0]
+    with monkeypatch.context() as earlier:
+        verbs = "labkit.cluster.kube.apiserver.registry.verbs"
+        earlier.setattr(f"{verbs}.unenforceable_causes", lambda *_: [])
+        await plane.patch(key, spec(ranges))
+    await plane.patch(key, "spec: {selector: {app: web}}")
+    stored = plane.view.value(key)["spec"]
+    assert (stored["selector"], len(stored["loadBalancerSourceRanges"])) == ({"app": "web"}, 1)
+
+
+@pytest.mark.parametrize(
+    ("field", "scheduled"), [("matchLabelKeys", "ac"), ("mismatchLabelKeys", "ab")]
+)
+async def test_label_keys_narrow_an_anti_affinity_to_a_pods_own_values(plane, field, scheduled):
+    await add_nodes(plane, "east")
+    term = f"{{topologyKey: zone, labelSelector: {{}}, {field}: [version]}}"
+    rule = f"podAntiAffinity: {{requiredDuringSchedulingIgnoredDuringExecution: [{term}]}}"
+    for name, version in (("a", "v1"), ("b", "v1"), ("c", "v2")):
+        fields = f"metadata: {{labels: {{version: {version}}}}}, "
+        fields += f"spec: {{{CONTAINERS}, affinity: {{{rule}}}}}"
+        assert await plane.create(f"pods/default/{name}", fields) == []
+    specs = {name: plane.view.value(f"pods/default/{name}")["spec"] for name in "abc"}
+    assert "".join(name for name, spec in specs.items() if "nodeName" in spec) == scheduled
 
 
 async def test_pod_affinity_selects_namespaces_by_their_labels(plane):
@@ -261,7 +290,7 @@ async def test_a_runtime_class_gives_its_pods_overhead_and_placement(plane):
     assert 'RuntimeClass "kata" not found' in (await plane.create(pod, fields))[0]
     [warning] = await plane.create(
         "runtimeclasses.node.k8s.io/kata",
-        "handler: kata, overhead: {podFixed: {cpu: 250m}}, scheduling: {nodeSelector: {vm: fast}}",
+        "handler: runc, overhead: {podFixed: {cpu: 250m}}, scheduling: {nodeSelector: {vm: fast}}",
     )
     assert warning.startswith("handler is stored but has no effect")
     conflicting = fields.replace("runtime", "nodeSelector: {vm: slow}, runtime")

@@ -27,7 +27,7 @@ from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.apiserver.schema.conversion import as_stored
 from labkit.cluster.kube.apiserver.schema.decoder import DecodeError
 from labkit.cluster.kube.apiserver.schema.objects import read, type_of_resource, with_defaults
-from labkit.cluster.kube.apiserver.unimplemented import unimplemented_warnings
+from labkit.cluster.kube.apiserver.unimplemented import unenforceable_causes, unimplemented_warnings
 from labkit.cluster.kube.apiserver.validation import validate
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.apiserver.validation.resize import resize_errors, resized_spec
@@ -149,7 +149,7 @@ class Requests:
             obj = track_update(
                 empty, obj, type_of_resource(resource), creator, metadata.timestamp(now)
             )
-        causes = validate(resource, obj)
+        causes = validate(resource, obj) or unenforceable_causes(resource, obj)
         if causes:
             raise errors.invalid(resource.kind, resource.group, name, causes)
         if options.admit is not None:
@@ -357,6 +357,8 @@ class Requests:
             causes = [cause for cause in causes if cause not in tolerated]
         if subresource == "resize" and not causes:
             causes = resize_errors(after, current)
+        if subresource in ("", "ephemeralcontainers") and not causes:
+            causes = unenforceable_causes(resource, after, current)
         if causes:
             raise errors.invalid(resource.kind, resource.group, name, causes)
         if not subresource:

@@ -23,6 +23,7 @@ CRD = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/books.a.test"
 BOOKS = "/apis/a.test/{}/namespaces/default/books"
 MERGE = {"Content-Type": "application/merge-patch+json"}
 NO_EFFECT = " is stored but has no effect"
+REFUSED = ": Forbidden: it would have no effect in this lab; "
 # The lab reports these errors at the field of the manifest; upstream has an internal path or none.
 OWN_ANSWERS = {
     "spec.source": [
@@ -73,7 +74,7 @@ async def test_errors_and_warnings_are_those_of_kube_apiserver(api):
     differences = []
     for case in RECORDED["cases"]:
         answer = await create(api, manifest_of(*case["change"]), dryRun="All")
-        answer = [line for line in answer if NO_EFFECT not in line]
+        answer = [line for line in answer if NO_EFFECT not in line and REFUSED not in line]
         expected = OWN_ANSWERS.get(case["change"][1], case["answer"])
         patterns = [re.escape(line).replace(r"\.\.\.", ".+") for line in expected]
         if len(answer) != len(expected) or not all(
@@ -116,8 +117,6 @@ async def test_a_stored_version_cannot_be_removed(api):
 @pytest.mark.parametrize(
     ("base", "path", "value", "subjects"),
     [
-        ("webhook", "webhooks", [], ["ValidatingWebhookConfiguration"]),
-        ("pod", "spec.os", {"name": "windows"}, ["spec.os"]),
         ("pod", "spec.containers.0.securityContext.procMount", "Default", []),
         (
             "pod",
@@ -135,32 +134,10 @@ async def test_a_stored_version_cannot_be_removed(api):
         (
             "ingress",
             "metadata.annotations",
-            {f"nginx.ingress.kubernetes.io/{name}": "1" for name in ("use-regex", "limit-rps")},
-            ["metadata.annotations[nginx.ingress.kubernetes.io/limit-rps]"],
+            {f"nginx.ingress.kubernetes.io/{name}": "1" for name in ("use-regex", "enable-cors")},
+            ["metadata.annotations[nginx.ingress.kubernetes.io/enable-cors]"],
         ),
-        (
-            "crd",
-            "spec.versions.0.schema.openAPIV3Schema.properties.a",
-            {"type": "array", "items": {"type": "string", "x-kubernetes-validations": [{}]}},
-            [
-                (
-                    "spec.versions[0].schema.openAPIV3Schema.properties[a].items"
-                    ".x-kubernetes-validations (CEL)"
-                )
-            ],
-        ),
-        (
-            "crd",
-            "spec.versions.0.schema.openAPIV3Schema.properties",
-            {name: {"type": "string", "x-kubernetes-validations": [{}]} for name in "ab"},
-            ["x-kubernetes-validations in 2 places (CEL)"],
-        ),
-        (
-            "pod",
-            "spec.containers.0.resources.limits",
-            {"ephemeral-storage": "1Gi"},
-            ["spec.containers[0].resources.limits[ephemeral-storage]"],
-        ),
+        ("pod", "spec.containers.0.resources.limits", {"ephemeral-storage": "1Gi"}, []),
         (
             "pod",
             "spec.volumes",
@@ -178,8 +155,53 @@ async def test_a_field_without_effect_draws_a_warning(api, base, path, value, su
     assert [line.partition(NO_EFFECT)[0] for line in answer] == [f"Warning: {s}" for s in subjects]
 
 
+@pytest.mark.parametrize(
+    ("base", "path", "value", "subject"),
+    [
+        ("webhook", "webhooks", [], "ValidatingWebhookConfiguration"),
+        ("pod", "spec.os", {"name": "windows"}, "spec.os"),
+        (
+            "deployment",
+            "spec.template.spec.securityContext.appArmorProfile",
+            {"type": "Localhost", "localhostProfile": "deny-write"},
+            "spec.template.spec.securityContext.appArmorProfile",
+        ),
+        (
+            "ingress",
+            "metadata.annotations",
+            {"nginx.ingress.kubernetes.io/limit-rps": "1"},
+            "metadata.annotations[nginx.ingress.kubernetes.io/limit-rps]",
+        ),
+        (
+            "crd",
+            "spec.versions.0.schema.openAPIV3Schema.properties.a",
+            {"type": "array", "items": {"type": "string", "x-kubernetes-validations": [{}]}},
+            (
+                "spec.versions[0].schema.openAPIV3Schema.properties[a].items"
+                ".x-kubernetes-validations (CEL)"
+            ),
+        ),
+        (
+            "crd",
+            "spec.versions.0.schema.openAPIV3Schema.properties",
+            {name: {"type": "string", "x-kubernetes-validations": [{}]} for name in "ab"},
+            "x-kubernetes-validations in 2 places (CEL)",
+        ),
+    ],
+)
+async def test_a_rule_without_effect_is_refused_with_the_way_on(api, base, path, value, subject):
+    [answer] = await create(api, manifest_of(base, path, value))
+    assert re.fullmatch(re.escape(subject + REFUSED) + ".+", answer)
+
+
+async def test_a_warning_about_a_name_with_control_characters_is_a_valid_header(api):
+    [answer] = await create(api, manifest_of("pod", "spec.a\x00\x1b\x7f\n", 1))
+    assert answer == r'Warning: unknown field "spec.a\x00\x1b\x7f\n"'
+
+
 async def test_an_update_repeats_warnings_only_if_it_changes_the_spec(api):
-    await create(api, manifest_of("deployment", "spec.template.spec.os", {"name": "windows"}))
+    options = "spec.template.spec.securityContext.seLinuxOptions"
+    await create(api, manifest_of("deployment", options, {"level": "s0"}))
     path = "/apis/apps/v1/namespaces/default/deployments/a"
     assert await patch(api, path, {"metadata": {"labels": {"a": "b"}}}) == []
     assert len(await patch(api, path, {"spec": {"replicas": 2}})) == 1

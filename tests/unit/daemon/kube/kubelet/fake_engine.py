@@ -234,9 +234,10 @@ class FakeEngine:
         self.events = SimpleNamespace(stream=self.containers.events)
         self.logs = SimpleNamespace(open=self.containers.open_log)
         self.system = self
+        cgroups = FakeCgroups()
         self.ports = SimpleNamespace(
             probe=SimpleNamespace(mode="rootful"),
-            runtime=SimpleNamespace(cgroups=FakeCgroups()),
+            runtime=SimpleNamespace(cgroups=cgroups, warnings_for=cgroups.warnings_for),
             images=SimpleNamespace(get=str, layer_paths=lambda _: [layer]),
         )
 
