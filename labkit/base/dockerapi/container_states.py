@@ -23,6 +23,8 @@ Action = Literal[
 ]  # fmt: skip
 
 STATES: tuple[Status, ...] = get_args(Status)
+SHARED_OOM = "org.labkit.shared-memory-ran-out"
+"""The attribute of an `oom` event for a container that had not reached a limit of its own."""
 
 
 @dataclass(frozen=True, slots=True)

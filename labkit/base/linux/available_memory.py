@@ -1,19 +1,23 @@
-"""The memory and the cores available to this process, given the host and its cgroups' limits."""
+"""The memory, cores and processes available to this one, given the host and its cgroups."""
 
 from __future__ import annotations
 
 import contextlib
 import os
+import resource
 from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 
 _COMPILER_BYTES = 256 << 20
 """The memory to allow for each compiler; the largest in a build of Linux takes 171 MB."""
 _FILES = {
-    "": ("memory.max", "memory.current", ""),
-    "memory": ("memory.limit_in_bytes", "memory.usage_in_bytes", "total_"),
+    "": (("memory.max", "memory.high"), "memory.current", ""),
+    "memory": (("memory.limit_in_bytes",), "memory.usage_in_bytes", "total_"),
 }
-"""For cgroup v2 and v1, by directory: the limit file, usage file and memory.stat prefix."""
+"""For cgroup v2 and v1, by directory: the limit files, usage file and memory.stat prefix.
+
+Above memory.high, which is systemd's MemoryHigh, the kernel slows a cgroup almost to a halt.
+"""
 
 
 def available_bytes(proc: Path = Path("/proc"), groups: Path = Path("/sys/fs/cgroup")) -> int:
@@ -34,14 +38,14 @@ def total_bytes(proc: Path = Path("/proc"), groups: Path = Path("/sys/fs/cgroup"
     """Return the machine's memory, or the lowest limit of an ancestor cgroup."""
     limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
     for hierarchy, group in _ancestor_cgroups(proc, "memory"):
-        with contextlib.suppress(OSError, ValueError):
-            limits.append(int((groups / hierarchy / group / _FILES[hierarchy][0]).read_text()))
+        limits += _read_limits(groups / hierarchy / group, *_FILES[hierarchy][0])
     return min(limits)
 
 
 def total_cores(proc: Path = Path("/proc"), groups: Path = Path("/sys/fs/cgroup")) -> float:
-    """Return the machine's cores, or the lowest quota of an ancestor cgroup."""
-    limits = [float(os.cpu_count() or 1)]
+    """Return the cores that this process may run on, or the lowest quota of an ancestor cgroup."""
+    has_affinity = hasattr(os, "sched_getaffinity")  # macOS runs only the clients
+    limits = [float(len(os.sched_getaffinity(0)) if has_affinity else os.cpu_count() or 1)]
     for hierarchy, group in _ancestor_cgroups(proc, "cpu"):
         names = ("cpu.cfs_quota_us", "cpu.cfs_period_us") if hierarchy else ("cpu.max",)
         with contextlib.suppress(OSError, ValueError):
@@ -52,9 +56,19 @@ def total_cores(proc: Path = Path("/proc"), groups: Path = Path("/sys/fs/cgroup"
     return min(limits)
 
 
+def total_processes(proc: Path = Path("/proc"), groups: Path = Path("/sys/fs/cgroup")) -> int:
+    """Return the lowest limit on processes and threads: the kernel's, the user's or a cgroup's."""
+    limits = [1 << 22, *_read_limits(proc / "sys/kernel", "pid_max", "threads-max")]
+    if (user_limit := resource.getrlimit(resource.RLIMIT_NPROC)[0]) != resource.RLIM_INFINITY:
+        limits.append(user_limit)
+    for hierarchy, group in _ancestor_cgroups(proc, "pids"):
+        limits += _read_limits(groups / hierarchy / group, "pids.max")
+    return min(limits)
+
+
 def compiler_jobs(proc: Path = Path("/proc"), groups: Path = Path("/sys/fs/cgroup")) -> int:
     """Return how many compilers can run at once within the limits on CPU and memory."""
-    cores = min(round(total_cores(proc, groups)), len(os.sched_getaffinity(0)))
+    cores = round(total_cores(proc, groups))
     return max(1, min(cores, available_bytes(proc, groups) // _COMPILER_BYTES))
 
 
@@ -72,8 +86,19 @@ def _ancestor_cgroups(proc: Path, controller: str) -> Iterator[tuple[str, PurePo
                 yield from ((hierarchy, group) for group in (cgroup, *cgroup.parents))
 
 
-def _headroom_bytes(directory: Path, limit_file: str, usage_file: str, prefix: str) -> int:
-    unused = int((directory / limit_file).read_text()) - int((directory / usage_file).read_text())
+def _read_limits(directory: Path, *names: str) -> list[int]:
+    """Return the numbers in those of the files that exist and do not say `max`."""
+    limits = []
+    for name in names:
+        with contextlib.suppress(OSError, ValueError):
+            limits.append(int((directory / name).read_text()))
+    return limits
+
+
+def _headroom_bytes(
+    directory: Path, limit_files: tuple[str, ...], usage_file: str, prefix: str
+) -> int:
+    unused = min(_read_limits(directory, *limit_files)) - int((directory / usage_file).read_text())
     # The page cache counts as used, but the kernel reclaims it on demand.
     cached = (f"{prefix}inactive_file", f"{prefix}active_file")
     lines = map(str.split, (directory / "memory.stat").read_text().splitlines())

@@ -6,6 +6,7 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from labkit.base.dockerapi.container_states import SHARED_OOM
 from labkit.base.types import Json
 from labkit.commands.advice.evidence import EngineEvidence
 
@@ -53,6 +54,8 @@ class Ending:
     """The signals that the engine was asked to send, with their times."""
     was_stopped: bool = False
     was_out_of_memory: bool = False
+    is_shared_oom: bool = False
+    """True if the memory that ran out was not that of its own limit."""
 
     def stop_timeout(self) -> str | None:
         """Explain a stop that had to kill the container."""
@@ -81,10 +84,13 @@ class Ending:
     def out_of_memory(self) -> str | None:
         if not self.was_out_of_memory or not self.code or self.requested_signal():
             return None
-        return (
-            f"{self.name} exceeded its memory limit, and the kernel killed it (OOMKilled): raise "
-            "the limit"
-        )
+        if self.is_shared_oom:
+            return (
+                f"the lab or the machine ran out of memory, and the kernel killed {self.name} "
+                "(OOMKilled), which had reached no limit of its own: `%docker stats --no-stream` "
+                "shows what else takes memory"
+            )
+        return f"{self.name} exceeded its memory limit, and was killed (OOMKilled): raise the limit"
 
 
 def endings(events: Sequence[Json]) -> list[Ending]:
@@ -99,6 +105,7 @@ def endings(events: Sequence[Json]) -> list[Ending]:
         run = runs[identifier]
         run.was_stopped |= action == "stop"
         run.was_out_of_memory |= action == "oom"
+        run.is_shared_oom |= action == "oom" and SHARED_OOM in attributes
         if action == "kill":
             run.signals.append((int(attributes["signal"]), at_s))
         elif action == "die":
@@ -114,6 +121,7 @@ def ending_of(container: Json, engine: EngineEvidence) -> Ending:
     ending = recorded[0] if recorded else Ending(name)
     ending.name, ending.code = name, state["ExitCode"]
     ending.was_out_of_memory = bool(state.get("OOMKilled"))
+    ending.is_shared_oom |= container.get("HostConfig", {}).get("Memory") == 0
     return ending
 
 

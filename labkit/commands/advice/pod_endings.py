@@ -45,6 +45,14 @@ def _is_recent(ended: Json) -> bool:
     return age.total_seconds() < _RECENT_S
 
 
+def _memory_cause(pod: Json, container: Json) -> str:
+    """Return the limit for which a process of a pod's container is killed, as a predicate."""
+    for owner, whose in ((container, ""), (pod["spec"], "the Pod’s ")):
+        if limit := ((owner.get("resources") or {}).get("limits") or {}).get("memory"):
+            return f"exceeded {whose}`resources.limits.memory` ({limit})"
+    return "was running when the lab or the machine ran out of memory"
+
+
 def explain_kill(pod: Json, read: Read) -> str | None:
     """Return why the kernel or the kubelet ended a container, which its log cannot show."""
     name = pod["metadata"]["name"]
@@ -53,11 +61,8 @@ def explain_kill(pod: Json, read: Read) -> str | None:
         if advice := explain_millibytes(limit):
             return f"the memory limit of {name} is {limit}; {advice}"
         if ended.get("reason") == "OOMKilled":
-            cause = (
-                f"exceeded `resources.limits.memory` ({limit})" if limit else "ran out of memory"
-            )
             return (
-                f"{spec['name']} {cause}, and the kernel killed it: "
+                f"{spec['name']} {_memory_cause(pod, spec)}, and was killed: "
                 f"`kubectl describe pod {name}` shows OOMKilled"
             )
         if kill := _kubelet_kill(pod, spec, ended, read):

@@ -53,6 +53,7 @@ from labkit.commands.advice.stale_images import explain_stale_container
 from labkit.commands.advice.stale_settings import changed_env_files
 from labkit.commands.compose import labels
 from labkit.commands.explain.context import DELETED, Context
+from labkit.commands.explain.exhaustion import exhaustion
 from labkit.commands.explain.programs import (
     edited_files,
     file_findings,
@@ -185,6 +186,7 @@ class _Examination:
             return section
         stats = f"{container.docker} stats --no-stream {container.name}"
         section.findings += throttling(context, container, self._name, stats, section)
+        section.findings += exhaustion(context, container, self._name)
         section.findings += [*self._ports(), *self._health()]
         section.findings += log_notes(
             context, filesystem, self._quotable_log or self._log, self._logs
@@ -326,9 +328,6 @@ class _Examination:
             text = f"{self._name} exited, and its policy restarted it {ago(started_s)}"
             text += f" (restart {restarts})"
             yield self._with_log(text)._replace(is_fault=restarts > 2, is_unsettled=restarts <= 2)
-        if self._state.get("OOMKilled"):
-            text = f"the kernel has killed a process of {self._name} at its memory limit"
-            yield Finding(text, self._inspect)
 
     def _ports(self) -> Iterator[Finding]:
         container, failures = self._container, []

@@ -70,6 +70,7 @@ from labkit.commands.advice.pod_endings import explain_crash, explain_kill
 from labkit.commands.advice.pods import explain_pod
 from labkit.commands.advice.processes import Process, explain_failure
 from labkit.commands.explain.context import Context
+from labkit.commands.explain.exhaustion import exhaustion
 from labkit.commands.explain.programs import (
     file_findings,
     log_notes,
@@ -225,6 +226,7 @@ class _ContainerExamination:
             output = f"{ended.get('message', '')}\n{log}" if ended else log
             section.findings += self._contents(container, output, long_log)
             section.findings += throttling(context, container, self._title, self._describe, section)
+            section.findings += exhaustion(context, container, self._title)
         elif is_running and "cpu" in self._spec.get("resources", {}).get("limits", {}):
             section.unexamined.append("whether the Pods are throttled at their CPU limits")
         is_explained = any(finding.is_fault for finding in section.findings)

@@ -288,7 +288,7 @@ def _format_status(lab_status: dict[str, Any]) -> str:
     ]
     lines += [f"  note: {warning}" for warning in lab_status.get("warnings", ())]
     lines += [
-        f"  note: no {limit['name']} limits: {limit['why']}"
+        f"  note: no {limit['name']} cgroup: {limit['why']}"
         for limit in lab_status.get("limits", ())
         if not limit["holds"]
     ]

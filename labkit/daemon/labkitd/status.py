@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 
 
 _REGISTRY_WAIT_S = 0.3
+_SAMPLED = "the lab measures containers instead, and kills at their memory limits"
 # One sample limit of each kind, valid on every machine. They are only used to query which limits
 # cannot be enforced.
 _SAMPLES = {
@@ -42,11 +43,13 @@ _SAMPLES = {
 
 
 def limits(groups: CgroupDriver) -> list[dict[str, Any]]:
-    """Return, for each kind of limit, whether it is enforced here and Docker's warning if not."""
+    """Return, for each kind of limit, whether a cgroup enforces it, and what happens if not."""
     rows = []
     for name, sample in _SAMPLES.items():
         reason = " ".join(groups.warnings_for(sample))
-        rows.append({"name": name, "holds": not reason, "why": reason})
+        is_sampled = bool(reason) and name == "memory"
+        why = _SAMPLED if is_sampled else reason
+        rows.append({"name": name, "holds": not reason, "why": why, "is_sampled": is_sampled})
     return rows
 
 
@@ -158,11 +161,14 @@ def _finding_json(finding: Finding) -> dict[str, Any]:
 
 def _limit_json(limit: dict[str, Any], machine: Machine) -> dict[str, Any]:
     is_enforced = limit["holds"]
+    meaning = "containers run without this limit and print a warning"
+    if limit["is_sampled"]:
+        meaning = "lessons about the memory cgroup itself are skipped"
     return {
         "name": f"{limit['name']} limits",
         "ok": is_enforced,
         "found": "enforced" if is_enforced else limit["why"],
-        "meaning": "" if is_enforced else "containers run without this limit and print a warning",
+        "meaning": "" if is_enforced else meaning,
         "fix": "" if is_enforced else _limit_fix(machine),
     }
 

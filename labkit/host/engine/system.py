@@ -284,7 +284,7 @@ def _limits(controllers: frozenset[str]) -> tuple[JsonDict, list[str]]:
     warnings = [
         f"WARNING: No {feature} support"
         for is_supported, feature in (
-            (memory, "memory limit"),
+            (memory, "memory cgroup"),
             (cpu, "cpu cfs quota"),
             (cpu, "cpu shares"),
             ("cpuset" in controllers, "cpuset"),

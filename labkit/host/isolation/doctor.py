@@ -146,7 +146,7 @@ def _check_cgroups(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
             "cgroups",
             False,
             "not writable by this user" if host_kind != "none" else "not mounted",
-            "limits such as --memory are not enforced; each one prints a warning",
+            "the lab enforces --memory itself; other limits, such as --cpus, print a warning",
             fix,
         )
         return

@@ -19,6 +19,8 @@ class ExitStatus:
     """The time of exit, in nanoseconds of CLOCK_REALTIME."""
     oom_killed: bool = False
     error: str = ""
+    is_shared_oom: bool = False
+    """True if the memory of its pod, the lab or the machine ran out, and not its own limit."""
 
 
 def read_exit(directory: Path) -> ExitStatus | None:

@@ -14,16 +14,21 @@ import os
 import signal
 import socket
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, LabkitError, SystemFailure
+from labkit.base.linux.available_memory import total_processes
 from labkit.base.linux.syscalls import memfd_create
 from labkit.host.isolation.cgroups import Cgroup, CgroupDriver
 from labkit.host.isolation.cgroups.creation_plan import CgroupPlan
+from labkit.host.isolation.cgroups.limits import without_memory_warnings
+from labkit.host.isolation.cgroups.processes import ProcessTable
 from labkit.host.isolation.exit_status import SHIM_FILES, ExitStatus, read_exit
+from labkit.host.isolation.memory_watcher import WATCH_FILE, MemoryWatch, MemoryWatcher
 from labkit.host.isolation.native import SealedExecutable
 from labkit.host.isolation.probe import in_initial_userns
 from labkit.host.isolation.protocol import Message, connect
@@ -36,6 +41,7 @@ from labkit.host.isolation.spec import (
     NamespaceChoice,
     ProcessSpec,
     ResourceLimits,
+    Rlimit,
 )
 from labkit.host.isolation.spec_encoding import FdTable, LaunchContext, encode
 from labkit.host.isolation.start_errors import failure_from
@@ -51,7 +57,8 @@ Connect = Callable[[int], Awaitable[None]]
 _STATE_HELD = 1  # of LK_STATE_* in native/protocol.h
 _SPEC_FD = 4  # LK_SPEC_FD
 _LIMIT_STEP = b"set a limit"  # native/groups.c
-_STALE = frozenset((*SHIM_FILES, "exit.json", "timeline.bin"))
+_STALE = frozenset((*SHIM_FILES, "exit.json", "timeline.bin", WATCH_FILE))
+_DEFAULT_PROCESSES_MAX = 8192
 
 
 def _can_use_prepared_netns(spec: ContainerSpec | None) -> bool:
@@ -128,11 +135,19 @@ class Runtime:
         self._program = program or SealedExecutable()
         self._nursery = Nursery(self._program, host, self.cgroups)
         self._userxattr = not in_initial_userns()
+        self._processes = ProcessTable()
+        self._memory_watcher: MemoryWatcher | None = None
+        if "memory" not in self.cgroups.controllers:
+            self._memory_watcher = MemoryWatcher(self._processes, self.cgroups.parent_memory_bytes)
+        # A fork loop must leave the lab enough processes to report it and to stop it.
+        self._default_processes = min(total_processes() * 3 // 4, _DEFAULT_PROCESSES_MAX)
 
     def close(self) -> None:
         """Stop the idle shims and close the shim executable. Containers keep running."""
         self._nursery.close()
         self._program.close()
+        if self._memory_watcher is not None:
+            self._memory_watcher.close()
 
     @property
     def helpers(self) -> list[int]:
@@ -145,7 +160,30 @@ class Runtime:
 
     def warnings_for(self, limits: ResourceLimits) -> list[str]:
         """Return Docker's warning for each limit that this machine cannot enforce."""
-        return self.cgroups.warnings_for(limits)
+        return self._remaining_warnings(self.cgroups.warnings_for(limits))
+
+    def _remaining_warnings(self, warnings: Iterable[str]) -> list[str]:
+        return without_memory_warnings(warnings) if self._memory_watcher else list(warnings)
+
+    def _with_process_limit(self, limits: ResourceLimits) -> ResourceLimits:
+        if limits.pids or "pids" not in self.cgroups.controllers:
+            return limits
+        return replace(limits, pids=self._default_processes)
+
+    def _with_process_rlimit(self, process: ProcessSpec) -> ProcessSpec:
+        """Limit processes without a cgroup. The kernel counts those of a user ID together."""
+        has_limit = any(rlimit.name == "nproc" for rlimit in process.rlimits)
+        if has_limit or "pids" in self.cgroups.controllers:
+            return process
+        default = Rlimit("nproc", self._default_processes, self._default_processes)
+        return replace(process, rlimits=(*process.rlimits, default))
+
+    def _replace_cgroup(self, shim: Shim, watch: MemoryWatch) -> None:
+        """Measure what the container's cgroup has no controller for."""
+        if "pids" not in self.cgroups.controllers:
+            shim.process_table = self._processes
+        if self._memory_watcher is not None:
+            shim.watch_memory(self._memory_watcher, watch)
 
     # Starting ---------------------------------------------------------------------------------
 
@@ -169,7 +207,7 @@ class Runtime:
         timeline.bin behind.
         """
         group = self.cgroups.open(f"{spec.cgroup_parent}/{spec.id}".lstrip("/"))
-        cgroup_plan = self.cgroups.order(group.name, spec.limits)
+        cgroup_plan = self.cgroups.order(group.name, self._with_process_limit(spec.limits))
         try:
             shim = await self._launch(
                 spec, spec.process, io, directory, group, cgroup_plan, hold, connect=connect
@@ -180,6 +218,10 @@ class Runtime:
             raise
         finally:
             self._nursery.refill()
+        watch = MemoryWatch(directory, set(), spec.cgroup_parent, spec.limits.memory_bytes)
+        if self._memory_watcher is not None and watch.limit_bytes > 0:
+            watch.save()
+        self._replace_cgroup(shim, watch)
         return shim
 
     async def exec(
@@ -201,11 +243,14 @@ class Runtime:
         group = container.group
         cgroup_plan = self.cgroups.entry(group.name)
         try:
-            return await self._launch(
+            shim = await self._launch(
                 None, process, io, directory, group, cgroup_plan, hold, container
             )
         finally:
             self._nursery.refill()
+        if container.memory_watch is not None and not container.has_exited:
+            self._replace_cgroup(shim, container.memory_watch)
+        return shim
 
     async def _launch(
         self,
@@ -224,7 +269,8 @@ class Runtime:
                 os.unlink(directory / name)
         shim = Shim(directory, group, is_exec=spec is None, tty=process.tty)
         shim.translate = partial(self.cgroups.translate_warnings, cgroup_plan)
-        shim.warnings = cgroup_plan.warnings
+        shim.warnings = tuple(self._remaining_warnings(cgroup_plan.warnings))
+        process = self._with_process_rlimit(process)
         try:
             await self._send_spec(shim, spec, process, io, cgroup_plan, hold, target)
             network_task = _start_network_setup(
@@ -378,6 +424,10 @@ class Runtime:
         with contextlib.suppress(OSError, ValueError, KeyError):
             identity = json.loads((directory / "shim.json").read_bytes())
             shim.pid, shim.tty = int(identity["pid"]), bool(identity["tty"])
+        if not is_exec:
+            watch = MemoryWatch(directory, set(), group.name.rpartition("/")[0])
+            watch.load()
+            self._replace_cgroup(shim, watch)
         return shim
 
     async def _clean_up_dead_shim(
@@ -387,7 +437,9 @@ class Runtime:
         recorded = read_exit(directory)
         oom = False
         if not is_exec:
-            oom = group.oom_kills() > 0
+            watch = MemoryWatch(directory, set())
+            watch.load()
+            oom = watch.kills > 0 or group.oom_kills() > 0
             await asyncio.to_thread(group.remove)
         for name in SHIM_FILES:
             with contextlib.suppress(FileNotFoundError):

@@ -9,6 +9,7 @@ import signal
 import socket
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -17,6 +18,9 @@ from labkit.base.errors import Conflict, InvalidParameter, SystemFailure, Unavai
 from labkit.base.linux.syscalls import pidfd_send_signal
 from labkit.base.network.stdio_connection import open_stdio_connection
 from labkit.host.isolation.cgroups import Cgroup
+from labkit.host.isolation.cgroups.limits import without_memory_warnings
+from labkit.host.isolation.cgroups.processes import ProcessTable, process_rlimit, read_status
+from labkit.host.isolation.memory_watcher import MemoryWatch, MemoryWatcher
 from labkit.host.isolation.protocol import Connection, Message
 from labkit.host.isolation.shim_pool import ReadyShim
 from labkit.host.isolation.spec import ResourceLimits, Step, Streams
@@ -78,6 +82,11 @@ class Shim:
         """The daemon's end of the connection requested by IoSpec.client, until attach()
         returns it.
         """
+        self.memory_watch: MemoryWatch | None = None
+        """The container's watch, which its execs share; None if its cgroup limits memory."""
+        self._memory_watcher: MemoryWatcher | None = None
+        self.process_table: ProcessTable | None = None
+        """The source of the container's process count; None if its cgroup counts them."""
 
     def __repr__(self) -> str:
         return f"<Shim {self.directory.name} pid={self.pid} init={self.init_pid}>"
@@ -111,6 +120,20 @@ class Shim:
             if self._pidfd >= 0:
                 os.close(self._pidfd)
             self._pidfd = message.fd
+
+    def watch_memory(self, watcher: MemoryWatcher, watch: MemoryWatch) -> None:
+        """Count the process towards a limit that `watcher` enforces, until it exits."""
+        if self._exit is None:
+            self.memory_watch, self._memory_watcher = watch, watcher
+            watch.roots.add(self.init_pid)
+            watcher.watch(watch)
+
+    def _stop_watching(self) -> None:
+        watcher, self._memory_watcher = self._memory_watcher, None
+        if watcher is not None and self.memory_watch is not None:
+            self.memory_watch.roots.discard(self.init_pid)
+            if not self.is_exec:
+                watcher.forget(self.memory_watch)
 
     def _handle_event(self, message: Message) -> None:
         if message.kind in (Kind.HELD, Kind.STARTED):
@@ -162,8 +185,11 @@ class Shim:
         if self._exit is not None:
             return
         # OOM kills are counted per cgroup, so they apply to an exec only if it died of SIGKILL.
-        oom_killed = (not self.is_exec or code == _SHIM_DIED) and self.group.oom_kills() > 0
-        self._exit = ExitStatus(code, finished_at_ns, oom_killed, error)
+        oom_killed = (not self.is_exec or code == _SHIM_DIED) and self.oom_kills() > 0
+        is_watched = self.memory_watch is not None and self.memory_watch.kills > 0
+        is_shared = oom_killed and not (is_watched or self.group.has_reached_memory_limit())
+        self._exit = ExitStatus(code, finished_at_ns, oom_killed, error, is_shared)
+        self._stop_watching()
         for waiter in self._waiters:
             if not waiter.done():
                 waiter.set_result(self._exit)
@@ -337,16 +363,33 @@ class Shim:
         return self.group.pids()
 
     def stats(self) -> CgroupStats:
-        return self.group.stats()
+        stats = self.group.stats()
+        if self.process_table is None:
+            return stats
+        roots = tuple(self.memory_watch.roots) if self.memory_watch else (self.init_pid,)
+        pids = self.process_table.trees({self: roots})[self]
+        threads = sum(read_status(pid).get("Threads", 0) for pid in pids)
+        return replace(stats, pids_current=threads, pids_limit=process_rlimit(self.init_pid))
+
+    def oom_kills(self) -> int:
+        """Return how many of the container's processes were killed for lack of memory."""
+        return self.group.oom_kills() if self.memory_watch is None else self.memory_watch.kills
 
     async def update(self, limits: ResourceLimits) -> list[str]:
         """Update the running container's limits; return a warning for each that cannot be
         enforced.
         """
-        return await asyncio.to_thread(self.group.update, limits)
+        warnings = await asyncio.to_thread(self.group.update, limits)
+        if self._memory_watcher is None or self.memory_watch is None:
+            return warnings
+        self.memory_watch.limit_bytes = limits.memory_bytes
+        self.memory_watch.save()
+        self._memory_watcher.watch(self.memory_watch)
+        return without_memory_warnings(warnings)
 
     def detach(self) -> None:
         """Close all handles to the shim and leave it running, as on daemon shutdown."""
+        self._stop_watching()
         if self._connection is not None:
             self._connection.close()
         if self.first_client is not None:

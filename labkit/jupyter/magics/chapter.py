@@ -104,9 +104,9 @@ def describe(status: Mapping[str, Any]) -> list[str]:
     where = " in a kernel of its own" if status.get("kernel") == "own" else ""
     parts = [f"{status['mode']}{where}"]
     limits = status.get("limits", ())
-    holding = [limit["name"] for limit in limits if limit["holds"]]
+    holding = [limit["name"] for limit in limits if limit["holds"] or limit.get("is_sampled")]
     parts.append(f"limits that hold: {', '.join(holding) or 'none'}")
-    if missing := [limit["name"] for limit in limits if not limit["holds"]]:
+    if missing := [limit["name"] for limit in limits if limit["name"] not in holding]:
         parts.append(f"not enforced here: {', '.join(missing)}")
     images = status.get("images")
     if isinstance(images, Mapping):

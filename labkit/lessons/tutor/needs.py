@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 _DOCTOR = "`%lab doctor` shows how to get"
 _OWN_KERNEL = "in the kernel, which this machine lacks; `labkit up --kernel own` provides it"
 _NEEDS = {
-    "memory-limit": f"memory limits, which this engine does not enforce; {_DOCTOR} them",
+    "memory-limit": f"the memory cgroup, which this engine cannot use; {_DOCTOR} cgroups",
     "cpu-limit": f"CPU limits, which this engine does not enforce; {_DOCTOR} them",
     "pids-limit": f"process limits, which this engine does not enforce; {_DOCTOR} them",
     "pause": f"the cgroup freezer, which this engine cannot use; {_DOCTOR} cgroups",

@@ -216,7 +216,7 @@ class Runner:
     def missing_feature(self, needs: Collection[Need]) -> str:
         """Describe the first of `needs` that this lab lacks, or return ""."""
         if "memory" in needs and not self._docker.json("GET", "/info")["MemoryLimit"]:
-            return "memory limits, which this lab does not enforce"
+            return "the kernel's memory limits, for which this lab has no cgroups"
         if "freezer" in needs and self._docker.json("GET", "/info")["CgroupDriver"] == "none":
             return "`docker pause`, for which this lab has no cgroups"
         return ""

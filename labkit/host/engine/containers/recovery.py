@@ -256,6 +256,7 @@ class _LostExitStatus:
     # 128 + SIGKILL, as for a process that was killed.
     code = 137
     oom_killed = False
+    is_shared_oom = False
     error = "the container's processes and their records are gone"
 
     @property

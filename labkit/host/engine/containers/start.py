@@ -9,6 +9,7 @@ import time
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.container_states import SHARED_OOM
 from labkit.base.errors import Conflict, LabkitError
 from labkit.host.engine.containers import restart_policy
 from labkit.host.engine.containers.health import initial_health, stop_health
@@ -247,9 +248,9 @@ class ContainerStarter:
         events = []
         # If the flag was already set, an exec was killed earlier and has reported the event.
         if status.oom_killed and not before.oom_killed:
-            events.append(
-                self._events.make("container", "oom", container.id, container.attributes())
-            )
+            shared = {SHARED_OOM: "true"} if status.is_shared_oom else {}
+            attributes = container.attributes(**shared)
+            events.append(self._events.make("container", "oom", container.id, attributes))
         attributes = container.attributes(
             exitCode=str(status.code), execDuration=str(ran_ns // 1_000_000_000)
         )

@@ -184,12 +184,13 @@ class ContainerInspector:
 
 def _state_json(container: Container) -> JsonDict:
     state = container.state
+    has_lost_process = state.is_live and container.shim is not None and container.shim.oom_kills()
     result: JsonDict = {
         "Status": state.status,
         "Running": state.is_running,
         "Paused": state.status == "paused",
         "Restarting": state.status == "restarting",
-        "OOMKilled": state.oom_killed,
+        "OOMKilled": state.oom_killed or bool(has_lost_process),
         "Dead": state.status == "dead",
         "Pid": state.pid,
         "ExitCode": state.exit_code,

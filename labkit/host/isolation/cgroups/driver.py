@@ -74,8 +74,7 @@ class CgroupDriver:
     """The manager of the cgroups of one lab (`instance`), in whichever hierarchies the host has.
 
     `root` (or LABKIT_CGROUP_ROOT) names a delegated tree: a v2 directory, or one directory per v1
-    controller. Without a usable hierarchy, cgroups exist in name only and every limit produces a
-    warning.
+    controller. Without a usable hierarchy, cgroups exist in name only.
     """
 
     def __init__(
@@ -92,6 +91,8 @@ class CgroupDriver:
         self._orders: dict[ResourceLimits, CgroupPlan] = {}
         self._warnings: dict[ResourceLimits, list[str]] = {}
         self._programs: dict[tuple[str, ...], int] = {}
+        self.parent_memory_bytes: dict[str, int] = {}
+        """The memory limits of `ensure_parent` by name, if there is no controller to hold them."""
         if self.layout.uses_unified:
             base = usable_unified_base(self.layout)
             if base is not None:
@@ -348,6 +349,8 @@ class CgroupDriver:
                 f"cannot create cgroup {name}: {error.filename}: {error.strerror}"
             ) from error
         group.update(limits)
+        if "memory" not in self.controllers:
+            self.parent_memory_bytes[name] = limits.memory_bytes
 
     def open(self, name: str, *, leader: int | None = None) -> Cgroup:
         """Return an existing cgroup, for example one that a previous daemon created."""

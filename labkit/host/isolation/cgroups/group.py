@@ -327,6 +327,10 @@ class Cgroup:
                 return int(line.split()[1])
         return 0
 
+    def has_reached_memory_limit(self) -> bool:
+        """Return whether its own limit has refused memory, and not only one of an ancestor."""
+        return self.stats().memory_failcnt > 0
+
     def read(self, file: str) -> str:
         """Return the text of a control file such as `memory.failcnt`; empty if it does
         not exist.

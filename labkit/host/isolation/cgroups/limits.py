@@ -81,6 +81,11 @@ _THROTTLE_V2 = {
 }
 
 
+def without_memory_warnings(warnings: Iterable[str]) -> list[str]:
+    """Return the warnings that remain where the memory watcher enforces the memory limit."""
+    return [warning for warning in warnings if warning not in (NO_MEMORY, NO_SWAP)]
+
+
 def swap_total(limits: ResourceLimits) -> int | None:
     """Return the limit on memory plus swap: -1 for unlimited, None to leave it unchanged.
 

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Callable, Iterable
+import threading
+from collections.abc import Callable, Iterable, Mapping
+from typing import TypeVar
 
 from labkit.base.linux.syscalls import pidfd_open, pidfd_send_signal
+
+_Key = TypeVar("_Key")
 
 
 def kill_all(pids: Iterable[int], members: Callable[[], Iterable[int]], number: int) -> None:
@@ -30,42 +34,79 @@ def kill_all(pids: Iterable[int], members: Callable[[], Iterable[int]], number: 
             os.close(handle)
 
 
-def _parents() -> dict[int, int]:
-    """Return the parent PID of every visible process, by PID."""
-    parents: dict[int, int] = {}
-    for name in os.listdir("/proc"):
-        if not name.isdecimal():
-            continue
-        try:
-            with open(f"/proc/{name}/stat", "rb") as file:
-                # The command name may contain spaces and parentheses: parse from the last one.
-                fields = file.read().rpartition(b")")[2].split()
-        except OSError:
-            continue
-        if fields[0] not in (b"Z", b"X"):
-            parents[int(name)] = int(fields[1])
-    return parents
+class ProcessTable:
+    """The parent of each visible process. Asking again reads only the processes that are new."""
+
+    def __init__(self) -> None:
+        self._parents: dict[int, int] = {}
+        self._lock = threading.Lock()
+
+    def trees(self, roots: Mapping[_Key, Iterable[int]]) -> dict[_Key, list[int]]:
+        """Return, for each key, the sorted PIDs of its roots that exist and of their descendants.
+
+        A tree is complete for the init process of a PID namespace, which adopts orphans
+        (pid_namespaces(7)).
+        """
+        with self._lock:
+            parents = self._parents = self._read_parents()
+        children: dict[int, list[int]] = {}
+        for pid, parent in parents.items():
+            children.setdefault(parent, []).append(pid)
+        trees = {}
+        for key, leaders in roots.items():
+            queue = [leader for leader in leaders if leader in parents]
+            pids = set(queue)
+            while queue:
+                for child in children.get(queue.pop(), ()):
+                    if child not in pids:
+                        pids.add(child)
+                        queue.append(child)
+            trees[key] = sorted(pids)
+        return trees
+
+    def _read_parents(self) -> dict[int, int]:
+        pids = {int(name) for name in os.listdir("/proc") if name.isdecimal()}
+        parents: dict[int, int] = {}
+        for pid in pids:
+            parent = self._parents.get(pid)
+            if parent is None or (parent and parent not in pids):  # it is new, or was orphaned
+                try:
+                    with open(f"/proc/{pid}/stat", "rb") as file:
+                        # The command name may contain spaces and parentheses.
+                        fields = file.read().rpartition(b")")[2].split()
+                except OSError:
+                    continue
+                if fields[0] in (b"Z", b"X"):
+                    continue
+                parent = int(fields[1])
+            parents[pid] = parent
+        return parents
 
 
-def descendants(leader: int) -> list[int]:
-    """Return the sorted PIDs of `leader` and its descendants; empty if it has exited.
+def descendants(*leaders: int) -> list[int]:
+    """Return the sorted PIDs of the leaders that are running, and of their descendants."""
+    return ProcessTable().trees({"": leaders})[""]
 
-    The list is complete for the init process of a PID namespace, which adopts orphans
-    (pid_namespaces(7)).
-    """
-    parents = _parents()
-    if leader not in parents:
-        return []
-    children: dict[int, list[int]] = {}
-    for pid, parent in parents.items():
-        children.setdefault(parent, []).append(pid)
-    pids, queue = {leader}, [leader]
-    while queue:
-        for child in children.get(queue.pop(), ()):
-            if child not in pids:
-                pids.add(child)
-                queue.append(child)
-    return sorted(pids)
+
+def read_status(pid: int, name: str = "status") -> dict[str, int]:
+    """Return the numbers in a file of /proc/PID with `Key: 12 kB` lines; none if it has exited."""
+    numbers = {}
+    with contextlib.suppress(OSError), open(f"/proc/{pid}/{name}", errors="replace") as file:
+        for line in file:
+            key, _, rest = line.partition(":")
+            value = rest.strip().removesuffix(" kB")
+            if value.isdecimal():
+                numbers[key] = int(value)
+    return numbers
+
+
+def process_rlimit(pid: int) -> int:
+    """Return a process's RLIMIT_NPROC, or 0 if it has none or has exited."""
+    with contextlib.suppress(OSError), open(f"/proc/{pid}/limits", encoding="ascii") as file:
+        for line in file:
+            if line.startswith("Max processes") and (soft := line.split()[2]).isdecimal():
+                return int(soft)
+    return 0
 
 
 def process_start_time(pid: int) -> int:

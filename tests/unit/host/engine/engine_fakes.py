@@ -31,6 +31,7 @@ class FakeExit:
     finished_at_ns: int = 0
     oom_killed: bool = False
     error: str = ""
+    is_shared_oom: bool = False
 
 
 class FakeShim:
@@ -70,6 +71,9 @@ class FakeShim:
 
     async def wait(self) -> FakeExit:
         return await asyncio.shield(self._exit)
+
+    def oom_kills(self) -> int:
+        return 0
 
     def poll_exit(self) -> FakeExit | None:
         return self._exit.result() if self._exit.done() else None
