@@ -196,7 +196,7 @@ def expire_trash(paths: LabPaths) -> None:
     """Shrink all of a learner's trash if the disk is short, also that of stopped labs."""
     for trash in _trash_directories(paths.own):
         with suppress(OSError):  # the next call tries again
-            trash.make_room(time.time())
+            trash.expire(time.time())
 
 
 # -- the grader's images ---------------------------------------------------------------------------

@@ -58,9 +58,9 @@ class FileTrash(TrashDirectory):
             return []
         return [self.finish(item)]
 
-    def make_room(self, now: float) -> None:
+    def expire(self, now: float) -> None:
         """Also delete the old snapshots of chapters that were never left, if the disk is short."""
-        super().make_room(now)
+        super().expire(now)
         for index in list(self.snapshots.glob("*/index.json")):
             if now - index.stat().st_mtime > _SNAPSHOT_AGE_S and shortage_bytes(self.path):
                 remove_tree(index.parent)

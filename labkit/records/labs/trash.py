@@ -78,7 +78,7 @@ class TrashDirectory:
         remove_tree: Callable[[Path], None],
         report_dropped: Callable[[str], None] = lambda _: None,
     ) -> None:
-        """`report_dropped` receives a description of whatever `make_room` deletes."""
+        """`report_dropped` receives a description of whatever `expire` deletes."""
         self.path = path
         self._remove_tree = remove_tree
         self._report_dropped = report_dropped
@@ -109,7 +109,7 @@ class TrashDirectory:
         item = item._replace(size=self._measure(item) if size is None else size)
         with suppress(OSError):  # the files are safe already
             self._describe(item)
-            self.make_room(time.time())
+            self.expire(time.time())
         return item
 
     def items(self) -> list[TrashItem]:
@@ -122,7 +122,7 @@ class TrashDirectory:
         """Delete an item permanently."""
         self._remove_tree(self.path / item.id)
 
-    def make_room(self, now: float) -> None:
+    def expire(self, now: float) -> None:
         """Delete as much as the disk is short of, but nothing from the last day."""
         items = [item for item in self.items() if not self.data(item).is_symlink()]
         older = [item for item in items if now - item.time > _DAY_S]

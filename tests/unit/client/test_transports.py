@@ -16,8 +16,8 @@ from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.lab.paths import LabPaths
 from labkit.client import Client, ConnectFailed
 from labkit.client.kube import KubeClient
-from labkit.client.kube_api import KubeError
-from labkit.client.kubeconfig import read_context
+from labkit.client.kube_api import KubeApi, KubeError
+from labkit.client.kubeconfig import KubeContext, read_context
 from labkit.client.ssh import ssh_command
 from labkit.daemon.http.certificates import Authority
 from labkit.daemon.http.tls import Subject
@@ -91,6 +91,29 @@ def echoed(client, data):
         stream.write(data)
         stream.close_stdin()
         return b"".join(iter(stream.read_raw, b""))
+
+
+@pytest.mark.parametrize(("method", "count"), [("GET", 2), ("POST", 1), ("PATCH", 1)])
+def test_only_a_read_is_repeated_after_its_answer_was_lost(method, count):
+    received = []
+
+    class Dropping(Handler):
+        protocol_version = "HTTP/1.1"
+
+        def do_GET(self):
+            received.append(self.path)
+            self.close_connection = self.path == "/lost"
+            if not self.close_connection:
+                super().do_GET()
+
+        do_PATCH = do_POST = do_GET  # noqa: N815
+
+    with serving(ThreadingHTTPServer(("127.0.0.1", 0), Dropping)) as number:
+        api = KubeApi(KubeContext(server=f"http://127.0.0.1:{number}"))
+        api.get("/first")
+        with pytest.raises(CommandError, match="Unable to connect"):
+            api.request(method, "/lost")
+    assert received.count("/lost") == count
 
 
 def test_the_end_of_input_crosses_tls(tmp_path, port):

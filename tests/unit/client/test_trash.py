@@ -171,19 +171,19 @@ def test_only_a_short_disk_takes_files_and_the_largest_first(
     ownership.remove(OWNER)
     files = FileTrash.of(work)
     [item] = files.items()
-    files.make_room(time.time() + 1000 * DAY_S)
+    files.expire(time.time() + 1000 * DAY_S)
     monkeypatch.setattr("labkit.records.labs.trash.shortage_bytes", lambda _: 1 << 40)
-    files.make_room(time.time())
+    files.expire(time.time())
     assert (files.data(item) / "image.tar").exists()
 
-    files.make_room(time.time() + 2 * DAY_S)
+    files.expire(time.time() + 2 * DAY_S)
     notice.flush()
     assert "dropped from the trash: image.tar, site/link.tar" in capsys.readouterr().out
     assert "without image.tar, site/link.tar" in trash().stdout
     assert contents(files.data(item)) == {"site/index.html": "given"}
     assert files.items()[0].size == len("given")
 
-    files.make_room(time.time() + 1000 * DAY_S)
+    files.expire(time.time() + 1000 * DAY_S)
     assert contents(files.data(item)) == {"site/index.html": "given"}
 
 
@@ -202,7 +202,7 @@ def test_a_short_disk_takes_a_labs_images_before_its_volumes(
     (labs.data(item) / LESSON_RECORD).touch()
     labs.finish(item)
     monkeypatch.setattr("labkit.records.labs.trash.shortage_bytes", lambda _: shortage)
-    labs.make_room(time.time() + 2 * DAY_S)
+    labs.expire(time.time() + 2 * DAY_S)
     notice.flush()
     assert os.listdir(docker) == ["volumes"]
     assert sorted(path.parent.name for path in docker.glob("volumes/*/file")) == volumes

@@ -195,6 +195,13 @@ async def test_exceeding_the_memory_limit_sets_oom_killed_and_exit_code_137(lab:
     assert (code, state["OOMKilled"]) == (137, True)
 
 
+async def test_a_container_without_a_limit_on_processes_gets_the_default(lab: Lab) -> None:
+    lab.need("pids")
+    await lab.start("sleep", "100", name="c1")
+    assert 0 < (await lab.engine.containers.stats("c1"))["pids_stats"]["limit"] <= 8192
+    assert (await lab.engine.containers.inspect("c1"))["HostConfig"]["PidsLimit"] is None
+
+
 async def test_twenty_containers_run_side_by_side(lab: Lab) -> None:
     started_at = time.monotonic()
     results = await asyncio.gather(

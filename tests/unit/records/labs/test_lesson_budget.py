@@ -8,7 +8,7 @@ import pytest
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.lab.paths import LabPaths
-from labkit.base.linux.available_memory import total_bytes, total_cores
+from labkit.base.linux.available_memory import total_bytes, total_cores, total_processes
 from labkit.daemon.common.sockets import listen_unix
 from labkit.daemon.labkitd.demand import CpuAverage, count_foreign_labs
 from labkit.records.labs.budget import (
@@ -102,6 +102,16 @@ def test_a_cgroups_limits_are_the_machine(files, tmp_path):
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(text)
     assert (total_bytes(tmp_path, tmp_path), total_cores(tmp_path, tmp_path)) == (4096, 0.5)
+
+
+def test_the_lowest_of_all_kinds_of_limit_counts(tmp_path, monkeypatch):
+    files = {"self/cgroup": "0::/user", "memory.max": "8192", "user/memory.high": "4096"}
+    for name, text in {**files, "user/memory.max": "max", "user/pids.max": "7"}.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+    monkeypatch.setattr("os.sched_getaffinity", lambda _: {3})
+    totals = [total(tmp_path, tmp_path) for total in (total_bytes, total_cores, total_processes)]
+    assert totals == [4096, 1, 7]
 
 
 def test_the_cpu_time_of_the_learners_own_work_does_not_count():

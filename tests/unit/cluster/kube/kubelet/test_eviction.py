@@ -7,6 +7,7 @@ from labkit.cluster.kube.kubelet.eviction import (
     empty_dir_eviction_message,
     select_victim,
     shortages,
+    storage_eviction_message,
 )
 from labkit.cluster.kube.kubelet.pod_worker import PodLifecycle
 
@@ -27,6 +28,18 @@ def test_thresholds_are_those_of_the_kubelet():
         Shortage("ephemeral-storage", "10%", 5 * GIB),
     ]
     assert list(shortages("nonsense, memory.available<much", room)) == []
+
+
+def test_layers_and_empty_dirs_on_disk_count_towards_ephemeral_storage():
+    limited = pod("a")
+    limited["spec"]["containers"][0]["resources"] = {"limits": {"ephemeral-storage": "1Gi"}}
+    limited["spec"]["volumes"] = [
+        {"name": "disk", "emptyDir": {}},
+        {"name": "ram", "emptyDir": {"medium": "Memory"}},
+    ]
+    assert not storage_eviction_message(limited, {"c": GIB}, {"ram": GIB})
+    assert "exceeds the total limit" in storage_eviction_message(limited, {"c": GIB}, {"disk": 1})
+    assert not storage_eviction_message(pod("b"), {"c": GIB}, {})
 
 
 def test_eviction_ranks_by_usage_over_request_then_by_priority():
