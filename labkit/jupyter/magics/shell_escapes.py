@@ -264,8 +264,8 @@ def _own_programs(paths: LabPaths) -> dict[str, str]:
         own = {}
     if defaults_to_lab() and not chosen_host():
         pass  # an installed client does not know the lesson's current context
-    elif endpoint and endpoint.address.startswith(f"unix://{paths.run}/nodes/"):
-        pass  # an installed client knows neither the lab's contexts nor its builder
+    elif endpoint and endpoint.address.startswith(f"unix://{paths.run}/"):
+        pass  # an installed client knows neither the lab's contexts and builder, nor a stop button
     elif endpoint:  # the magics reach the same engine
         own |= {"docker": "", "docker-compose": ""}
     elif os.path.exists(inherited.DEFAULT_SOCKET) and (

@@ -63,6 +63,13 @@ def test_an_endless_docker_line_is_bounded_and_may_clean_up_after_an_interrupt(
     assert "went_on" not in shell.user_ns
 
 
+def test_the_labs_own_socket_in_docker_host_gets_the_labs_client(
+    shell, installed, folders, monkeypatch
+):
+    monkeypatch.setenv("DOCKER_HOST", f"unix://{folders}/run/docker.sock")
+    assert Path(shell.getoutput("command -v docker")[0]).is_relative_to(folders / "run")
+
+
 def test_an_own_engine_is_kept_and_named_once(shell, installed, tmp_path, capsys):
     (tmp_path / "docker.sock").touch()
     for _ in range(2):
