@@ -3,6 +3,7 @@
 import pytest
 
 from tests.online.internet import mock_internet
+from tests.online.servers import REGISTRY
 
 pytestmark = [pytest.mark.root, pytest.mark.namespaces, pytest.mark.mounted_root, pytest.mark.slow]
 
@@ -14,9 +15,9 @@ def test_a_service_keeps_the_stand_in_and_a_pull_names_its_volumes(tmp_path):
         def docker(line):
             return net.labkit("docker", *line.split(), cwd=tmp_path)
 
-        net.hub.pull_limit = 0
-        assert "rate limit" in docker("run --rm -v orders:/a -v manual:/b:ro busybox true")
-        net.hub.pull_limit = 100
+        net.hub.blocked_host = REGISTRY
+        assert "Stand-in: " in docker("run --rm -v orders:/a -v manual:/b:ro busybox true")
+        net.hub.blocked_host = ""
         docker("swarm init")
         docker("service create --init busybox sleep 1d")
         assert not net.hub.pulls

@@ -23,7 +23,7 @@ _NO_SERVER = re.compile(
     r"npm (?:error|ERR!) (?:code (?:ENOTFOUND|EAI_AGAIN|ETIMEDOUT|ECONN\w+|ENETUNREACH|E50\d)"
     r"|404 .*\.tgz)|no npm registry is reachable|was started with --offline"
     r"|\b[EW]: Failed to fetch |Temporary failure resolving|temporary error \(try again later\)"
-    r"|Retrying \(Retry\(total=0|toomanyrequests"
+    r"|Retrying \(Retry\(total=0|toomanyrequests|LABKIT_OFFLINE=images to get stand-ins"
 )
 _NO_PACKAGE = (
     r"(?m)No matching distribution found for ([\w.-]+)$",
