@@ -48,7 +48,7 @@ class ReasonKind(StrEnum):
     DECISION = auto()
     """The files, the checks' points or the maximum have changed since a decision."""
     OTHER = auto()
-    """A stored reason of no known kind: see `labkit.instructor.gradebook.record.upgrade`."""
+    """A stored reason of no known kind: see `labkit.instructor.gradebook.upgrade`."""
 
 
 class ReviewReason(str):

@@ -211,7 +211,7 @@ def _collect(path: Path, exercise: Exercise) -> Work:
     try:
         if not path.is_file():
             raise InvalidParameter("there is no such file")
-        work = collect_work(path, exercise.name)
+        work = collect_work(path, exercise)
         if exercise.recognises(parse_notebook(work.notebook)) is False:
             raise InvalidParameter(f"it is not the notebook of the exercise {exercise.name}")
     except InvalidParameter as error:

@@ -13,9 +13,11 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
+from labkit.grading.submissions.file_kinds import is_litter
 from labkit.grading.submissions.receipt import PROGRESS_FILE, RECEIPT_FILE, Receipt
+from labkit.grading.submissions.students import holds_attempt
 from labkit.grading.submissions.uploads import MAX_ATTACHED_BYTES, MAX_ATTACHMENTS
-from labkit.lessons.checks.exercise import PLANTED
+from labkit.lessons.checks.exercise import PLANTED, Exercise
 from labkit.lessons.copy.copy_seed import stored_seed
 from labkit.records.course.editions import HANDOUT
 from labkit.records.course.incident_files import INCIDENTS_FILE
@@ -27,11 +29,10 @@ _NOT_WORK = {
     "exercise.toml",
     INCIDENTS_FILE,
     PLANTED,
-    HANDOUT,
     RECEIPT_FILE,
     PROGRESS_FILE,
 }
-_CACHES = {"__pycache__", "__MACOSX", ".ipynb_checkpoints", ".DS_Store", ".git"}
+_CREDENTIAL_DIRECTORIES = {".ssh", ".gnupg", ".docker", ".kube", ".aws", ".azure", ".config"}
 _CREDENTIAL_FILES = re.compile(r".*\.(p12|pfx|jks)|\.(netrc|git-credentials|pypirc)", re.IGNORECASE)
 _SECRETS = {
     "a private key": rb"-----BEGIN [A-Z0-9 ]{0,30}PRIVATE KEY|PuTTY-User-Key-File-",
@@ -62,27 +63,28 @@ class Work:
         return buffer.getvalue()
 
 
-def collect_work(notebook: Path, exercise: str) -> Work:
+def collect_work(notebook: Path, exercise: Exercise) -> Work:
     """Read a notebook and the files that belong to it. Raises InvalidParameter."""
-    work = Work(exercise, read_file(notebook.resolve()))
+    work = Work(exercise.name, read_file(notebook.resolve()))
     directory = notebook.resolve().parent
     # Any other directory, such as the home directory, is not part of the work.
-    if exercise not in directory.name and not (directory / HANDOUT).is_dir():
-        work.left_out["all other files"] = f"the notebook is not in a directory named {exercise}"
+    if exercise.name not in directory.name and not (directory / HANDOUT).is_dir():
+        reason = f"the notebook is not in a directory named {exercise.name}"
+        work.left_out["all other files"] = reason
         return work
     sizes = _file_sizes(directory, work.left_out)
     remaining = MAX_ATTACHED_BYTES
     for name in sorted(sizes, key=sizes.__getitem__):
-        if name in (notebook.name, f"{exercise}.zip"):
+        if name in (notebook.name, f"{exercise.name}.zip"):
             continue
-        if name.lower().endswith((".ipynb", ".zip")):
-            work.left_out[name] = "the grader could take it for your submission"
+        if name.lower().endswith(".zip"):
+            work.left_out[name] = "a zip file is not packed into another, so unpack it"
         elif sizes[name] > remaining or len(work.files) == MAX_ATTACHMENTS:
             limit = f"{MAX_ATTACHMENTS} files and {MAX_ATTACHED_BYTES >> 20} MiB"
             work.left_out[name] = f"the grader takes {limit} in all"
         else:
             try:
-                work.files.append(_read_attachment(directory, name))
+                work.files.append(_read_attachment(directory, name, exercise))
                 remaining -= sizes[name]
             except InvalidParameter as error:
                 work.left_out[name] = error.message
@@ -105,7 +107,7 @@ def _secret_in(data: bytes) -> str:
     return ""
 
 
-def _read_attachment(directory: Path, name: str) -> Attachment:
+def _read_attachment(directory: Path, name: str, exercise: Exercise) -> Attachment:
     """Read a file that may be packed. Raises InvalidParameter with the reason if it may not."""
     path = directory / name
     if re.search(r"[\\\ud800-\udfff]", name):
@@ -115,6 +117,8 @@ def _read_attachment(directory: Path, name: str) -> Attachment:
     data = read_file(path)
     if secret := _secret_in(data):
         raise InvalidParameter(f"it holds {secret}")
+    if holds_attempt(name, data, exercise):
+        raise InvalidParameter("the grader could take it for your submission")
     return Attachment(name, data, os.access(path, os.X_OK))
 
 
@@ -125,7 +129,7 @@ def _file_sizes(directory: Path, left_out: dict[str, str]) -> dict[str, int]:
     while pending:
         path = pending.pop()
         name = path.relative_to(directory).as_posix()
-        if name in _NOT_WORK or path.name in _CACHES:
+        if name in _NOT_WORK or is_litter([path.name]):
             continue
         try:
             status = path.lstat()
@@ -133,8 +137,8 @@ def _file_sizes(directory: Path, left_out: dict[str, str]) -> dict[str, int]:
                 sizes[name] = status.st_size
             elif path.name == "node_modules" or (path / "pyvenv.cfg").exists():
                 left_out[f"{name}/"] = "it holds installed packages"
-            elif path.name.startswith("."):
-                left_out[f"{name}/"] = "the grader ignores hidden directories"
+            elif path.name in _CREDENTIAL_DIRECTORIES:
+                left_out[f"{name}/"] = "it may hold credentials"
             else:
                 pending += path.iterdir()
         except OSError as error:

@@ -78,7 +78,7 @@ def rehearse(path: Path, exercise: Exercise, seed: int | None) -> StudentView:
             hint="save the notebook, and name it: labkit rehearse NOTEBOOK.ipynb",
         )
     with original_exercise(exercise.folder) as original:
-        work = collect_work(path, original.name)
+        work = collect_work(path, original)
         history = ExerciseHistory(None, original.name, path.absolute())
         work.notebook = history.with_restarts(work.notebook)
         receipt = Attachment(RECEIPT_FILE, with_variants(Receipt(), path).encode())

@@ -8,14 +8,16 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import PurePosixPath
 
+from labkit.grading.submissions.archives import expand_archives
 from labkit.grading.submissions.attempts import (
     DUPLICATES,
     CandidateFile,
     choose_submission,
     distinct_work,
+    is_attempt,
 )
 from labkit.grading.submissions.downloads import common_directories, split_download
-from labkit.grading.submissions.file_kinds import ARCHIVE_SUFFIX, EXPORTS
+from labkit.grading.submissions.file_kinds import ARCHIVE_SUFFIX, EXPORTS, looks_like_notebook
 from labkit.grading.submissions.origin import unread_late_mark
 from labkit.grading.submissions.uploads import Upload
 from labkit.lessons.checks.exercise import Exercise
@@ -203,6 +205,14 @@ def candidate_files(student: str, files: StudentFiles, exercise: Exercise) -> li
         for upload in files.uploads
         if upload.is_notebook and not upload.is_hidden and (label := "/".join(upload.parts))
     ]
+
+
+def holds_attempt(path: str, data: bytes, exercise: Exercise) -> bool:
+    """Return whether the grader could take a file beside a notebook for the submission itself."""
+    parts = (exercise.name, *path.split("/"))
+    upload = Upload(parts, 0, 0, len(data), lambda: data, has_cells=looks_like_notebook(data))
+    found = candidate_files("", StudentFiles(expand_archives([upload])), exercise)
+    return any(is_attempt(candidate, exercise) for candidate in found)
 
 
 def _student_from_name(name: str, exercise: Exercise, is_notebook: bool = False) -> str:

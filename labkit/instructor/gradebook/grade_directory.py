@@ -17,7 +17,7 @@ from labkit.instructor.gradebook.marks.marking import ClassState, Marks
 from labkit.instructor.gradebook.record.contents import Contents
 from labkit.instructor.gradebook.record.facts import Fact
 from labkit.instructor.gradebook.record.record_file import RECORD_FILE, RecordFile
-from labkit.instructor.gradebook.record.upgrade import upgrade_directory
+from labkit.instructor.gradebook.upgrade import upgrade_directory
 from labkit.records.course.course_directory import is_course
 
 

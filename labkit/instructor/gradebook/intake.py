@@ -14,7 +14,7 @@ from labkit.instructor.gradebook.marks.seats import Claim, assign
 from labkit.instructor.gradebook.record.contents import Contents, work_digest
 from labkit.instructor.gradebook.record.facts import ClassList, Fact, Status, UngradedFile, Upload
 from labkit.instructor.gradebook.record.record import Record
-from labkit.instructor.gradebook.record.upgrade import earlier_work_digest
+from labkit.instructor.gradebook.upgrade import earlier_work_digest
 from labkit.lessons.checks.exercise import Exercise
 
 

@@ -138,7 +138,7 @@ def assign(call: Call) -> None:
         raise InvalidParameter(f"--faults must be from 1 to {MAX_FAULTS}")
     files = exercise_files(directory.name, topic, call.flags["faults"])
     try:
-        directory.mkdir(parents=True)
+        directory.mkdir(mode=0o700, parents=True)
         for name, text in files.items():
             (directory / name).write_text(text, encoding="utf-8")
     except FileExistsError:

@@ -146,7 +146,7 @@ def test_credentials_and_what_the_grader_would_ignore_are_left_out_by_name(desk,
         "config.json": b'{"auths": {}}',
         "Client.P12": b"0",
         "image.tar": bytes(9 << 20),
-        "draft.ipynb": b"{}",
+        "draft.ipynb": (desk / NOTEBOOK).read_bytes(),
     }
     put(desk, {**packed, **left_out, ".kube/config": b"", "node_modules/a.js": b""})
     (desk / "link").symlink_to(desk / ".env")

@@ -315,11 +315,14 @@ def test_a_second_notebook_a_dot_folder_and_a_pdf_reach_the_replay(read):
     assert (doubts(download), download.left_out) == ({"ada": ""}, ())
 
 
-def test_what_hand_in_packs_reaches_the_replay(read, tmp_path):
+def test_what_hand_in_packs_reaches_the_replay(read, tmp_path, exercise):
     desk = tmp_path / "desk" / NAME
-    for path, data in {NAMED: WORK, **OWN_FILES}.items():
+    kept_back = {"copy.txt": NEWER, "old.tgz": tarred({NAMED: NEWER}), ".aws/credentials": b"key"}
+    for path, data in {NAMED: WORK, **OWN_FILES, **kept_back}.items():
         put(desk / path, data)
-    work = collect_work(desk / NAMED, NAME)
+    work = collect_work(desk / NAMED, exercise)
+    assert sorted(work.left_out) == [".aws/", "copy.txt", "old.tgz"]
     download = read({"ada.zip": work.archive()})
     assert attached(download.submissions[0]) == {file.path: file.data for file in work.files}
+    assert attached(download.submissions[0]) == OWN_FILES
     assert (doubts(download), download.left_out) == ({"ada": ""}, ())

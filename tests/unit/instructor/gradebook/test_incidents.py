@@ -20,8 +20,8 @@ from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.pages.marking_page import answer_groups
 from labkit.instructor.gradebook.pages.review_page import case_key
 from labkit.instructor.gradebook.record.facts import Replay
-from labkit.instructor.gradebook.record.upgrade import earlier_work_digest
 from labkit.instructor.gradebook.review_server import ReviewServer
+from labkit.instructor.gradebook.upgrade import earlier_work_digest
 from labkit.lessons.checks.checks import expect
 from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills import variants
