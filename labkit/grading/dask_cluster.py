@@ -154,7 +154,7 @@ class DaskCluster:
         for name, image_id in result.images.items():
             if grader.images.get(name, image_id) != image_id:
                 text = f"the worker had another {name} than this machine: {image_id[:19]}"
-                result.list_for_review(ReasonKind.GRADER, text)
+                result.list_for_review(ReasonKind.GRADER, text, image=image_id)
         fingerprint = grader.fingerprint(submission)
         return replace(result, fingerprint=fingerprint, conditions=grader.conditions)
 

@@ -25,8 +25,9 @@ from labkit.grading.reports.result import Result
 from labkit.grading.runner import open_grader
 from labkit.grading.sandbox.factory import NoSandbox
 from labkit.grading.self_check import prepare_grader
-from labkit.grading.submissions.attempts import Submission
+from labkit.grading.submissions.attempts import Submission, is_attempt
 from labkit.grading.submissions.discovery import submission_of
+from labkit.grading.submissions.students import StudentFiles, candidate_files
 from labkit.grading.submissions.uploads import Upload, list_folder
 from labkit.grading.trusted_exercise import trusted_exercise
 from labkit.lessons.checks.exercise import Exercise
@@ -105,7 +106,11 @@ def _seed(document: Any) -> int | None:
 def _submission(data: bytes, directory: Path, exercise: Exercise) -> Submission:
     uploads = [Upload((f"{exercise.name}.ipynb",), 0.0, stat.S_IFREG, len(data), lambda: data)]
     if directory not in (Path("/"), Path.home(), Path(tempfile.gettempdir())):
-        uploads += [upload for upload in list_folder(directory) if not upload.is_notebook]
+        files = [upload for upload in list_folder(directory) if upload.parts != uploads[0].parts]
+        # The caller has chosen the notebook, so no other attempt beside it competes.
+        others = candidate_files("", StudentFiles(files), exercise)
+        rivals = {other.source for other in others if is_attempt(other, exercise)}
+        uploads += [upload for upload in files if upload.source not in rivals]
     return submission_of(directory, uploads, exercise)
 
 

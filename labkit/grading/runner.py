@@ -464,7 +464,9 @@ class _Replay:
 
     def _close_lab(self) -> None:
         if self._lab.close():
-            self.result.list_for_review(ReasonKind.GRADER, "control groups could not be removed")
+            self.result.list_for_review(
+                ReasonKind.GRADER, "control groups could not be removed", cause="cgroups"
+            )
 
     def prepare_checks(self) -> None:
         seed = self.grader.seed_for(self.notebook)

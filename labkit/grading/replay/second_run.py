@@ -46,7 +46,7 @@ def better_run(first: Result, second: Result) -> Result:
             f"the result depends on timing: {_describe(first)} in the first run, "
             f"{_describe(second)} in a second run; the higher mark is entered"
         )
-        better.list_for_review(ReasonKind.GRADER, remark)
+        better.list_for_review(ReasonKind.GRADER, remark, runs=[first.score, second.score])
         better.notes.append(remark)
     return better
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
 from labkit.base.errors import LabkitError, SystemFailure
+from labkit.base.linux.available_memory import total_cores
 from labkit.commands.grammar.dispatch import (
     CommandLineError,
     one_of,
@@ -107,7 +107,7 @@ def read_options(argv: Sequence[str]) -> Options | None:
         exercise=exercise,
         submissions=submissions,
         out=out,
-        jobs=flags["jobs"] if flags.given("jobs") else os.cpu_count() or 1,
+        jobs=flags["jobs"] if flags.given("jobs") else max(round(total_cores()), 1),
         resume=flags["resume"] and not flags["no-resume"],
         timeout_s=flags["timeout"],
         seed=int(seed) if seed not in ("", "each") else None,

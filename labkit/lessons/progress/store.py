@@ -21,12 +21,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, get_args
 
 from labkit.base.errors import LabkitError
 from labkit.lessons.outline.lesson import Lesson, Part, Step
 from labkit.lessons.progress.corrections import current_checks, is_corrected
-from labkit.lessons.progress.upgrade import upgrade_progress
+from labkit.lessons.progress.upgrade import lacks_checks, upgrade_progress
 from labkit.records.course.answers import (
     answers_file,
     read_all_versions,
@@ -255,6 +255,15 @@ def record_mark(
         with answers_of_copy(copy), suppress(LabkitError):  # the mark is still shown
             mark = [score, maximum, current_checks(copy, exercise)]
             record(f"{source}:{exercise}", mark, exercise=MARKS)
+
+
+def record_judging_checks(copy: Path) -> None:
+    """Before a copy is updated, add the checks that it has to each mark that names none."""
+    with answers_of_copy(copy), suppress(LabkitError):
+        for key, mark in _read(MARKS).items():
+            source, _, exercise = key.partition(":")
+            if source in get_args(_MarkSource) and lacks_checks(mark):
+                record(key, [*mark, current_checks(copy, exercise)], exercise=MARKS)
 
 
 def record_checks(

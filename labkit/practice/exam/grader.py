@@ -70,8 +70,8 @@ def with_exam_doubts(submissions: Sequence[Submission], exam: Exam) -> list[Subm
             checked.append(replace(submission, notebook=None, unreadable=problem))
             continue
         attempt = attempts[submission.student]
-        copying = _copying_doubts(submission, attempt, exam, owners)
-        doubts = [ReviewReason(ReasonKind.COPYING, text) for text in copying]
+        copying = list(_copying_doubts(submission, attempt, exam, owners))
+        doubts = [ReviewReason(ReasonKind.COPYING, text, signs=len(copying)) for text in copying]
         doubts += [ReviewReason(ReasonKind.LATE, text) for text in _time_doubts(attempt)]
         times = f"{_clock(attempt.started_at)} to {_clock(attempt.entries[-1]['at'])}"
         notes = (f"taken as {attempt.student} from {times}",)
@@ -169,7 +169,9 @@ class ExamGrader(Grader):
         checks: list[GradedCheck] = []
         for part in parts:
             task = part.exercise
-            result.review += [ReviewReason(r.kind, f"{task}: {r}", task=task) for r in part.review]
+            result.review += [
+                ReviewReason(r.kind, f"{task}: {r}", task=task, part=r.key) for r in part.review
+            ]
             result.notes += [f"{task}: {note}" for note in part.notes]
             for cell in part.troubles:
                 result.troubles.append({**cell, "error": f"{task}: {cell['error']}"})

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from labkit.base.errors import InvalidParameter
 from labkit.grading.handin.packing import collect_work
+from labkit.grading.papermill_replay import _submission
 from labkit.grading.submissions import tar_files
 from labkit.grading.submissions.discovery import read_download
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
@@ -326,3 +327,10 @@ def test_what_hand_in_packs_reaches_the_replay(read, tmp_path, exercise):
     assert attached(download.submissions[0]) == {file.path: file.data for file in work.files}
     assert attached(download.submissions[0]) == OWN_FILES
     assert (doubts(download), download.left_out) == ({"ada": ""}, ())
+
+
+def test_papermills_engine_gets_the_same_files_and_no_other_attempt(tmp_path, exercise):
+    for path, data in {NAMED: NEWER, "executed.ipynb": NEWER, **OWN_FILES}.items():
+        put(tmp_path / "ada" / path, data)
+    submission = _submission(WORK, tmp_path / "ada", exercise)
+    assert (submission.data, attached(submission)) == (WORK, OWN_FILES)
