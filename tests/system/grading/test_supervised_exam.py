@@ -16,6 +16,7 @@ import nbformat
 import pexpect
 import pytest
 
+from labkit.base.files.stored_file import read_json_lines
 from labkit.practice.drills.incident import drill_of, evidence_of
 from labkit.practice.drills.session import as_magics
 from labkit.practice.exam.definition import Exam
@@ -119,7 +120,7 @@ def test_cells_and_terminal_work_count_in_an_instructors_exercise(room):
     notebook.write_text(notebook.read_text().replace("# YOUR CODE HERE", work))
     room.run("jupyter execute --allow-errors --inplace task-1/task-1.ipynb")
     assert "not available during a supervised exam" in notebook.read_text()
-    journal = map(json.loads, (room.root / "ada" / JOURNAL).read_text().splitlines())
+    journal = read_json_lines(room.root / "ada" / JOURNAL)
     assert "docker volume create clicked" in [entry.get("line") for entry in journal]
     other_view = "LABKIT_VIEW_HOME=$LABKIT_HOME labkit docker rm -f web"
     assert "does not show the lab of task-1" in room.run(other_view, status=1)

@@ -15,8 +15,8 @@ from labkit.instructor.gradebook.tables import Gradebook
 from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.notebook_file import Attachment, Cell, Notebook
 from tests.unit.grading.test_submissions import exercise
-from tests.unit.instructor.gradebook.record.test_upgrade import store
 from tests.unit.instructor.gradebook.test_gradebook import result
+from tests.unit.instructor.gradebook.test_upgrade import store
 
 __all__ = ["exercise"]  # the fixture
 

@@ -7,8 +7,8 @@ from xml.etree import ElementTree
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.spreadsheet import spreadsheet
 from labkit.instructor.gradebook.tables import Gradebook
-from tests.unit.instructor.gradebook.record.test_upgrade import store
 from tests.unit.instructor.gradebook.test_gradebook import result
+from tests.unit.instructor.gradebook.test_upgrade import store
 
 MAIN = "{http://schemas.openxmlformats.org/spreadsheetml/2006/main}"
 
