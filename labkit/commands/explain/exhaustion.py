@@ -34,6 +34,6 @@ def exhaustion(context: Context, container: Container, name: str) -> Iterator[Fi
             yield Finding(f"{text}, which is its `--pids-limit`: it can start no more", command)
     elif 0 < limit * _DEFAULT_LIMIT_SHARE <= count:
         yield Finding(
-            f"{text}, of the {limit} that the lab allows by default. Look for a fork loop",
+            f"{text}, of the {limit} that the lab allows it. Look for a fork loop",
             command,
         )
