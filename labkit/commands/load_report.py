@@ -9,7 +9,8 @@ from collections.abc import Iterator
 
 from labkit.base.output.sanitize import for_terminal
 from labkit.base.types import JsonDict
-from labkit.client.diagnosis.load_results import as_shown
+from labkit.client.diagnosis.load_results import as_shown, title_of
+from labkit.client.diagnosis.lost_writes import explanation_of, heading_of, totals_of
 from labkit.commands.surface import Surface, Table
 
 _WIDTH = 96
@@ -53,6 +54,8 @@ def _show_load(load: JsonDict, surface: Surface) -> None:
             "It may have missed failures."
         )
     surface.err("".join(map(_paragraph, notes)))
+    if "writes" in load and not surface.keep:
+        surface.err(_writes(load))
     if "statuses" in load and surface.interactive:
         surface.note(_tested(load))
     elif "statuses" in load:
@@ -62,11 +65,15 @@ def _show_load(load: JsonDict, surface: Surface) -> None:
 def _show_disturbances(load: JsonDict, surface: Surface) -> None:
     """Show a row for each disturbance, and explain each cause where it lost the most."""
     results = load["disturbances"]
-    columns = ("DISTURBANCE", "RESULT", "ANSWERED", "FAILED", "WHY")
-    surface.table(Table.aligned(columns, [_row(result) for result in results], results))
+    columns: tuple[str, ...] = ("DISTURBANCE", "RESULT", "ANSWERED", "FAILED", "WHY")
+    rows = [_row(result, load) for result in results]
+    if "writes" in load:
+        columns += ("WRITES",)
+        rows = [(*row, _writes_cell(result)) for row, result in zip(rows, results, strict=True)]
+    surface.table(Table.aligned(columns, rows, results))
     if surface.keep:
         return
-    occurrences = [(result["name"], cause) for result in results for cause in result["causes"]]
+    occurrences = [(title_of(item, load), cause) for item in results for cause in item["causes"]]
     occurrences.sort(key=lambda item: (item[1]["unavoidable"], -item[1]["failed"]))
     explanations: dict[str, str] = {}
     for name, cause in occurrences:
@@ -74,34 +81,68 @@ def _show_disturbances(load: JsonDict, surface: Surface) -> None:
     text = "\n" + "".join(explanations.values())
     for result in results:
         if result["problem"]:
-            text += _paragraph(f"{result['name']}: {result['problem']}.")
+            text += _paragraph(f"{title_of(result, load)}: {result['problem']}.")
+    if "writes" in load:
+        text += _writes(load)
     text += "".join(map(_paragraph, _notes(load)))
     if "statuses" in load:
         text += _paragraph(
             f"Tested {_tested(load)}. Unlike the table, this includes the requests before and "
             "after each disturbance. Clients that keep a connection open may lose more."
         )
+    if left_alone := load.get("left_alone"):
+        text += _paragraph(
+            f"Not disturbed: {', '.join(left_alone)}. To test what happens when one of them fails, "
+            f"add --aim {left_alone[-1]}, or --aim all."
+        )
     counts = Counter(result["verdict"] for result in results)
     totals = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
     surface.out(text + _paragraph(f"{load['service']}: {load['verdict']} ({totals})"))
 
 
+def _writes(load: JsonDict) -> str:
+    """Return each loss of writes, with the explanation where it first applies, and the totals."""
+    text, explained = "", set()
+    for cause in load["writes"]["causes"]:
+        explanation = explanation_of(cause)
+        repeated = "The cause is the same." if explanation in explained else explanation
+        example, first = f"GET {cause['example']}", cause["ids"][0]
+        example += "" if first in example else f" should show {first}"
+        text += _paragraph(f"{heading_of(cause, load)} {repeated} For example: {example}")
+        explained.add(explanation)
+    return text + _paragraph(totals_of(load["writes"]))
+
+
+def _writes_cell(result: JsonDict) -> str:
+    writes = result.get("writes")
+    if writes is None:
+        return "-"
+    counts = [f"{writes[key]} {key}" for key in ("lost", "inconsistent", "unread") if writes[key]]
+    return ", ".join(counts) or "none lost"
+
+
 def _tested(load: JsonDict) -> str:
     """Return what was requested, and the statuses that came back."""
     statuses = ", ".join(f"{count} × status {code}" for code, count in load["statuses"].items())
-    request = f"GET {load['path']} with Host {load['host']}, each on its own connection"
+    request = f"{load.get('method', 'GET')} {load['path']} with Host {load['host']}"
+    request += f" through {load['route']}" if load.get("route") else ""
+    request += ", each on its own connection"
     return for_terminal(f"{request}: {statuses or 'no response'}")
 
 
-def _row(result: JsonDict) -> tuple[str, ...]:
+def _row(result: JsonDict, load: JsonDict) -> tuple[str, ...]:
+    title = title_of(result, load)
     if result["skipped"]:
-        return result["name"], "skipped", "-", "-", result["action"]
+        return title, "skipped", "-", "-", result["action"]
     verdict = result["verdict"]
     if verdict == "recovered":
         verdict += f" in {result['recovery_s']:g} s"
     reasons = [f"{cause['failed']} × {cause['label']}" for cause in result["causes"]]
+    reasons[:0] = dict.fromkeys(
+        cause["label"] for cause in result.get("writes", {}).get("causes", ())
+    )
     why = "; ".join(reasons) or ("see below" if result["problem"] else "")
-    return result["name"], verdict, str(result["answered"]), str(result["failed"]), why
+    return title, verdict, str(result["answered"]), str(result["failed"]), why
 
 
 def _explanation(heading: str, cause: JsonDict) -> str:

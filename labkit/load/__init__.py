@@ -14,4 +14,8 @@ Take `labkit load deployment/web --disturb rollout`, on a Deployment without a r
 that web-b was ready before its first answer, and calls the loss `not-listening`. `wording` adds the
 remedy, a readiness probe. `settling` decides when the rollout is over. `verdict` then says
 "failed", because a better manifest would have prevented the loss.
+
+With `--read`, each `request` writes an ID of its own. After a disturbance, `write_checker` has the
+`reader` ask for every acknowledged one. `writes` decides which are lost, `write_causes` finds why
+from what each replica's `storage` kept, and `write_report` adds the remedy.
 """

@@ -4,29 +4,36 @@ In the lab, the record says which replica a request went to, and that replica's 
 cause. For example, a connection that is refused just after its replica began to stop is `closed`,
 and one that is refused before the replica's first answer is `not-listening`. On another cluster
 only the times are known, so a cause is named only if no other fits them.
+
+The same holds for the application's other workloads, which a request reaches out of labkit's sight.
+Failures that begin when the database loses its only Pod are put down to that.
 """
 
 from __future__ import annotations
 
 import math
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
 from enum import StrEnum
-from itertools import pairwise
 from typing import NamedTuple
 
-from labkit.load.record import Change, LoadRecord, Loss, Replica, overlaps
+from labkit.load.history import SLACK_S, History
+from labkit.load.record import LoadRecord, Loss, overlaps
+from labkit.load.storage import endings_of, lost_file
 
-_SLACK_S = 0.5
-"""How much later than its effect on requests a change may be seen."""
 _REPORT_S = 3.0
 """How long a node may take to report an exit, or to stop using an endpoint."""
 _IN_FLIGHT_S = 0.3
 """A connection that breaks sooner may only have waited in the backlog of a closing port."""
 _START_S = 15.0
 """How long a new replica may refuse connections, assumed if its first answer cannot be seen."""
-_MOMENT_S = 0.001
+_RECONNECT_S = 20.0
+"""An application that still fails this long after its dependency is back has not reconnected."""
+_PROBE_S = 10.0
+"""Slow requests explain a failed probe only within Kubernetes' default period of probes."""
+_PROBE_TIMEOUT_S = 1.0
 _SIGKILL = 137
+_BAD_GATEWAY, _GATEWAY_TIMEOUT = 502, 504
 
 
 class Kind(StrEnum):
@@ -45,6 +52,11 @@ class Kind(StrEnum):
     SWITCHED_OFF = "switched-off"
     UNREADY = "unready"
     NO_REPLICA = "no-replica"
+    DEPENDENCY_DOWN = "dependency-down"
+    NO_RECONNECT = "no-reconnect"
+    EMPTY_STORE = "empty-store"
+    STORE_DOWN = "store-down"
+    RESTART = "restart"
     EXIT = "exit"
     ERROR = "error"
     CRASH = "crash"
@@ -59,6 +71,16 @@ class Cause(NamedTuple):
     kind: Kind
     replica: str = ""
     detail: str = ""
+    dependency: str = ""
+    """The other workload whose outage led to the loss."""
+
+
+class _Outage(NamedTuple):
+    """A period in which no replica of a workload served."""
+
+    start: float
+    end: float
+    cause: Cause
 
 
 def attribute(
@@ -69,56 +91,20 @@ def attribute(
     return [attribution.cause_of(loss) for loss in losses]
 
 
-def _with_unseen_exits(changes: Sequence[Change]) -> list[Change]:
-    """Add the moment in which a replica was down, where it restarted between two polls."""
-    result = [changes[0]]
-    for before, (at, replica) in pairwise(changes):
-        if replica.crashes > before.replica.crashes and replica.is_ready:
-            result.append(Change(at - _MOMENT_S, replica._replace(is_ready=False)))
-        result.append(Change(at, replica))
-    return result
-
-
-class _History:
-    """The changes of one replica."""
-
-    def __init__(self, changes: Sequence[Change]) -> None:
-        self.changes = changes = _with_unseen_exits(changes)
-        self.first, self.last = changes[0].replica, changes[-1].replica
-        self.stopping_at = self.first_time(lambda replica: replica.is_stopping)
-        self.gone_at = self.first_time(lambda replica: replica.is_gone)
-        self.ready_at = self.first_time(lambda replica: replica.is_ready)
-        self.addresses = {replica.address for _, replica in changes} - {""}
-        self.starts: list[float] = []
-        """When each of its containers first counted as ready."""
-        self.crashes: list[Change] = []
-        crashes, has_started = self.first.crashes, False
-        for change in changes:
-            if change.replica.crashes > crashes:
-                self.crashes.append(change)
-                crashes, has_started = change.replica.crashes, False
-            if change.replica.is_ready and not has_started:
-                self.starts.append(change.at)
-                has_started = True
-
-    def first_time(self, holds: Callable[[Replica], bool]) -> float:
-        return next((at for at, replica in self.changes if holds(replica)), math.inf)
-
-    def states(self, start: float, end: float) -> list[Replica]:
-        """Return the states that the replica had between two times."""
-        first = bisect_right(self.changes, start, key=lambda change: change.at)
-        last = bisect_right(self.changes, end, key=lambda change: change.at)
-        return [change.replica for change in self.changes[max(first - 1, 0) : last]]
-
-    def was_serving(self, start: float, end: float) -> bool:
-        return any(state.is_ready and not state.is_node_down for state in self.states(start, end))
+def _behind_proxy(loss: Loss) -> Loss:
+    """Return a loss as a proxy saw it, whose connection to a replica failed or timed out."""
+    if loss.status == _BAD_GATEWAY:
+        return loss._replace(stage="connect")
+    return loss._replace(stage="timeout") if loss.status == _GATEWAY_TIMEOUT else loss
 
 
 class _Attribution:
     def __init__(self, record: LoadRecord, victims: Collection[str]) -> None:
         self._record, self._victims = record, victims
-        self._histories = {name: _History(changes) for name, changes in record.histories.items()}
+        self._histories = {name: History(changes) for name, changes in record.histories.items()}
         self._outages = self._find_outages()
+        self._others = [_Attribution(other, victims) for other in record.others.values()]
+        self._failing_until: dict[float, float] = {}
 
     def cause_of(self, loss: Loss) -> Cause:
         history = self._receiver_of(loss)
@@ -127,16 +113,28 @@ class _Attribution:
         may_be_outage = cause is None or cause.kind in (Kind.CLOSED, Kind.CRASH, Kind.NODE)
         if may_be_outage and not loss.late_for:
             cause = self._in_outage(loss) or cause
-        if cause is None and not self._record.has_addresses:
-            cause = self._by_timing(loss)
+        if cause is None or cause.kind in (Kind.UNREADY, Kind.RESTART):
+            cause = self._in_other_outage(loss, cause) or cause
+        cause = cause or self._by_timing_anywhere(loss)
         if cause is None and loss.stage == "status":
             cause = Cause(Kind.ERROR, history.last.name if history else "", loss.reason)
         cause = cause or Cause(Kind.UNKNOWN, "", loss.reason)
-        if cause.kind is Kind.UNREADY or (cause.kind is Kind.UNKNOWN and loss.is_timeout):
+        if cause.kind is Kind.UNREADY and not cause.dependency:
+            machine = self._on_busy_machine(loss) if self._was_slow_before_outage(loss) else None
+            return self._at_cpu_limit(loss, history) or machine or cause
+        if cause.kind in (Kind.UNKNOWN, Kind.DEPENDENCY_DOWN) and loss.is_timeout:
             return self._at_cpu_limit(loss, history) or self._on_busy_machine(loss) or cause
         return cause
 
-    def _at_cpu_limit(self, loss: Loss, receiver: _History | None) -> Cause | None:
+    def _was_slow_before_outage(self, loss: Loss) -> bool:
+        """Return whether probes may have timed out. Quick answers show that they did not."""
+        stalls = [stall for stall in self._record.stalls if stall[1] - stall[0] >= _PROBE_TIMEOUT_S]
+        for workload in (self, *self._others):
+            if (outage := workload._outage_at(loss)) and outage.cause.kind is Kind.UNREADY:
+                return overlaps(self._record.slow + stalls, outage.start - _PROBE_S, outage.start)
+        return False
+
+    def _at_cpu_limit(self, loss: Loss, receiver: History | None) -> Cause | None:
         """Return the replica that was throttled for most of the time that a request waited.
 
         A request that was refused at once did not wait. For it, the seconds before count, in which
@@ -155,65 +153,67 @@ class _Attribution:
         is_busy = overlaps(busy, loss.sent_at - _REPORT_S, loss.ended_at)
         return Cause(Kind.MACHINE) if is_busy else None
 
-    def _receiver_of(self, loss: Loss) -> _History | None:
+    def _receiver_of(self, loss: Loss) -> History | None:
         """Return the history of the replica that a request went to, if that is known."""
         if loss.late_for:
             return self._histories.get(loss.late_for)
         holders = [item for item in self._histories.values() if loss.address in item.addresses]
         holders.sort(key=lambda history: history.ready_at)  # addresses are used again
-        earlier = [item for item in holders if item.ready_at <= loss.sent_at + _SLACK_S]
+        earlier = [item for item in holders if item.ready_at <= loss.sent_at + SLACK_S]
         return earlier[-1] if earlier else next(iter(holders), None)
 
     # -- one replica -------------------------------------------------------------------------------
 
-    def _at_replica(self, loss: Loss, history: _History) -> Cause | None:
+    def _at_replica(self, loss: Loss, history: History) -> Cause | None:
         cause = self._on_failed_node(loss, history)
         if cause is None and self._had_not_answered_yet(loss, history):
             cause = Cause(Kind.NOT_LISTENING, history.last.name)
         return cause or self._after_crash(loss, history) or self._while_stopping(loss, history)
 
-    def _on_failed_node(self, loss: Loss, history: _History) -> Cause | None:
-        states = history.states(loss.sent_at - _REPORT_S, loss.ended_at + _SLACK_S)
+    def _on_failed_node(self, loss: Loss, history: History) -> Cause | None:
+        states = history.states(loss.sent_at - _REPORT_S, loss.ended_at + SLACK_S)
         was_endpoint = any(state.is_node_down and state.is_ready for state in states)
-        later = history.states(loss.sent_at + _SLACK_S, loss.ended_at + _SLACK_S)
+        later = history.states(loss.sent_at + SLACK_S, loss.ended_at + SLACK_S)
         if was_endpoint and any(state.is_node_down for state in later):
             return Cause(Kind.NODE, history.last.name, history.last.node)
         return None
 
-    def _had_not_answered_yet(self, loss: Loss, history: _History) -> bool:
+    def _had_not_answered_yet(self, loss: Loss, history: History) -> bool:
         if not (loss.is_unconnected or loss.stage == "status") or not self._record.has_addresses:
             return False
-        if not history.starts or loss.sent_at > history.stopping_at - _SLACK_S:
+        if not history.starts or loss.sent_at > history.stopping_at - SLACK_S:
             return False
         index = max(bisect_right(history.starts, loss.sent_at) - 1, 0)
         started_at = history.starts[index]
         if started_at <= self._record.first_sample_at:
             return False
         # Just before a restart was seen, the answers were still those of the old container.
-        since = started_at if index else started_at - _SLACK_S
+        since = started_at if index else started_at - SLACK_S
         answers = self._record.answers.get(loss.address, [])
         first = bisect_left(answers, since)
         if first == len(answers):
             return loss.is_unconnected  # errors that never end are not a slow start
         return answers[first] > loss.sent_at
 
-    def _after_crash(self, loss: Loss, history: _History) -> Cause | None:
+    def _after_crash(self, loss: Loss, history: History) -> Cause | None:
         if loss.stage == "status":
             return None
         for at, replica in history.crashes:
             if loss.sent_at - _REPORT_S <= at <= loss.ended_at + _REPORT_S:
-                if history.stopping_at > at and loss.ended_at > history.stopping_at - _SLACK_S:
+                if history.stopping_at > at and loss.ended_at > history.stopping_at - SLACK_S:
                     continue
+                if history.has_restarted_with_node(at):
+                    return Cause(Kind.NODE, replica.name, replica.node)
                 kind = Kind.CRASH if replica.name in self._victims else Kind.EXIT
                 code = "unknown" if replica.exit_code is None else str(replica.exit_code)
                 return Cause(kind, replica.name, code)
         return None
 
-    def _while_stopping(self, loss: Loss, history: _History) -> Cause | None:
-        seen_by = loss.ended_at + _SLACK_S
+    def _while_stopping(self, loss: Loss, history: History) -> Cause | None:
+        seen_by = loss.ended_at + SLACK_S
         for start, end in self._record.stalls:
             if start <= seen_by <= end:
-                seen_by = end + _SLACK_S
+                seen_by = end + SLACK_S
         if history.stopping_at > seen_by or history.gone_at < loss.sent_at - _REPORT_S:
             return None
         if loss.stage == "timeout" and history.gone_at > seen_by:
@@ -236,7 +236,7 @@ class _Attribution:
             if cause := self._at_replica(loss, history):
                 causes[cause.kind] = cause
             for at in history.starts if loss.is_unconnected else ():
-                if at > self._record.first_sample_at and -_SLACK_S < loss.sent_at - at < _START_S:
+                if at > self._record.first_sample_at and -SLACK_S < loss.sent_at - at < _START_S:
                     causes[Kind.NOT_LISTENING] = Cause(Kind.NOT_LISTENING, history.last.name)
         if causes.keys() == {Kind.CLOSED, Kind.NOT_LISTENING}:
             return Cause(Kind.HANDOVER)
@@ -245,37 +245,145 @@ class _Attribution:
                 return causes[kind]
         return next(iter(causes.values())) if len(causes) == 1 else None
 
+    def _by_timing_anywhere(self, loss: Loss) -> Cause | None:
+        """Return the cause of a loss at a replica of any workload, if the times show one."""
+        if self._record.orchestrator == "compose":
+            return None
+        if not self._record.has_addresses:
+            direct = _behind_proxy(loss) if self._record.is_behind_gateway else loss
+            if cause := self._by_timing(direct):
+                return cause
+        if loss.stage != "timeout" and loss.status < 500:
+            return None  # no other workload can refuse or break the client's connection
+        causes = [other._by_timing(_behind_proxy(loss)) for other in self._others]
+        if not any(causes):  # an application's own error may come from a replica that has died
+            causes = [
+                other._by_timing(loss._replace(stage="interrupted")) for other in self._others
+            ]
+            causes = [cause for cause in causes if cause and cause.kind in (Kind.CRASH, Kind.NODE)]
+        kinds = {cause.kind: cause for cause in causes if cause}
+        return next(iter(kinds.values())) if len(kinds) == 1 else None
+
+    # -- another workload without a replica --------------------------------------------------------
+
+    def _in_other_outage(self, loss: Loss, own: Cause | None) -> Cause | None:
+        """Return the cause of a loss that an outage of another workload explains."""
+        if own is None and loss.is_unconnected and self._record.orchestrator != "compose":
+            return None
+        for workload in (self, *self._others):
+            outage = workload._outage_at(loss) if workload is self else workload._new_outage(loss)
+            if outage and outage.cause.kind is Kind.UNREADY:
+                dependency = self._down_at(outage.start)
+                return Cause(Kind.UNREADY, "", workload._record.name, dependency)
+        # A Compose container runs some time before it listens, so its own outages last longer too.
+        workloads = (
+            [*self._others, self] if self._record.orchestrator == "compose" else self._others
+        )
+        outages = [
+            (outage, workload)
+            for workload in workloads
+            for outage in workload._outages
+            if outage.start > workload._record.first_sample_at
+            and outage.cause.kind is not Kind.UNREADY
+            and outage.start - SLACK_S <= loss.ended_at
+            and loss.sent_at <= self._end_of_failures(outage)
+        ]
+        causes = [self._cause_in(loss, outage, workload) for outage, workload in outages]
+        order = (Kind.EXIT, Kind.EMPTY_STORE, Kind.NO_RECONNECT, Kind.STORE_DOWN)
+        causes.sort(
+            key=lambda cause: order.index(cause.kind) if cause.kind in order else len(order)
+        )
+        return next(iter(causes), None)
+
+    def _cause_in(self, loss: Loss, outage: _Outage, workload: _Attribution) -> Cause:
+        record, until = workload._record, self._end_of_failures(outage)
+        is_endless = until >= self._record.sent_until and until > outage.end + _RECONNECT_S
+        if is_endless and loss.sent_at > outage.end and workload is not self:
+            for ending in endings_of(record):
+                if outage.start <= ending.at <= outage.end and (path := lost_file(record, ending)):
+                    return Cause(Kind.EMPTY_STORE, "", path, record.name)
+            seconds = f"{self._record.sent_until - outage.end:.0f}"
+            return Cause(Kind.NO_RECONNECT, "", seconds, record.name)
+        if record.orchestrator == "compose":
+            return Cause(Kind.RESTART, dependency=record.name)
+        if record.is_store:
+            return Cause(Kind.STORE_DOWN, dependency=record.name)
+        for history in workload._histories.values():
+            cause = workload._after_crash(loss._replace(stage="interrupted"), history)
+            if cause and cause.kind is Kind.EXIT:
+                return cause
+        return Cause(Kind.DEPENDENCY_DOWN, dependency=record.name)
+
+    def _down_at(self, at: float) -> str:
+        """Return the other workload that had just lost its replicas, if exactly one had."""
+        names = {
+            other._record.name
+            for other in self._others
+            for start, end, cause in other._outages
+            if cause.kind is not Kind.UNREADY
+            and other._record.first_sample_at < start <= at + _REPORT_S
+            and at <= end + _REPORT_S
+        }
+        return names.pop() if len(names) == 1 else ""
+
+    def _new_outage(self, loss: Loss) -> _Outage | None:
+        """Return the outage at a loss's time, unless the workload has never served."""
+        outage = self._outage_at(loss._replace(address=""), _REPORT_S)
+        return outage if outage and outage.start > self._record.first_sample_at else None
+
+    def _end_of_failures(self, outage: _Outage) -> float:
+        """Return until when requests kept failing. Clients take a moment to connect again."""
+        if outage.end not in self._failing_until:
+            until = outage.end + _REPORT_S
+            for loss in sorted(self._record.losses):
+                if loss.sent_at <= until:
+                    until = max(until, loss.ended_at + _REPORT_S)
+            self._failing_until[outage.end] = until
+        return self._failing_until[outage.end]
+
     # -- no replica at all -------------------------------------------------------------------------
 
     def _in_outage(self, loss: Loss) -> Cause | None:
+        outage = self._outage_at(loss)
+        return outage.cause if outage else None
+
+    def _outage_at(self, loss: Loss, after_s: float = SLACK_S) -> _Outage | None:
         # Without an address, the node had no endpoint. A busy node learns of a new one late.
         has_no_endpoint = self._record.has_addresses and not loss.address
-        slack_s = _REPORT_S if has_no_endpoint else _SLACK_S
-        for start, end, cause in self._outages:
-            if start - slack_s <= loss.sent_at <= end + slack_s:
-                return cause
+        slack_s = _REPORT_S if has_no_endpoint or self._record.is_behind_gateway else SLACK_S
+        for outage in self._outages:
+            if outage.start - slack_s <= loss.sent_at <= outage.end + max(slack_s, after_s):
+                return outage
         return None
 
-    def _find_outages(self) -> list[tuple[float, float, Cause]]:
-        """Return the periods in which no replica served, each with its cause."""
-        histories = self._histories.values()
+    def _find_outages(self) -> list[_Outage]:
+        """Return the periods in which no replica served, each with its cause.
+
+        Compose has no load balancer that avoids a container, so there one missing is enough.
+        """
+        histories, first_at = self._histories.values(), self._record.first_sample_at
         times = {change.at for history in histories for change in history.changes}
+        needed = 1
+        if self._record.orchestrator == "compose":
+            needed = sum(history.was_serving(first_at, first_at) for history in histories) or 1
         outages, start = [], None
-        for at in sorted({self._record.first_sample_at, *times}):
-            is_served = any(history.was_serving(at, at) for history in histories)
+        for at in sorted({first_at, *times}):
+            is_served = sum(history.was_serving(at, at) for history in histories) >= needed
             if start is None and not is_served:
                 start = at
             elif start is not None and is_served:
-                outages.append((start, at, self._cause_of_outage(start, at)))
+                outages.append(_Outage(start, at, self._cause_of_outage(start, at)))
                 start = None
         if start is not None:
-            outages.append((start, math.inf, self._cause_of_outage(start, math.inf)))
+            outages.append(_Outage(start, math.inf, self._cause_of_outage(start, math.inf)))
         return outages
 
     def _cause_of_outage(self, start: float, end: float) -> Cause:
         """Return why no replica served, from what happened to those that served last."""
-        if overlaps(self._record.switched_off, start - _SLACK_S, start + _SLACK_S):
+        if overlaps(self._record.switched_off, start - SLACK_S, start + SLACK_S):
             return Cause(Kind.SWITCHED_OFF)
+        if self._record.orchestrator == "compose":
+            return Cause(Kind.RESTART, dependency=self._record.name)
         histories = self._histories.values()
         last = [item for item in histories if item.was_serving(start - _REPORT_S, start)]
         # The status before an immediate restart looks like a back-off, but only for a moment.

@@ -6,32 +6,36 @@ The socket is used directly: asyncio's streams would cost more than the parser d
 from __future__ import annotations
 
 import asyncio
+import errno
+import re
 import socket
 import string
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, lru_cache
 from urllib.parse import quote
 
 import h11
 
 from labkit.load.record import Stage
+from labkit.load.request import ID, ID_LENGTH, Request
 
 _READ_BYTES = 1 << 16
 _HEAD_MAX = 300 << 10
 """curl's limit for the headers of a response."""
-_KEPT_BYTES = 1024
+_FIRST_LINE_BYTES = 1024
 _TEXT_MAX = 60
+_ID = ID.encode()
+_HEAD = re.compile(rb"HTTP/[\d.]+ +(\d{3}[ -~]*)\r?\n((?:[^\n:]+:[^\n]*\n)*)\r?\n")
 
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """The destination and path of the requests."""
+    """The destination of the requests."""
 
     host: str
     port: int
-    path: str = "/"
     name: str = "localhost"
-    """The value of the `Host` header."""
+    """The value of the `Host` header, unless the request has its own."""
     timeout_s: float = 3.0
     """How long a request may take before it counts as failed."""
 
@@ -40,7 +44,7 @@ class BadResponse(ConnectionError):
     """A response that reports a server error, is incomplete, or is not HTTP."""
 
     def __init__(self, stage: Stage, reason: str) -> None:
-        super().__init__(reason[:_TEXT_MAX])
+        super().__init__(reason)
         self.stage: Stage = stage
 
 
@@ -57,57 +61,139 @@ def open_socket(target: Target) -> socket.socket:
     return sock
 
 
-@cache
-def _request(path: str, host: str) -> h11.Request:
-    headers = [("Host", host), ("Connection", "close")]
-    return h11.Request(method="GET", target=quote(path, string.punctuation), headers=headers)
+@lru_cache(maxsize=8)
+def _encode(request: Request, host: str) -> tuple[h11.Request, bytes]:
+    """Return the bytes of a request, with its placeholders, and the event that h11 needs."""
+    headers = [(name, value.encode()) for name, value in request.headers]
+    if all(name.lower() != "host" for name, _ in headers):
+        headers.insert(0, ("Host", host.encode()))
+    body = (request.body or "").encode(errors="surrogateescape")
+    if request.body is not None or request.changes_data:
+        length = len(body) + body.count(_ID) * (ID_LENGTH - len(_ID))
+        headers.append(("Content-Length", b"%d" % length))
+    headers.append(("Connection", b"close"))
+    path = quote(request.path, string.punctuation)
+    head = h11.Request(method=request.method, target=path, headers=headers)
+    # To parse the response, h11 needs only the method. It would serialize the headers each time.
+    event = h11.Request(method=request.method, target="/", headers=[("Host", "-")])
+    return event, h11.Connection(h11.CLIENT).send(head) + body
+
+
+def _with_plain_head(data: bytes) -> bytes:
+    """Return a response with only the header that frames it, or b"" if curl would reject it too.
+
+    Unlike curl and browsers, h11 rejects a space in a header's name, `Transfer-Encoding: identity`
+    and a second `Content-Length`.
+    """
+    if not (head := _HEAD.match(data)):
+        return b""
+    lengths = re.findall(rb"(?im)^content-length:\s*\+?(\d+)\s*$", head[2])
+    framing = b"Content-Length: %b\r\n" % lengths[-1] if lengths else b""
+    if re.search(rb"(?im)^transfer-encoding:.*chunked", head[2]):
+        framing = b"Transfer-Encoding: chunked\r\n"
+    return b"HTTP/1.1 %b\r\n%b\r\n%b" % (head[1], framing, data[head.end() :])
 
 
 class Exchange:
     """A request and its response. After a failure, the attributes show how far it came."""
 
-    def __init__(self, target: Target) -> None:
-        self._target = target
+    def __init__(self, target: Target, request: Request, identifier: str, body_max: int) -> None:
+        """`identifier` replaces `{{id}}`. Of the response's body, `body_max` bytes are kept."""
+        self._target, self._request = target, request
+        self._identifier, self._body_max = identifier, body_max
         self.is_connected = False
         self.status = 0
         """The response's status, or 0 if none has arrived."""
         self._status_line = ""
-        self._body = b""
+        self.body = b""
 
-    async def run(self, sock: socket.socket) -> str:
-        """Return the body's first line, or else the status. Raises OSError or EOFError."""
+    async def run(self, sock: socket.socket) -> None:
+        """Send the request and read the whole response. Raises OSError or EOFError."""
         loop, target = asyncio.get_running_loop(), self._target
         await loop.sock_connect(sock, (target.host, target.port))
         self.is_connected = True
-        connection = h11.Connection(h11.CLIENT, _HEAD_MAX)
-        await loop.sock_sendall(sock, connection.send(_request(target.path, target.name)))
-        is_complete = has_begun = False
+        event, message = _encode(self._request, target.name)
+        if self._identifier:
+            message = message.replace(_ID, self._identifier.encode())
+        await loop.sock_sendall(sock, message)
+        connection = _awaiting_response(event)
+        is_complete, head = False, b""
         while not is_complete:
             data = await loop.sock_recv(sock, _READ_BYTES)
-            # h11 would wait for the end of the headers, which another protocol never sends.
-            if not has_begun and not b"HTTP/".startswith(data[:5]):
-                raise BadResponse("not-http", "the response is not HTTP")
-            has_begun = True
-            connection.receive_data(data)
+            if not self.status:
+                head += data
+                # h11 would wait for the end of the headers, which another protocol never sends.
+                if not b"HTTP/".startswith(head[:5]):
+                    raise BadResponse("not-http", "the response is not HTTP")
             try:
-                is_complete = self._read_events(connection)
-            except h11.RemoteProtocolError:
-                if data:
-                    raise BadResponse("not-http", "the response is not valid HTTP") from None
-                raise EOFError from None
-        first = self._body.decode(errors="replace").strip().partition("\n")[0].strip()
-        return (first if first.isprintable() and first else self._status_line)[:_TEXT_MAX]
+                is_complete = self._receive(connection, data)
+            except h11.RemoteProtocolError as error:
+                if not data:
+                    raise EOFError from None
+                if self.status or not (head := _with_plain_head(head)):
+                    raise self._invalid(error) from None
+                connection = _awaiting_response(event)
+                try:
+                    is_complete = self._receive(connection, head)
+                except h11.RemoteProtocolError as second_error:
+                    raise self._invalid(second_error) from None
 
-    def _read_events(self, connection: h11.Connection) -> bool:
+    def _invalid(self, error: h11.RemoteProtocolError) -> BadResponse:
+        reason = str(error).partition(": bytearray")[0]  # the rest quotes the server's bytes
+        return BadResponse("not-http", f"the response is not valid HTTP: {self._shown(reason)}")
+
+    def _receive(self, connection: h11.Connection, data: bytes) -> bool:
         """Process what has arrived. Return whether the response is complete."""
+        connection.receive_data(data)
         while (event := connection.next_event()) is not h11.NEED_DATA:
             if type(event) is h11.Response:
                 self.status = event.status_code
                 self._status_line = f"{self.status} {event.reason.decode('latin-1')}".strip()
                 if self.status >= 500:
-                    raise BadResponse("status", f"answered {self._status_line}")
+                    raise self.rejection()
             elif type(event) is h11.Data:
-                self._body += event.data[: _KEPT_BYTES - len(self._body)]
+                self.body += event.data[: self._body_max - len(self.body)]
             elif type(event) is h11.EndOfMessage:
                 return True
         return False
+
+    def rejection(self) -> BadResponse:
+        """Return the error for a response whose status is a failure."""
+        return BadResponse("status", self._shown(f"answered {self._status_line}"))
+
+    def first_line(self) -> str:
+        """Return the body's first line, or else the status."""
+        text = self.body[:_FIRST_LINE_BYTES].decode(errors="replace")
+        first = text.strip().partition("\n")[0].strip()
+        return self._shown(first if first.isprintable() and first else self._status_line)
+
+    def _shown(self, text: str) -> str:
+        if self._identifier:
+            text = text.replace(self._identifier, ID)
+        return self._request.conceal(text)[:_TEXT_MAX]
+
+    def describe(self, error: Exception) -> tuple[Stage, str]:
+        """Return where the exchange has failed, and the reason for people."""
+        stage: Stage = "interrupted" if self.is_connected else "connect"
+        timeout_s = self._target.timeout_s
+        match error:
+            case BadResponse():
+                return error.stage, str(error)
+            case TimeoutError() if self.status:
+                return "timeout", f"the response did not end within {timeout_s:g} s"
+            case TimeoutError():
+                stage = "timeout" if self.is_connected else "connect-timeout"
+                return stage, f"no answer within {timeout_s:g} s"
+            case ConnectionRefusedError():
+                return stage, "connection refused"
+            case EOFError() | ConnectionResetError() | BrokenPipeError():
+                return stage, "the connection was interrupted"
+            case OSError(errno=errno.EHOSTUNREACH | errno.ENETUNREACH):
+                return stage, "no route to host"
+        return stage, str(error)[:_TEXT_MAX]
+
+
+def _awaiting_response(request: h11.Request) -> h11.Connection:
+    connection = h11.Connection(h11.CLIENT, _HEAD_MAX)
+    connection.send(request)
+    return connection

@@ -7,14 +7,19 @@ after it happened.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
 Stage = Literal["connect", "connect-timeout", "interrupted", "timeout", "not-http", "status"]
 """Where a request failed. In this order: its connection was refused, was never accepted, or broke;
-the response did not end in time, was not HTTP, or was a server error."""
+the response did not end in time, was not HTTP, or was a server error or a refusal to write."""
 Interval = tuple[float, float]
+Orchestrator = Literal["kubernetes", "swarm", "compose"]
+Scope = Literal["container", "replica", "node", "lasting"]
+"""For how long files are kept: as long as their container (its own file system), as long as their
+Pod (an emptyDir), while replicas stay on their node (a hostPath), or for good."""
+_NOUNS = {"kubernetes": "Pod", "swarm": "task", "compose": "container"}
 
 
 class Loss(NamedTuple):
@@ -29,6 +34,8 @@ class Loss(NamedTuple):
     """The address to which the node forwarded it, or "" if there was none or it was not seen."""
     late_for: str = ""
     """For a late request, the name of the stopping replica to which it was sent directly."""
+    status: int = 0
+    """At the stage "status", the response's status."""
 
     @property
     def is_timeout(self) -> bool:
@@ -42,9 +49,10 @@ class Loss(NamedTuple):
 
 
 class Replica(NamedTuple):
-    """The state of a Pod or a task."""
+    """The state of a Pod, a task or a Compose container."""
 
     name: str
+    """It is unique in a run: the Pod that replaces `db-0` under the same name is `db-0 #2`."""
     node: str = ""
     address: str = ""
     version: str = ""
@@ -64,6 +72,18 @@ class Replica(NamedTuple):
     """The ID of the container that serves the requests."""
     is_backing_off: bool = False
     """Whether that container has exited once more, and the kubelet delays its restart."""
+    mounts: Sequence[tuple[str, Scope]] = ()
+    """The path of each volume to which that container can write."""
+
+    @property
+    def object_name(self) -> str:
+        """The name by which the orchestrator knows it."""
+        return self.name.partition(" #")[0]
+
+    @property
+    def has_volume(self) -> bool:
+        """Whether it has storage that outlasts it."""
+        return any(scope in ("node", "lasting") for _, scope in self.mounts)
 
 
 class Change(NamedTuple):
@@ -77,7 +97,11 @@ class Change(NamedTuple):
 class LoadRecord:
     """Everything from which causes and verdicts are derived."""
 
-    is_swarm: bool = False
+    name: str = ""
+    """The workload, such as `deployment/web`."""
+    orchestrator: Orchestrator = "kubernetes"
+    others: dict[str, LoadRecord] = field(default_factory=dict)
+    """By name, the application's other workloads. Their records have replicas, but no requests."""
     losses: list[Loss] = field(default_factory=list)
     answers: dict[str, list[float]] = field(default_factory=dict)
     """By address, when answered requests were sent: in order, and up to four for each second."""
@@ -90,6 +114,13 @@ class LoadRecord:
     """By replica, when its container was held at its CPU limit."""
     switched_off: list[Interval] = field(default_factory=list)
     """When the workload was scaled to zero or did not exist."""
+    slow: list[Interval] = field(default_factory=list)
+    """When requests took so long that a probe might have timed out."""
+    data_files: Mapping[str, str] | None = None
+    """The files of a replica that contained writes, each with the newest ID in it. None if they
+    were not searched."""
+    is_behind_gateway: bool = False
+    sent_until: float = 0.0
     first_sample_at: float = 0.0
     changed_at: float = 0.0
 
@@ -101,7 +132,18 @@ class LoadRecord:
     @property
     def noun(self) -> str:
         """The orchestrator's word for a replica."""
-        return "task" if self.is_swarm else "Pod"
+        return _NOUNS[self.orchestrator]
+
+    @property
+    def workloads(self) -> dict[str, LoadRecord]:
+        """This record and the others, by name."""
+        return {self.name: self, **self.others}
+
+    @property
+    def is_store(self) -> bool:
+        """Whether the workload is set up to keep data."""
+        has_volume = any(history[0].replica.has_volume for history in self.histories.values())
+        return has_volume or self.name.startswith("statefulset/")
 
     def add_sample(self, at: float, replicas: Iterable[Replica]) -> None:
         """Record the replicas that have changed, and those that are no longer listed."""

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from labkit.load.record import LoadRecord
+from labkit.load.request import Request
 
 
 class Untested(NamedTuple):
@@ -26,7 +27,9 @@ def _counted(counts: Mapping[str, int]) -> str:
     return ", ".join(f"{count} × {name}" for name, count in Counter(counts).most_common())
 
 
-def why_untested(statuses: Mapping[str, int], record: LoadRecord) -> Untested | None:
+def why_untested(
+    statuses: Mapping[str, int], record: LoadRecord, request: Request
+) -> Untested | None:
     """Return what is wrong if requests have ended, and none with a status below 400."""
     if any(int(status) < 400 for status in statuses) or not (statuses or record.losses):
         return None
@@ -35,6 +38,10 @@ def why_untested(statuses: Mapping[str, int], record: LoadRecord) -> Untested | 
         if any(int(status) >= 500 for status in statuses):
             return Untested(reason, "read the application's log, and check --path", True)
         hint = "give --path a page that needs no login, and --host the name that the server expects"
+        if request.changes_data:
+            hint = "check -X, --path and -d; JSON needs -H 'Content-Type: application/json'"
+        if statuses.keys() & {"401", "403"}:
+            hint = "send the credentials with -H, or give --path a page that needs no login"
         return Untested(reason, hint, False)
     failures = _counted(Counter(loss.reason for loss in record.losses))
     reason = f"no request has got a complete HTTP response ({failures})"

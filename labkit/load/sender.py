@@ -2,7 +2,8 @@
 
 It runs as a separate process (`python -m labkit.load.sender`) so that it does not slow the
 daemon. It prints one JSON line of results per quarter of a second, and exits when its time is up
-or stdin closes. Each line on stdin is a `LateRequests` as a JSON array.
+or stdin closes. After the options, each line on stdin is "pause", "resume", or a `LateRequests` as
+a JSON array.
 """
 
 from __future__ import annotations
@@ -11,16 +12,19 @@ import asyncio
 import contextlib
 import errno
 import json
-import sys
 import time
 from collections import Counter
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
-from labkit.base.linux.syscalls import CLONE_NEWNET, setns
+from labkit.base.types import JsonDict
 from labkit.load.backends import BackendTracker
-from labkit.load.exchange import BadResponse, Exchange, Target, open_socket
-from labkit.load.record import Interval, Loss, Stage
+from labkit.load.exchange import Exchange, Target, open_socket
+from labkit.load.process import run_as_child
+from labkit.load.record import Interval, Loss
+from labkit.load.request import Request, ids, is_acknowledgement, with_response_fields
+from labkit.load.writes import Write
 
 BUCKET_S = 0.25
 STALL_S = 0.5
@@ -31,7 +35,7 @@ _SAMPLE_SIZE = 50
 _IN_FLIGHT_MAX = 400
 _LOCAL_ERRORS = (errno.EMFILE, errno.ENFILE, errno.EADDRNOTAVAIL, errno.ENOBUFS)
 """This machine has run out of something, so the request says nothing about the service."""
-_TEXT_MAX = 60
+_BODY_MAX, _WRITE_BODY_MAX = 1 << 10, 1 << 20
 
 
 class LateRequests(NamedTuple):
@@ -63,6 +67,9 @@ class Bucket:
     stalls: list[Interval] = field(default_factory=list)
     statuses: Counter[str] = field(default_factory=Counter)
     """The number of complete responses and of server errors, by status."""
+    writes: list[Write] = field(default_factory=list)
+    unknown_writes: list[float] = field(default_factory=list)
+    is_last_before_pause: bool = False
 
     def to_json(self) -> dict[str, Any]:
         """Return the bucket as the JSON object of one output line."""
@@ -76,92 +83,103 @@ class Bucket:
             "backends": self.backends,
             "stalls": self.stalls,
             "statuses": dict(self.statuses),
+            "writes": self.writes,
+            "unknown_writes": self.unknown_writes,
+            "is_last_before_pause": self.is_last_before_pause,
         }
 
 
-async def send_request(target: Target) -> str:
-    """Send one request and return the response's first line. Raises OSError or EOFError.
+class Requester:
+    """A sender of single requests. With `read_path`, it records each as a write."""
 
-    A status of 500 or above and a truncated response are failures.
-    """
-    with open_socket(target) as sock:
-        return await Exchange(target).run(sock)
+    def __init__(self, request: Request, identifiers: Iterator[str], read_path: str = "") -> None:
+        self._request, self._read_path = request, read_path
+        self._identifiers = identifiers if request.has_id else None
+        self._is_write = request.changes_data or bool(read_path)
+        self._body_max = _WRITE_BODY_MAX if read_path else _BODY_MAX
 
-
-async def count(
-    target: Target, bucket: Bucket, tracker: BackendTracker | None = None, late_for: str = ""
-) -> None:
-    """Send one request and record its result in `bucket`."""
-    sent_at, started = time.time(), time.perf_counter()
-    exchange, failure = Exchange(target), None
-    first_line, address, port = "", "", 0
-    try:
-        with open_socket(target) as sock:
-            try:
-                async with asyncio.timeout(target.timeout_s):
-                    first_line = await exchange.run(sock)
-            finally:
-                port = sock.getsockname()[1]
-    except (OSError, EOFError) as error:
-        failure = error
-    if tracker:
-        address = tracker.pop(port, is_unanswered=not exchange.is_connected)
-    if isinstance(failure, OSError) and failure.errno in _LOCAL_ERRORS:
-        bucket.stalls.append((sent_at, sent_at + 2 * STALL_S))
-        return
-    if failure is None or exchange.status >= 500:
-        bucket.statuses[str(exchange.status)] += 1
-    if failure:
-        stage, reason = _describe(failure, exchange, target.timeout_s)
-        bucket.failures[reason] += 1
-        bucket.losses.append(Loss(sent_at, time.time(), stage, reason, address, late_for))
-        return
-    bucket.answered += 1
-    bucket.answers[first_line] += 1
-    bucket.ms.append((time.perf_counter() - started) * 1000)
-    if address:
-        bucket.backends.setdefault(address, sent_at)
-
-
-def _describe(error: Exception, exchange: Exchange, timeout_s: float) -> tuple[Stage, str]:
-    stage: Stage = "interrupted" if exchange.is_connected else "connect"
-    match error:
-        case BadResponse():
-            return error.stage, str(error)
-        case TimeoutError() if exchange.status:
-            return "timeout", f"the response did not end within {timeout_s:g} s"
-        case TimeoutError():
-            stage = "timeout" if exchange.is_connected else "connect-timeout"
-            return stage, f"no answer within {timeout_s:g} s"
-        case ConnectionRefusedError():
-            return stage, "connection refused"
-        case EOFError() | ConnectionResetError() | BrokenPipeError():
-            return stage, "the connection was interrupted"
-        case OSError(errno=errno.EHOSTUNREACH | errno.ENETUNREACH):
-            return stage, "no route to host"
-    return stage, str(error)[:_TEXT_MAX]
+    async def count(
+        self,
+        target: Target,
+        bucket: Bucket,
+        tracker: BackendTracker | None = None,
+        late_for: str = "",
+    ) -> None:
+        """Send one request and record its result in `bucket`."""
+        sent_at, started = time.time(), time.perf_counter()
+        identifier = next(self._identifiers) if self._identifiers else ""
+        exchange = Exchange(target, self._request, identifier, self._body_max)
+        failure, address, port = None, "", 0
+        try:
+            with open_socket(target) as sock:
+                try:
+                    async with asyncio.timeout(target.timeout_s):
+                        await exchange.run(sock)
+                finally:
+                    port = sock.getsockname()[1]
+        except (OSError, EOFError) as error:
+            failure = error
+        if tracker:
+            address = tracker.pop(port, is_unanswered=not exchange.is_connected)
+        if isinstance(failure, OSError) and failure.errno in _LOCAL_ERRORS:
+            bucket.stalls.append((sent_at, sent_at + 2 * STALL_S))
+            return
+        if failure is None or exchange.status >= 500:
+            bucket.statuses[str(exchange.status)] += 1
+        if failure and self._read_path and exchange.is_connected:
+            bucket.unknown_writes.append(sent_at)
+        if failure is None and self._is_write and not is_acknowledgement(exchange.status):
+            failure = exchange.rejection()
+        if failure:
+            stage, reason = exchange.describe(failure)
+            status = exchange.status if stage == "status" else 0
+            bucket.failures[reason] += 1
+            loss = Loss(sent_at, time.time(), stage, reason, address, late_for, status)
+            bucket.losses.append(loss)
+            return
+        bucket.answered += 1
+        bucket.answers[exchange.first_line()] += 1
+        bucket.ms.append((time.perf_counter() - started) * 1000)
+        if address:
+            bucket.backends.setdefault(address, sent_at)
+        if self._read_path:
+            path = with_response_fields(self._read_path, exchange.body)
+            bucket.writes.append(Write(identifier, sent_at, path))
 
 
 class _LoadGenerator:
     """A sender of requests at a steady rate, which drops if the machine cannot keep up."""
 
     def __init__(
-        self, target: Target, rate: float, requested_rate: float, tracker: BackendTracker | None
+        self,
+        target: Target,
+        requester: Requester,
+        rate: float,
+        requested_rate: float,
+        tracker: BackendTracker | None,
     ) -> None:
-        self._target, self._tracker = target, tracker
+        self._target, self._requester, self._tracker = target, requester, tracker
         self._slowdown = requested_rate / rate
         self._period_s = 1 / rate
         self._in_flight: set[asyncio.Task[None]] = set()
         self._buckets: dict[int, tuple[Bucket, list[asyncio.Task[None]]]] = {}
+        self.is_paused = self.is_stopped = False
 
-    async def run(self, ended: asyncio.Event) -> None:
+    async def run(self, seconds: float) -> None:
+        """Send requests for so long, not counting pauses."""
         loop = asyncio.get_running_loop()
         self._print(Bucket(time.time()))  # the sign that requests have begun
         next_at = loop.time()
+        end_at, has_ended = next_at + seconds, False
         turns = turns_in_time = 0
-        while not ended.is_set() or turns < min(turns_in_time * self._slowdown, _SAMPLE_SIZE):
+        while not has_ended or turns < min(turns_in_time * self._slowdown, _SAMPLE_SIZE):
+            if self.is_paused:
+                end_at += await self._pause()
+                next_at = loop.time()
+                if self.is_paused:  # nothing is written after the last read-back
+                    break
             turns += 1
-            if not ended.is_set():
+            if not has_ended:
                 turns_in_time = turns
             turn_at = time.time()
             self._start_request(self._target, self._tracker)
@@ -170,12 +188,25 @@ class _LoadGenerator:
             await asyncio.sleep(max(0.0, next_at - loop.time()))
             if time.time() - turn_at > self._period_s + STALL_S:
                 self._current_bucket()[0].stalls.append((turn_at, time.time()))
+            has_ended = self.is_stopped or loop.time() >= end_at
+        await self._finish_requests()
+
+    async def _pause(self) -> float:
+        """Report every request so far, and wait until the pause is over. Return its duration."""
+        started = time.monotonic()
+        await self._finish_requests()
+        self._print(Bucket(time.time(), is_last_before_pause=True))
+        while self.is_paused and not self.is_stopped:  # noqa: ASYNC110  # two flags, seldom set
+            await asyncio.sleep(_LATE_PERIOD_S)
+        return time.monotonic() - started
+
+    async def _finish_requests(self) -> None:
         while self._in_flight:
             await asyncio.wait(self._in_flight)
         self._print_buckets(flush_all=True)
 
     def send_late(self, order: LateRequests) -> None:
-        if time.time() < order.until:
+        if time.time() < order.until and not self.is_paused:
             target = replace(self._target, host=order.host, port=order.port)
             self._start_request(target, None, order.replica)
             asyncio.get_running_loop().call_later(_LATE_PERIOD_S, self.send_late, order)
@@ -191,7 +222,7 @@ class _LoadGenerator:
     ) -> None:
         if len(self._in_flight) < _IN_FLIGHT_MAX:
             bucket, tasks = self._current_bucket()
-            task = asyncio.create_task(count(target, bucket, tracker, late_for))
+            task = asyncio.create_task(self._requester.count(target, bucket, tracker, late_for))
             tasks.append(task)
             self._in_flight.add(task)
             task.add_done_callback(self._in_flight.discard)
@@ -210,33 +241,30 @@ class _LoadGenerator:
         print(json.dumps(bucket.to_json(), separators=(",", ":")), flush=True)
 
 
-async def _read_orders(generator: _LoadGenerator, ended: asyncio.Event) -> None:
-    reader = asyncio.StreamReader()
-    protocol = asyncio.StreamReaderProtocol(reader)
-    await asyncio.get_running_loop().connect_read_pipe(lambda: protocol, sys.stdin)
-    async for line in reader:
-        generator.send_late(LateRequests(*json.loads(line)))
-    ended.set()
+async def _read_orders(generator: _LoadGenerator, stdin: asyncio.StreamReader) -> None:
+    async for line in stdin:
+        order = json.loads(line)
+        if isinstance(order, list):
+            generator.send_late(LateRequests(*order))
+        else:
+            generator.is_paused = order == "pause"
+    generator.is_stopped = True
 
 
-async def _main(options: dict[str, Any]) -> None:
-    ended = asyncio.Event()
-    loop = asyncio.get_running_loop()
+async def _main(options: JsonDict, stdin: asyncio.StreamReader) -> None:
     target, tracker = Target(**options["target"]), None
-    if options["namespace"] is not None:
+    if options["tracks_backends"]:
         with contextlib.suppress(OSError):  # causes are then judged by timing
             tracker = BackendTracker(target.host, target.port)
-            loop.add_reader(tracker.socket, tracker.read_events)
-    loop.call_later(options["seconds"], ended.set)
-    generator = _LoadGenerator(target, options["rate"], options["requested_rate"], tracker)
-    orders = asyncio.create_task(_read_orders(generator, ended))
-    await generator.run(ended)
+            asyncio.get_running_loop().add_reader(tracker.socket, tracker.read_events)
+    request = Request.from_json(options["request"])
+    requester = Requester(request, ids(*options["ids"]), options["read_path"])
+    rates = options["rate"], options["requested_rate"]
+    generator = _LoadGenerator(target, requester, *rates, tracker)
+    orders = asyncio.create_task(_read_orders(generator, stdin))
+    await generator.run(options["seconds"])
     orders.cancel()
 
 
 if __name__ == "__main__":
-    given = json.loads(sys.argv[1])
-    if given["namespace"] is not None:
-        setns(given["namespace"], CLONE_NEWNET)
-    with contextlib.suppress(KeyboardInterrupt, BrokenPipeError):
-        asyncio.run(_main(given))
+    run_as_child(_main)

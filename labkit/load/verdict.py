@@ -2,9 +2,10 @@
 
 survived      no request was lost
 recovered     every loss was unavoidable: a crash or a node's failure was not noticed yet
-failed        a loss was avoidable, or the workload did not recover
+failed        a loss was avoidable, the workload did not recover, or an acknowledged write is gone
 inconclusive  the only avoidable losses were timeouts on an overloaded machine, or the machine
-              kept labkit from measuring just when a replica started or stopped
+              kept labkit from measuring just when a replica started or stopped, or some
+              writes could not be read back
 """
 
 from __future__ import annotations
@@ -35,6 +36,7 @@ class LoadDisturbance:
     skipped: bool = False
     problem: str = ""
     """Why the workload has not recovered, if it has not."""
+    workload: str = ""
 
 
 def judge(record: LoadRecord, disturbance: LoadDisturbance) -> JsonDict:
@@ -51,7 +53,7 @@ def judge(record: LoadRecord, disturbance: LoadDisturbance) -> JsonDict:
         verdict = "inconclusive"
     elif avoidable or problem:
         verdict = "failed"
-    elif not losses and _has_missed_a_change(record, start, end):
+    elif not losses and _has_missed_a_change(record, disturbance):
         verdict = "inconclusive"
         problem = f"this machine was too busy to measure while a {record.noun} started or stopped"
     else:
@@ -67,10 +69,19 @@ def judge(record: LoadRecord, disturbance: LoadDisturbance) -> JsonDict:
     }
 
 
-def _has_missed_a_change(record: LoadRecord, start: float, end: float) -> bool:
+def with_writes(result: JsonDict, writes: JsonDict) -> JsonDict:
+    """Return a disturbance's result with that of the read-back which followed it."""
+    verdict = result["verdict"]
+    if verdict != "failed" and writes["verdict"] != "passed":
+        verdict = writes["verdict"]
+    return {**result, "verdict": verdict, "writes": writes}
+
+
+def _has_missed_a_change(record: LoadRecord, disturbance: LoadDisturbance) -> bool:
     """Return whether labkit stalled just when a replica became ready or unready."""
     stalls = [(first, last) for first, last in record.stalls if last - first >= _BLIND_S]
-    for history in record.histories.values():
+    start, end = disturbance.started_at, disturbance.ended_at
+    for history in record.others.get(disturbance.workload, record).histories.values():
         was_ready = False
         for at, replica in history:
             is_change = replica.is_ready != was_ready and start <= at <= end

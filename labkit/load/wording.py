@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
 from labkit.base.types import JsonDict
@@ -11,7 +11,7 @@ from labkit.load.causes import Cause, Kind, attribute
 from labkit.load.record import LoadRecord, Loss
 
 _SPAN_GAP_S = 1.5
-UNAVOIDABLE = (Kind.CRASH, Kind.NODE)
+UNAVOIDABLE = (Kind.CRASH, Kind.NODE, Kind.STORE_DOWN, Kind.RESTART)
 """The causes that no manifest prevents."""
 
 
@@ -22,7 +22,11 @@ class Wording(NamedTuple):
     sentence: str
     remedy: str
     swarm_remedy: str = ""
-    """The remedy in a stack file's terms, if it differs."""
+    """The remedy in the terms of a stack file or a Compose file, if it differs."""
+
+    def remedy_for(self, record: LoadRecord) -> str:
+        """Return the remedy in the terms of a record's orchestrator."""
+        return (record.orchestrator != "kubernetes" and self.swarm_remedy) or self.remedy
 
 
 WORDINGS = {
@@ -99,6 +103,36 @@ WORDINGS = {
         "`docker service ps --no-trunc` shows why.",
     ),
     Kind.NO_REPLICA: Wording("no ready replica", "No {noun} was ready.", ""),
+    Kind.DEPENDENCY_DOWN: Wording(
+        "dependency down",
+        "Requests failed while {dependency} had no ready {noun}.",
+        "Give it two replicas or more, or let the application answer without it. If it keeps "
+        "data, it needs a volume instead.",
+    ),
+    Kind.NO_RECONNECT: Wording(
+        "never reconnected",
+        "Requests began to fail when {dependency} stopped, and still failed {detail} s after it "
+        "was ready again.",
+        "Its client must open a new connection after an error, as a connection pool does, and "
+        "look the name up again. If the client's log says so, restart it: it is still broken.",
+    ),
+    Kind.EMPTY_STORE: Wording(
+        "store came back empty",
+        "Requests have kept failing since {dependency} came back without its data, which was in "
+        "{detail}.",
+        "Mount a PersistentVolumeClaim there. The application may need its tables again, too.",
+        "Mount a named volume there. The application may need its tables again, too.",
+    ),
+    Kind.STORE_DOWN: Wording(
+        "store was down",
+        "Requests failed while {dependency} had no ready {noun}, until they reached it again.",
+        "Only a store that replicates its data prevents this. Clients must retry.",
+    ),
+    Kind.RESTART: Wording(
+        "container was restarting",
+        "Requests failed while a container of {dependency} was down or starting.",
+        "Compose moves no requests to another container meanwhile. Clients must retry.",
+    ),
     Kind.EXIT: Wording(
         "container exited",
         "In {who}, a container exited while it was getting requests (exit code {detail}).",
@@ -127,16 +161,23 @@ WORDINGS = {
     ),
     Kind.UNKNOWN: Wording("unknown", "The cause is unknown ({detail}).", ""),
 }
+_UNREADY_WITH_DEPENDENCY = Wording(
+    "unready with its dependency",
+    "Every {noun} of {detail} became unready when {dependency} was down.",
+    "A `readinessProbe` must test only its own server. If it tests the database, every Pod leaves "
+    "the Service at once, and even pages that need no database fail.",
+    "A `healthcheck` must test only its own server, and not the database.",
+)
 
 
 def explain_losses(
     record: LoadRecord, losses: Sequence[Loss], victims: Collection[str] = ()
 ) -> list[JsonDict]:
     """Return the `causes` of a result: one entry for each, with the most losses first."""
-    groups: dict[Kind, list[tuple[Loss, Cause]]] = {}
+    groups: dict[tuple[Kind, str], list[tuple[Loss, Cause]]] = {}
     for loss, cause in zip(losses, attribute(record, losses, victims), strict=True):
-        groups.setdefault(cause.kind, []).append((loss, cause))
-    entries = [_entry(record, kind, group) for kind, group in groups.items()]
+        groups.setdefault((cause.kind, cause.dependency), []).append((loss, cause))
+    entries = [_entry(record, kind, group) for (kind, _), group in groups.items()]
     return sorted(entries, key=lambda entry: -entry["failed"])
 
 
@@ -144,22 +185,31 @@ def _entry(record: LoadRecord, kind: Kind, group: Sequence[tuple[Loss, Cause]]) 
     wording, noun = WORDINGS[kind], record.noun
     names = sorted({cause.replica for _, cause in group} - {""})
     who = f"{noun} {names[0]}" if len(names) == 1 else f"{len(names)} {noun}s"
-    [(detail, _)] = Counter(cause.detail for _, cause in group).most_common(1)
-    sentence = wording.sentence.format(who=who, noun=noun, detail=detail)
-    spans: list[list[float]] = []
-    for at in sorted(loss.sent_at for loss, _ in group):
-        if spans and at - spans[-1][1] < _SPAN_GAP_S:
-            spans[-1][1] = at
-        else:
-            spans.append([at, at])
+    details = Counter((cause.detail, cause.dependency) for _, cause in group)
+    [((detail, dependency), _)] = details.most_common(1)
+    if kind is Kind.UNREADY and dependency:
+        wording = _UNREADY_WITH_DEPENDENCY
+    sentence = wording.sentence.format(who=who, noun=noun, detail=detail, dependency=dependency)
     return {
         "cause": kind.value,
         "label": wording.label,
         "failed": len(group),
         "late": sum(bool(loss.late_for) for loss, _ in group),
         "sentence": sentence[0].upper() + sentence[1:],
-        "remedy": (record.is_swarm and wording.swarm_remedy) or wording.remedy,
+        "remedy": wording.remedy_for(record),
         "unavoidable": kind in UNAVOIDABLE,
         "replicas": names,
-        "spans": spans,
+        "dependency": dependency,
+        "spans": spans_of(loss.sent_at for loss, _ in group),
     }
+
+
+def spans_of(times: Iterable[float]) -> list[list[float]]:
+    """Return the first and the last time of each run of times that are close together."""
+    spans: list[list[float]] = []
+    for at in sorted(times):
+        if spans and at - spans[-1][1] < _SPAN_GAP_S:
+            spans[-1][1] = at
+        else:
+            spans.append([at, at])
+    return spans

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from labkit.base.types import JsonDict
 
+PROJECT_LABEL = "com.docker.compose.project"
+SERVICE_LABEL = "com.docker.compose.service"
+ONE_OFF_LABEL = "com.docker.compose.oneoff"
 _MAX_DEPENDENCIES = 64
 
 

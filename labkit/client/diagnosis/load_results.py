@@ -1,4 +1,4 @@
-"""What the last run of `load` found out about a Deployment or a Swarm service."""
+"""What the last run of `load` found out about a workload."""
 
 from __future__ import annotations
 
@@ -17,12 +17,24 @@ _TIMEOUT_S = 10.0
 
 def as_shown(load: JsonDict) -> JsonDict:
     """Return a run's result, without its causes while finding them is the learner's task."""
-    if not load.get("causes") or not is_diagnosis_withheld():
+    has_causes = load.get("causes") or load.get("writes", {}).get("causes")
+    if not has_causes or not is_diagnosis_withheld():
         return load
-    shown = {**load, "causes": [], "causes_withheld": True}
+    shown = {**_without_causes(load), "causes_withheld": True}
     if "disturbances" in load:
-        shown["disturbances"] = [{**result, "causes": []} for result in load["disturbances"]]
+        shown["disturbances"] = [_without_causes(result) for result in load["disturbances"]]
     return shown
+
+
+def _without_causes(result: JsonDict) -> JsonDict:
+    writes = {"writes": _without_causes(result["writes"])} if "writes" in result else {}
+    return {**result, **writes, "causes": []}
+
+
+def title_of(result: Json, load: Json) -> str:
+    """Return a disturbance's name, with its workload unless that is the one with the requests."""
+    workload = result.get("workload", load["service"])
+    return str(result["name"] if workload == load["service"] else f"{result['name']} {workload}")
 
 
 def with_last_load(
@@ -52,10 +64,16 @@ def load_notes(load: Json, generation: int) -> Iterator[Finding]:
     for cause in avoidable.values():
         text = f"requests were lost {when}. {cause['sentence']} {cause['remedy']}"
         yield note(text.rstrip(". "), command)
+    for cause in {
+        item["cause"]: item for item in load.get("writes", {}).get("causes", ())
+    }.values():
+        text = f"acknowledged writes were missing {when}. {cause['sentence']} {cause['remedy']}"
+        yield note(text.rstrip(". "), command)
     for result in results:
         if result["problem"]:
-            yield note(f"{result['name']} {when}: {result['problem']}", command)
+            yield note(f"{title_of(result, load)} {when}: {result['problem']}", command)
     if load.get("verdict") == "passed":
-        names = ", ".join(result["name"] for result in results if not result["skipped"])
-        tested = f"GET {load['path']} during {names}" if "path" in load else names
+        names = ", ".join(title_of(result, load) for result in results if not result["skipped"])
+        request = f"{load.get('method', 'GET')} {load.get('path')}"
+        tested = f"{request} during {names}" if "path" in load else names
         yield note(f"there was no avoidable loss {when} ({tested})", command)

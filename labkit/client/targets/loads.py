@@ -21,18 +21,19 @@ from labkit.base.files.stored_file import locked, replace_file
 from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client import Client
+from labkit.client.errors import ApiError
 from labkit.client.kube import KubeClient
 from labkit.client.targets.selection import ClusterTarget, EngineTarget
 from labkit.client.targets.source import Handler, Query
 from labkit.client.targets.workload_history import collection_path
+from labkit.load.compose_subject import ComposeSubject, find_project
 from labkit.load.exchange import Target
+from labkit.load.kube_subject import KubeSubject
 from labkit.load.names import parse_name
+from labkit.load.options import LoadOptions
 from labkit.load.run import LOADS_MAX, Load, start_load
-from labkit.load.subject import (
-    DeploymentSubject,
-    LoadSubject,
-    ServiceSubject,
-)
+from labkit.load.subject import LoadSubject
+from labkit.load.swarm_subject import ServiceSubject
 
 _T = TypeVar("_T")
 
@@ -55,64 +56,68 @@ def _call_in_loop(function: Callable[..., _T], *args: object) -> _T:
     return _run(call())
 
 
-class _RemoteSwarm:
-    """A swarm manager's API in the form that ServiceSubject reads."""
-
-    namespace: int | None = None
+class _RemoteEngine:
+    """An engine's API in the forms that ServiceSubject and ComposeSubject read."""
 
     def __init__(self, client: Client) -> None:
         self._client = client
+        self.host = urlsplit(client.address).hostname or "127.0.0.1"
 
     async def ask(self, method: str, path: str) -> Any:
         path, _, filters = path.partition("?filters=")
         query = {"filters": filters or None}
         return await asyncio.to_thread(self._client.json, method, path, query=query)
 
+    async def inspect_all(self, label: str) -> list[JsonDict]:
+        query = {"all": True, "filters": json.dumps({"label": [label]})}
+        rows = await asyncio.to_thread(self._client.json, "GET", "/containers/json", query=query)
+        details = []
+        for row in rows:
+            with contextlib.suppress(ApiError):  # it was removed meanwhile
+                details.append(await self.ask("GET", f"/containers/{row['Id']}/json"))
+        return details
+
 
 class _RemoteService(ServiceSubject):
     """A Swarm service, reached at its published port on the engine's host."""
 
-    def __init__(self, client: Client, name: str) -> None:
-        super().__init__(_RemoteSwarm(client), name)
-        self._host = urlsplit(client.address).hostname or "127.0.0.1"
+    def __init__(self, engine: _RemoteEngine, name: str) -> None:
+        super().__init__(engine, name)
+        self._host = engine.host
 
-    async def target(self, port: int, path: str) -> Target:
-        return replace(await super().target(port, path), host=self._host)
+    async def target(self, port: int) -> Target:
+        return replace(await super().target(port), host=self._host)
 
 
 class _RemoteCluster:
-    """One namespace of a cluster in the form that DeploymentSubject reads."""
+    """A cluster in the form that KubeSubject reads."""
 
-    def __init__(self, client: KubeClient, namespace: str) -> None:
-        self._client, self._namespace = client, namespace
+    def __init__(self, client: KubeClient) -> None:
+        self._client = client
 
-    async def objects(self, resource: str) -> list[JsonDict]:
-        path = collection_path(resource, "" if resource == "nodes" else self._namespace)
+    async def objects(self, resource: str, namespace: str) -> list[JsonDict]:
+        path = collection_path(resource, namespace)
         return list((await asyncio.to_thread(self._client.get, path))["items"])
 
 
-class _RemoteDeployment(DeploymentSubject):
-    """A Deployment, reached through its Service's load balancer or node port."""
+class _RemoteWorkload(KubeSubject):
+    """A workload, reached through a Service's load balancer or node port."""
 
-    def __init__(self, client: KubeClient, namespace: str, name: str) -> None:
-        super().__init__(_RemoteCluster(client, namespace), namespace, name, None)
-
-    async def target(self, port: int, path: str) -> Target:
-        target = await super().target(port, path)
-        services = await self._objects("services")
-        service = next(obj for obj in services if obj["metadata"]["name"] == target.name)
+    async def _address_of(self, service: JsonDict, port: int, host: str) -> Target:
+        target = await super()._address_of(service, port, host)
         for ingress in (service["status"].get("loadBalancer") or {}).get("ingress") or ():
             return replace(target, host=ingress.get("ip") or ingress["hostname"])
         ports = {entry["port"]: entry.get("nodePort") for entry in service["spec"]["ports"]}
-        if ports[target.port]:
-            nodes = await self._cluster.objects("nodes")
+        if ports.get(target.port):
+            nodes = await self._cluster.objects("nodes", "")
             addresses = [entry for node in nodes for entry in node["status"].get("addresses") or ()]
             for kind in ("ExternalIP", "InternalIP"):
                 for entry in addresses:
                     if entry["type"] == kind:
                         return replace(target, host=entry["address"], port=ports[target.port])
         raise Conflict(
-            f"cannot send requests to Service {target.name}: it has no address outside its cluster",
+            f"cannot send requests to Service {service['metadata']['name']}: it has no address "
+            "outside its cluster",
             hint="give it the type LoadBalancer or NodePort",
         )
 
@@ -127,13 +132,17 @@ class _LoadRuns:
         self._file = LabPaths.from_environment().home / f"loads-{key}.json"
         self._running: dict[str, Load] = {}
 
-    async def _find_subject(self, word: str, namespace: str) -> LoadSubject:
-        named = parse_name(word)
-        if isinstance(self._client, Client):
-            return _RemoteService(self._client, named.name)
-        subject = _RemoteDeployment(self._client, namespace, named.name)
-        await subject.resolve(named)
-        return subject
+    async def _find_subject(self, options: LoadOptions) -> tuple[LoadSubject, None]:
+        named = parse_name(options.service)
+        if not isinstance(self._client, Client):
+            subject = _RemoteWorkload(_RemoteCluster(self._client), options.namespace)
+            await subject.resolve(named, options.request.path, options.host)
+            return subject, None
+        engine = _RemoteEngine(self._client)
+        if named.kind != "compose":
+            return _RemoteService(engine, named.name), None
+        project = await find_project(engine, named.name, options.project)
+        return ComposeSubject(engine, project, named.name, engine.host, engine.host), None
 
     def start(self, body: Query) -> JsonDict:
         load = _run(start_load(dict(body), self._find_subject))

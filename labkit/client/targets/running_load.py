@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 
+from labkit.base.errors import Conflict
 from labkit.base.types import JsonDict
 from labkit.client import LabClient
 from labkit.load.names import parse_name
@@ -13,6 +14,8 @@ _POLL_S = 0.2
 _SAMPLE_S = 1.5
 """How long the first responses are collected, so that they come from several replicas."""
 _SILENT_S = 12.0
+BASELINE_S = 40.0
+"""How long an application may take to answer before anything is done to it."""
 _TIMEOUTS_MAX = 6
 """A workload that keeps changing, as in a crash loop, gets this many timeouts in all."""
 
@@ -34,6 +37,10 @@ class RunningLoad:
     def mark(self, event: str, **fields: object) -> JsonDict:
         """Record an event, as `Load.mark` describes."""
         return dict(self.source.json("POST", f"{self.path}/marks", {"event": event, **fields}))
+
+    def summary(self) -> JsonDict:
+        """Return `Load.timeline`."""
+        return dict(self.source.json("GET", self.path))
 
     def progress(self) -> JsonDict:
         """Return `Load.progress`."""
@@ -62,6 +69,40 @@ class RunningLoad:
                     self.report(f"  unless it is still starting, {untested['hint']}")
                     has_warned = True
             time.sleep(_POLL_S)
+
+    def require_success(self) -> None:
+        """Raise Conflict unless the application answers with a status below 400."""
+        if untested := self.wait_for_success(BASELINE_S):
+            load = self.summary()
+            raise Conflict(
+                f"cannot test {load['service']}: even before any disturbance, for "
+                f"{load['method']} {load['path']}, {untested['reason']}",
+                hint=untested["hint"],
+            )
+
+    def read_back(self) -> JsonDict:
+        """Pause the requests until `resume`, and return the run's `writes` once all were read.
+
+        Raises Conflict if not even one write can be read.
+        """
+        self.mark("read")
+        started, has_reported = time.monotonic(), False
+        while self.progress()["is_reading"]:
+            if time.monotonic() - started > _SILENT_S and not has_reported:
+                self.report("  waiting: some writes have not been found yet")
+                has_reported = True
+            time.sleep(_POLL_S)
+        load = self.summary()
+        if unreadable := load["writes"]["unreadable"]:
+            raise Conflict(
+                f"cannot test {load['service']}: no write can be read back: {unreadable['reason']}",
+                hint=unreadable["hint"],
+            )
+        return dict(load["writes"])
+
+    def resume(self) -> None:
+        """Send requests again after a read-back."""
+        self.mark("resume")
 
     def settle(self, timeout_s: float) -> str:
         """Wait for the workload to settle. Return what has not, after `timeout_s` of no change."""

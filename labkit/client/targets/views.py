@@ -112,10 +112,10 @@ def load_source(
     kind = service.rpartition("/")[0]
     engine = selected_engine()
     target: EngineTarget | ClusterTarget | None = None
-    if not engine.node and kind in ("", "service"):
+    if not engine.node and kind in ("", "service", "compose"):
         target = engine
         engine.client.timeout_s = TIMEOUT_S
-    elif kind != "service" and (kind or engine.node == DEFAULT_NODE):
+    elif kind not in ("service", "compose") and (kind or engine.node == DEFAULT_NODE):
         target = other_cluster()
         if target is not None and is_sending and not kind:
             raise InvalidParameter(

@@ -4,24 +4,28 @@ load web                                       fifty requests a second for ten s
 load web -- docker service update --image …    until that command and its effects have ended
 load deployment/web --rate 100                 the same for Kubernetes
 load deployment/web --disturb all              during a crash, a drain, a rollout and more
+load web -d 'item={{id}}' --read /items --disturb all --aim db     which writes does db lose?
 """
 
 from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.output.sanitize import for_terminal
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
+from labkit.commands.lab.curl_flags import request_fields
 from labkit.commands.load_report import show_causes, show_result
 
 if TYPE_CHECKING:
+    from labkit.base.types import JsonDict
     from labkit.client import LabClient
     from labkit.client.targets.running_load import RunningLoad
+    from labkit.commands.grammar.flags import Flags
     from labkit.commands.surface import Surface
 
 
@@ -36,34 +40,56 @@ TABLE = Command(
     "[OPTIONS] SERVICE [-- COMMAND]",
     """Send requests to a service at a steady rate, and count those that fail
 
-SERVICE is a Swarm service (web), or a Kubernetes Deployment (deployment/web) or its Service
-(service/web). Each request is a plain HTTP GET on a new connection. With -- COMMAND the load lasts
-until that command has ended and the service has settled.
+SERVICE is a Swarm service (web), a Compose service (compose/web), or in Kubernetes a workload
+(deployment/web), its Service (service/web) or a route (httproute/web). Each request is plain HTTP
+on a new connection. -X, -d and -H are curl's, and {{id}} in a path, body or header gives each
+request a value of its own. With -- COMMAND the load lasts until that command has ended and the
+service has settled.
 
 With --disturb, it crashes a container, deletes a Pod, scales down, cuts a node's power, drains a
-node and rolls the service out, and undoes each change. The exit status is 0 if only unavoidable
-losses occurred, 1 if there were others, and 2 if the run was inconclusive.""",
+node and rolls the service out, and undoes each change. With --read, it checks after each that every
+acknowledged write is still there. The exit status is 0 if only unavoidable losses occurred, 1 if
+there were others, and 2 if the run was inconclusive.
+
+    load web --path /orders -d 'item={{id}}' --read '/orders/{{id}}' --disturb all --aim db""",
     "",
     operands=(0, 2),
     flags="""
--r, --rate float       | Requests per second; in User-Mode Linux, at most 5 (default 50)
+-r, --rate float       | Requests per second; by default 50, with --read 10, and in User-Mode Linux
+                       | at most 5
 -s, --seconds float    | Duration of the load in seconds (default 10)
 -t, --timeout float    | Seconds after which a request counts as failed (default 3)
 -p, --port int         | Port of the service to use; by default, the first
 --path string          | URL path to request (default "/")
 --host string          | Host header of the requests; by default, the service's name
--n, --namespace string | Namespace of the Deployment; by default, that of kubectl's context
+-X, --request string   | Method of the requests; by default GET, or POST with --data
+-d, --data list        | Body of the requests, or @FILE; a form, unless -H sets Content-Type
+-H, --header list      | Header of the requests, as in 'Name: value', or @FILE
+--read string          | URL path that reads a write back. It can contain {{id}}, or a field of
+                       | the write's JSON response, as in /orders/{{response.id}}
+--read-timeout float   | Seconds for which a write may be missing before it is lost (default 15)
+-n, --namespace string | Namespace, or Compose project; by default, that of kubectl's context
 --disturb string       | Test with all, or some of crash,delete,scale,node,drain,rollout
+--aim strings          | Workloads to disturb, such as statefulset/db, or all; by default, SERVICE
 --json                 | Print JSON for use in scripts
 """,
 )
 
 
-def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "labkit") -> int:
-    """Run one command line. Raises LabkitError with a hint for what cannot be done."""
+def run(
+    words: Sequence[str],
+    lab: LabClient,
+    surface: Surface,
+    *,
+    prog: str = "labkit",
+    show_picture: Callable[[JsonDict], None] | None = None,
+) -> int:
+    """Run one command line. Raises LabkitError with a hint for what cannot be done.
+
+    `show_picture` draws the timeline of a run that has read its writes back.
+    """
     from labkit.client.targets.disturbances.run import disturb, parse_disturbances
     from labkit.client.targets.running_load import RunningLoad, subject_name
-    from labkit.client.targets.selection import current_namespace
     from labkit.client.targets.views import load_source
 
     words = list(words)
@@ -82,14 +108,7 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "
             "--disturb decides what happens, and for how long",
             hint="leave out --seconds and -- COMMAND",
         )
-    options = ("rate", "seconds", "timeout", "port", "path", "namespace")
-    body = {name: flags[name] for name in options}
-    if flags["host"]:
-        body["host"] = flags["host"]
-    if not body["namespace"]:
-        body["namespace"] = "default"
-        with contextlib.suppress(CommandError):  # a Swarm service needs no valid kubeconfig
-            body["namespace"] = current_namespace()
+    body = _body(flags, surface)
     if (command or disturbances) and not flags.given("seconds"):
         body["seconds"] = _SECONDS_OF_A_COMMAND
     lab, _, note = load_source(service, lambda: lab, is_sending=True)
@@ -102,25 +121,68 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "
             "the lab runs in User-Mode Linux, which is slow. A short load therefore lasts longer.\n"
         )
     running = RunningLoad(lab, load["id"], lambda line: surface.err(f"{for_terminal(line)}\n"))
-    code = 0
+    code, reads_back = 0, flags.given("read")
     try:
+        if reads_back or load["method"] not in ("GET", "HEAD", "OPTIONS"):
+            running.report(
+                f"This writes data to {load['service']}, which stays there: "
+                f"{load['method']} {load['path']}, {load['actual_rate']:g} times per second."
+            )
         if disturbances:
             disturb(running, disturbances, service, body["namespace"])
-        elif command:
-            code = _run_command(command, running, surface, is_quiet=flags["json"])
         else:
-            while lab.json("GET", running.path)["running"]:
+            if reads_back:
+                _prove_read(running)
+            if command:
+                code = _run_command(command, running, surface, is_quiet=flags["json"])
+            while not command and running.progress()["running"]:
                 time.sleep(_POLL_S)
+            if command and reads_back:
+                running.read_back()
     finally:
         load = lab.json("POST", f"{running.path}/stop")
         if load.get("disturbances") == []:  # it has lost requests without being disturbed
             show_causes(load, surface)
     if surface.keep:  # plot() needs the buckets
-        load = lab.json("GET", running.path)
+        load = running.summary()
     show_result(load, surface, as_json=flags["json"])
-    if surface.interactive and not surface.keep:
+    if show_picture and reads_back and not (surface.keep or flags["json"]):
+        show_picture(running.summary())
+    elif surface.interactive and not surface.keep:
         surface.hint(f"to see the results over time: `{prog} view rollout`")
-    return _EXIT_CODES[load["verdict"]] if disturbances else code
+    if disturbances:
+        return _EXIT_CODES[load["verdict"]]
+    return code or (_EXIT_CODES[load["writes"]["verdict"]] if reads_back else 0)
+
+
+def _body(flags: Flags, surface: Surface) -> JsonDict:
+    """Return the options for POST /v1/loads. Raises LabkitError."""
+    from labkit.client.targets.selection import current_namespace, selected_engine
+
+    for name, needed in (("aim", "disturb"), ("read-timeout", "read")):
+        if flags.given(name) and not flags.given(needed):
+            raise InvalidParameter(
+                f"--{name} has no effect without --{needed}", hint=f"add --{needed}"
+            )
+    body = {name: flags[name] for name in ("seconds", "timeout", "port", "path", "namespace")}
+    optional = ("rate", "host", "read", "read-timeout", "aim")
+    body |= {name: flags[name] for name in optional if flags.given(name)}
+    body |= request_fields(flags, surface)
+    if body["namespace"]:
+        body["project"] = body["namespace"]
+    else:
+        body["namespace"] = "default"
+        with contextlib.suppress(CommandError):  # a Swarm service needs no valid kubeconfig
+            body["namespace"] = current_namespace()
+    return {**body, "node": selected_engine().node}
+
+
+def _prove_read(load: RunningLoad) -> None:
+    """Raise Conflict unless a write is acknowledged, and can be read back."""
+    load.wait_for_requests()
+    load.require_success()
+    load.read_back()
+    load.resume()
 
 
 def _run_command(

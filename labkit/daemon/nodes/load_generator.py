@@ -1,4 +1,4 @@
-"""The lab's load runs, and the lookup of their services in its swarms and its cluster."""
+"""The lab's load runs, and the lookup of their services in its swarms, cluster and engines."""
 
 from __future__ import annotations
 
@@ -19,10 +19,14 @@ from labkit.base.errors import (
 from labkit.base.files.stored_file import replace_file
 from labkit.base.types import JsonDict
 from labkit.daemon.common.machine import DEFAULT_NODE
+from labkit.load.compose_subject import ComposeSubject, find_project
+from labkit.load.kube_subject import KubeSubject
 from labkit.load.names import parse_name
+from labkit.load.options import LoadOptions
 from labkit.load.record import Replica
 from labkit.load.run import LOADS_MAX, LabNodes, Load, start_load
-from labkit.load.subject import DeploymentSubject, LoadSubject, ServiceSubject
+from labkit.load.subject import LoadSubject
+from labkit.load.swarm_subject import ServiceSubject
 
 if TYPE_CHECKING:
     from labkit.daemon.controlplane.supervisor import ControlProcesses
@@ -101,9 +105,7 @@ class Loads:
 
     async def start(self, body: JsonDict) -> Load:
         """Start sending requests to a service. Raises NotFound, Conflict and InvalidParameter."""
-        load = await start_load(
-            body, partial(find_subject, self._lab), partial(_find_nodes, self._lab)
-        )
+        load = await start_load(body, partial(_find, self._lab))
         self._loads[load.id] = load
         load.on_end(self._save)
         while len(self._loads) > LOADS_MAX:
@@ -123,54 +125,74 @@ class Loads:
                 replace_file(self._file, json.dumps(records))
 
 
-async def find_subject(lab: Clusters, word: str, space: str) -> LoadSubject:
-    """Resolve `web`, `service/web` or `deployment/web` to a load subject. Raises LabkitError.
+_Found = tuple[LoadSubject, LabNodes | None]
 
-    A name that both could have is looked up in the swarm first, and then in the cluster.
+
+async def _find(lab: Clusters, options: LoadOptions) -> _Found:
+    """Resolve a name such as `web` or `deployment/web`. Raises LabkitError.
+
+    A name that several could have is looked up in the swarm, in the cluster, and then in Compose.
     """
-    named, has_cluster = parse_name(word), "kube" in lab.controls.all
-    swarm = _Swarm(lab, await _all_nodes(lab))
-    has_swarm = named.may_be_swarm and bool(swarm.managers())
-    if has_swarm:
+    named, has_cluster = parse_name(options.service), "kube" in lab.controls.all
+    nodes = (await lab.fleet()).nodes.all if lab.has_fleet else {}
+    if named.kind == "compose":
+        return await _find_in_compose(lab, nodes, options)
+    swarm = _Swarm(lab, nodes)
+    errors: list[NotFound] = []
+    if named.may_be_swarm and swarm.managers():
         try:
             await swarm.ask("GET", f"/services/{named.name}")
-            return ServiceSubject(swarm, named.name)
-        except NotFound:
-            if not has_cluster:
-                raise
-    if not has_cluster and named.may_be_swarm:
+            return ServiceSubject(swarm, named.name), swarm if swarm.origins() else None
+        except NotFound as error:
+            errors.append(error)
+    if has_cluster:
+        try:
+            return await _find_in_cluster(await lab.kubernetes(), nodes, options)
+        except NotFound as error:
+            errors.append(error)
+    if not named.kind:
+        with suppress(NotFound):
+            return await _find_in_compose(lab, nodes, options)
+    if len(errors) > 1:
+        message = f"the swarm has no service {named.name}, and in the cluster: {errors[1].message}"
+        raise NotFound(message, hint="docker service ls, or kubectl get all -A")
+    if errors:
+        raise errors[0]
+    if named.may_be_swarm:
         raise NotFound(
-            f"there is no service {named.name}: no swarm and no cluster is up in this lab",
+            f"there is no service {named.name}: no swarm and no cluster is up in this lab, and no "
+            "Compose project runs it",
             hint=f"docker swarm init, or labkit kube start; for another cluster, svc/{named.name}",
         )
-    if not has_cluster:
-        raise NotFound(
-            f"there is no {word}: no Kubernetes cluster is up in this lab", hint="labkit kube start"
-        )
-    subject = DeploymentSubject(await lab.kubernetes(), space, named.name, None)
-    try:
-        await subject.resolve(named)
-    except NotFound as error:
-        if has_swarm:
-            message = f"the swarm has no service {named.name}, and in the cluster: {error.message}"
-            raise NotFound(message, hint="docker service ls, or kubectl get all -A") from None
-        raise
-    return subject
+    raise NotFound(
+        f"there is no {options.service}: no Kubernetes cluster is up in this lab",
+        hint="labkit kube start",
+    )
 
 
-async def _all_nodes(lab: Clusters) -> Mapping[str, Node]:
-    return (await lab.fleet()).nodes.all if lab.has_fleet else {}
-
-
-async def _find_nodes(lab: Clusters, subject: LoadSubject) -> LabNodes | None:
-    if isinstance(subject, ServiceSubject):
-        swarm = _Swarm(lab, await _all_nodes(lab))
-        return swarm if swarm.origins() else None
-    status = await (await lab.kubernetes()).status()
-    nodes = _KubeNodes([row["name"] for row in status["nodes"]], await _all_nodes(lab))
-    if not nodes.origins():
+async def _find_in_cluster(
+    cluster: KubernetesManager, nodes: Mapping[str, Node], options: LoadOptions
+) -> _Found:
+    subject = KubeSubject(_Namespaces(cluster), options.namespace)
+    await subject.resolve(parse_name(options.service), options.request.path, options.host)
+    kube_nodes = _KubeNodes([row["name"] for row in (await cluster.status())["nodes"]], nodes)
+    if not kube_nodes.origins():
         raise Unsupported("no node of the cluster has a network: hollow pods cannot serve requests")
-    return nodes
+    return subject, kube_nodes
+
+
+async def _find_in_compose(
+    lab: Clusters, nodes: Mapping[str, Node], options: LoadOptions
+) -> _Found:
+    name, node = parse_name(options.service).name, nodes.get(options.node)
+    if node is not None and node.host is not None and node.namespaces is not None:
+        host = _ComposeHost(options.node, node.host.engine, node.namespaces.net, nodes)
+    else:
+        host = _ComposeHost(DEFAULT_NODE, lab.engine, lab.membership.namespace, nodes)
+    project = await find_project(host, name, options.project)
+    if not host.origins():
+        raise Unsupported("this lab has no network: hollow containers cannot serve requests")
+    return ComposeSubject(host, project, name, host.node, "127.0.0.1"), host
 
 
 def _down(nodes: Mapping[str, Node]) -> set[str]:
@@ -187,6 +209,44 @@ def _throttled_periods(engines: Iterable[Engine], replica: Replica) -> int:
         if container and container.shim and (container.host.nano_cpus or container.host.cpu_quota):
             return container.shim.stats().throttled_periods
     return 0
+
+
+class _Namespaces:
+    """The lab's cluster in the form that KubeSubject reads."""
+
+    def __init__(self, cluster: KubernetesManager) -> None:
+        self._cluster = cluster
+
+    async def objects(self, resource: str, namespace: str) -> list[JsonDict]:
+        objects = await self._cluster.objects(resource)
+        return [obj for obj in objects if obj["metadata"].get("namespace") == namespace]
+
+
+class _ComposeHost:
+    """The machine on which a Compose project runs, and from which its requests are sent."""
+
+    def __init__(
+        self, node: str, engine: Engine, namespace: int | None, nodes: Mapping[str, Node]
+    ) -> None:
+        self.node, self._engine, self._namespace, self._nodes = node, engine, namespace, nodes
+
+    async def inspect_all(self, label: str) -> list[JsonDict]:
+        containers, details = self._engine.containers, []
+        for row in await containers.list(all=True, filters={"label": [label]}):
+            with suppress(NotFound):
+                details.append(await containers.inspect(row["Id"]))
+        return details
+
+    def origins(self) -> dict[str, int]:
+        if self._namespace is None or self.node in self.down():
+            return {}
+        return {self.node: self._namespace}
+
+    def down(self) -> set[str]:
+        return _down(self._nodes)
+
+    def throttled_periods(self, replica: Replica) -> int:
+        return _throttled_periods([self._engine], replica)
 
 
 class _KubeNodes:
@@ -212,8 +272,6 @@ class _KubeNodes:
 
 class _Swarm:
     """The swarm of the lab's first manager, through whichever of its nodes still run."""
-
-    namespace: int | None = None
 
     def __init__(self, lab: Clusters, nodes: Mapping[str, Node]) -> None:
         self._lab, self._nodes = lab, nodes

@@ -23,6 +23,7 @@ from labkit.records.exam_journal import refuse_during_exam
 from labkit.views.common.output import show
 
 if TYPE_CHECKING:
+    from labkit.base.types import JsonDict
     from labkit.client import LabClient
 
 
@@ -155,7 +156,13 @@ def run_capture(notebook: NotebookKernel, words: list[str], surface: NotebookSur
 def run_load(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.load import run
 
-    return run(words, _lab_for(notebook, words), surface, prog="%lab")
+    def show_picture(load: JsonDict) -> None:
+        from labkit.views.common.display import show_static
+        from labkit.views.rollout.picture import picture_of
+
+        show_static(*picture_of(load))
+
+    return run(words, _lab_for(notebook, words), surface, prog="%lab", show_picture=show_picture)
 
 
 def run_measure(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:

@@ -1,31 +1,26 @@
-"""The course of `load --disturb`: for each disturbance, change, wait, judge and restore."""
+"""The course of `load --disturb`: for each disturbance, change, wait, restore and read back."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import closing
+from itertools import product
 from shlex import quote
+from typing import NamedTuple
 
 from labkit.base.errors import Conflict, InvalidParameter, Unavailable
 from labkit.base.types import JsonDict
+from labkit.client.targets.disturbances.data_files import find_data_files
 from labkit.client.targets.disturbances.guard import guarded
 from labkit.client.targets.disturbances.selection import open_workload
 from labkit.client.targets.disturbances.workload import BLOCKED_S, NotApplicable, Plan, Workload
-from labkit.client.targets.running_load import RunningLoad
+from labkit.client.targets.running_load import BASELINE_S, RunningLoad
 from labkit.client.targets.source import PublicApiSource
 from labkit.load.record import Replica
 
 # A drain crowds the replicas onto fewer nodes. It therefore follows the node's failure, and the
 # rollout spreads them again.
-_DISTURBANCES: dict[str, Callable[[Workload, Sequence[Replica]], Plan]] = {
-    "crash": lambda workload, replicas: workload.plan_crash(replicas),
-    "delete": lambda workload, replicas: workload.plan_delete(replicas),
-    "scale": lambda workload, replicas: workload.plan_scale(replicas),
-    "node": lambda workload, replicas: workload.plan_node(replicas),
-    "drain": lambda workload, replicas: workload.plan_drain(replicas),
-    "rollout": lambda workload, replicas: workload.plan_rollout(replicas),
-}
-_BASELINE_S = 40.0
+_DISTURBANCES = ("crash", "delete", "scale", "node", "drain", "rollout")
 
 
 def parse_disturbances(text: str) -> list[str]:
@@ -41,62 +36,130 @@ def parse_disturbances(text: str) -> list[str]:
 
 
 def disturb(load: RunningLoad, names: list[str], operand: str, namespace: str) -> None:
-    """Take the load's workload through the disturbances. Raises LabkitError."""
+    """Take the workloads at which the load aims through the disturbances. Raises LabkitError."""
     if isinstance(load.source, PublicApiSource):
         load.report(f"Disturbing {operand} outside the lab, on {load.source.target.description}")
-    load.mark("prepare", names=names)
     load.wait_for_requests()
-    summary = load.source.json("GET", load.path)
+    load.mark("prepare", names=names)
+    summary = load.summary()
     service, sender = summary["service"], next(reversed(summary["sent_from"]), "")
+    # All workloads of a cluster share one journal, so any of them can restore the others.
     with (
-        closing(open_workload(load.source, service, namespace, sender)) as workload,
-        workload.journal,
-        guarded(workload.journal, operand, service, namespace, sender, load.path),
+        closing(open_workload(load.source, service, namespace, sender)) as front,
+        front.journal,
+        guarded(front.journal, operand, service, namespace, sender, load.path),
     ):
-        for entry in workload.journal.entries():
+        for entry in front.journal.entries():
             load.report(f"restoring {entry['what']}, which an earlier run left changed")
-        workload.restore()
-        _require_baseline(load, summary)
-        for number, name in enumerate(names, 1):
-            try:
-                _run_one(load, workload, name, f"[{number}/{len(names)}]")
-            except KeyboardInterrupt:
-                load.report("interrupted: restoring what was changed")
-                raise
-            finally:
-                has_changes = bool(workload.journal.entries())
-                workload.restore()
-            needs_wait = has_changes or load.progress()["unsettled"]
-            if needs_wait and (problem := _settle(load, BLOCKED_S)):
-                load.report(f"stopping: {service} has not returned to normal: {problem}")
-                return
+        front.restore()
+        _require_baseline(load, service)
+        reads_back, steps = "writes" in summary, list(product(summary["aims"], names))
+        if reads_back:
+            load.read_back()
+        for number, (aim, name) in enumerate(steps, 1):
+            title = f"[{number}/{len(steps)}] {name}" + ("" if aim == service else f" {aim}")
+            with closing(open_workload(load.source, aim, namespace, sender)) as workload:
+                if reads_back and name == names[0]:
+                    _locate_writes(load, workload, aim)
+                if not _run_step(load, workload, _Step(aim, name, title), reads_back=reads_back):
+                    return
 
 
-def _require_baseline(load: RunningLoad, summary: JsonDict) -> None:
+class _Step(NamedTuple):
+    aim: str
+    name: str
+    title: str
+
+
+def _require_baseline(load: RunningLoad, service: str) -> None:
     """Raise Conflict unless the application answers, and has settled."""
-    service = summary["service"]
-    if untested := load.wait_for_success(_BASELINE_S):
-        problem, hint = f"for GET {summary['path']}, {untested['reason']}", untested["hint"]
-    elif problem := _settle(load, _BASELINE_S):
-        hint = f"check --port, --path and --timeout, or run: labkit explain {quote(service)}"
-    else:
-        return
-    raise Conflict(f"cannot test {service}: even before any disturbance, {problem}", hint=hint)
+    load.require_success()
+    if problem := _settle(load, BASELINE_S):
+        raise Conflict(
+            f"cannot test {service}: even before any disturbance, {problem}",
+            hint="check --port, --path and --timeout, or run: labkit explain "
+            + quote(service.removeprefix("compose/")),
+        )
 
 
-def _run_one(load: RunningLoad, workload: Workload, name: str, position: str) -> None:
-    replicas = [Replica(**fields) for fields in load.progress()["replicas"] if fields["is_ready"]]
+def _ready_replicas(progress: JsonDict) -> dict[str, list[Replica]]:
+    return {
+        name: [Replica(**fields) for fields in replicas if fields["is_ready"]]
+        for name, replicas in progress["workloads"].items()
+    }
+
+
+def _locate_writes(load: RunningLoad, workload: Workload, aim: str) -> None:
+    """Record in which files a workload has the writes, while those files still exist."""
+    progress, files = load.progress(), dict[str, str]()
+    for replica in _ready_replicas(progress)[aim]:
+        if (engine := workload.engine_of(replica)) is None:
+            return
+        with closing(engine):
+            found = find_data_files(engine, replica.container, progress["id_prefix"])
+        if found is None:
+            return
+        files |= {path: max(newest, files.get(path, "")) for path, newest in found.items()}
+    load.mark("files", workload=aim, files=files)
+
+
+def _plan(load: RunningLoad, workload: Workload, step: _Step) -> Plan:
+    workloads = _ready_replicas(load.progress())
+    if not (replicas := workloads[step.aim]):
+        raise NotApplicable("no replica is ready")
+    if step.name == "node":
+        return workload.plan_node(replicas, _store_nodes(workloads, load.summary()["service"]))
+    plans = {
+        "crash": workload.plan_crash,
+        "delete": workload.plan_delete,
+        "scale": workload.plan_scale,
+        "drain": workload.plan_drain,
+        "rollout": workload.plan_rollout,
+    }
+    return plans[step.name](replicas)
+
+
+def _store_nodes(workloads: Mapping[str, Sequence[Replica]], front: str) -> set[str]:
+    return {
+        replica.node
+        for name, replicas in workloads.items()
+        for replica in replicas
+        if name != front and (replica.has_volume or name.startswith("statefulset/"))
+    }
+
+
+def _run_step(load: RunningLoad, workload: Workload, step: _Step, *, reads_back: bool) -> bool:
+    """Disturb a workload and restore it. Return whether the application is back to normal."""
     try:
-        if not replicas:
-            raise NotApplicable("no replica is ready")
-        plan = _DISTURBANCES[name](workload, replicas)
+        plan = _plan(load, workload, step)
     except NotApplicable as reason:
-        load.report(f"{position} {name}: skipped")
-        load.mark("begin", name=name, action=str(reason), skipped=True)
+        load.report(f"{step.title}: skipped")
+        load.mark("begin", name=step.name, workload=step.aim, action=str(reason), skipped=True)
         load.mark("end", problem="")
-        return
-    load.report(f"{position} {name}: {plan.action}")
-    load.mark("begin", name=name, action=plan.action, victim=plan.victim)
+        return True
+    if reads_back:  # a store must have fresh writes to lose
+        load.resume()
+        _settle(load, BLOCKED_S)
+    try:
+        _perform(load, plan, step)
+    except KeyboardInterrupt:
+        load.report("interrupted: restoring what was changed")
+        raise
+    finally:
+        has_changes = bool(workload.journal.entries())
+        workload.restore()
+    needs_wait = has_changes or load.progress()["unsettled"]
+    problem = _settle(load, BLOCKED_S) if needs_wait else ""
+    if reads_back:
+        load.read_back()
+    if problem:
+        load.report(f"stopping: the application has not returned to normal: {problem}")
+    return not problem
+
+
+def _perform(load: RunningLoad, plan: Plan, step: _Step) -> None:
+    load.report(f"{step.title}: {plan.action}")
+    load.mark("begin", name=step.name, workload=step.aim, action=plan.action, victim=plan.victim)
     problem = plan.perform() or ""
     if not problem and (unsettled := _settle(load, BLOCKED_S)):
         problem = f"it did not recover: {unsettled}"
@@ -106,6 +169,6 @@ def _run_one(load: RunningLoad, workload: Workload, name: str, position: str) ->
 def _settle(load: RunningLoad, timeout_s: float) -> str:
     unsettled = load.settle(timeout_s)
     if not load.progress()["running"]:
-        problem = load.source.json("GET", load.path)["problem"] or "the load was stopped"
+        problem = load.summary()["problem"] or "the load was stopped"
         raise Unavailable(f"cannot finish the disturbances: {problem}", hint="run them again")
     return unsettled

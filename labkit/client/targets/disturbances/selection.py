@@ -1,4 +1,4 @@
-"""The workload to which a load run sends its requests."""
+"""The workload that a load run is to disturb."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ from labkit.base.lab.paths import LabPaths
 from labkit.client import LabClient
 from labkit.client.kube import KubeClient
 from labkit.client.kubeconfig import read_context
-from labkit.client.targets.disturbances.deployment import Deployment
+from labkit.client.targets.disturbances.compose import ComposeService
+from labkit.client.targets.disturbances.kubernetes import KubeWorkload
 from labkit.client.targets.disturbances.service import Service
 from labkit.client.targets.disturbances.workload import Workload, node_engine
 from labkit.client.targets.selection import ClusterTarget
@@ -15,14 +16,19 @@ from labkit.client.targets.source import PublicApiSource
 
 def open_workload(source: LabClient, service: str, namespace: str, sender: str) -> Workload:
     """Return the workload that a run's summary calls `service`. Raises LabkitError."""
-    kind, _, name = service.rpartition("/")
+    kind = service.rpartition("/")[0]
     if isinstance(source, PublicApiSource):
         if isinstance(source.target, ClusterTarget):
             # The load's own thread uses the target's connection.
-            return Deployment(KubeClient(source.target.client.context), namespace, name, None, "")
-        return Service(source.target.client, name, None, "")
+            client = KubeClient(source.target.client.context)
+            return KubeWorkload(client, namespace, service, None, "")
+        if kind == "compose":
+            return ComposeService(source.target.client, None, "")
+        return Service(source.target.client, service, None, "")
+    if kind == "compose":
+        return ComposeService(node_engine(source, sender), source, sender)
     if not kind:
-        return Service(node_engine(source, sender), name, source, sender)
+        return Service(node_engine(source, sender), service, source, sender)
     paths = LabPaths.from_environment()
     client = KubeClient(read_context(paths, config=str(paths.kubeconfig)))
-    return Deployment(client, namespace, name, source, sender)
+    return KubeWorkload(client, namespace, service, source, sender)

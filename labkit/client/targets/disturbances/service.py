@@ -8,14 +8,19 @@ from collections.abc import Sequence
 from labkit.base.types import JsonDict
 from labkit.client import Client, LabClient
 from labkit.client.errors import ApiError
-from labkit.client.targets.disturbances.workload import NotApplicable, Plan, Workload, field_of
+from labkit.client.targets.disturbances.workload import (
+    ClusterWorkload,
+    NotApplicable,
+    Plan,
+    field_of,
+)
 from labkit.load.record import Replica
 
 _ATTEMPTS = 5
 _FORCE_UPDATE = ("TaskTemplate", "ForceUpdate")
 
 
-class Service(Workload):
+class Service(ClusterWorkload):
     """A service in one of the lab's swarms or in another. `client` reaches a manager."""
 
     def __init__(self, client: Client, name: str, lab: LabClient | None, sender: str) -> None:

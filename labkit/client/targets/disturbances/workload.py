@@ -1,10 +1,11 @@
-"""The disturbances of a workload, as far as Kubernetes and Swarm have them in common."""
+"""The disturbances of a workload, as far as the orchestrators have them in common."""
 
 from __future__ import annotations
 
+import time
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import closing
 from typing import Any, NamedTuple
 
@@ -17,6 +18,7 @@ from labkit.load.record import Replica
 BLOCKED_S = 60.0
 """How long nothing may change before a workload counts as not recovering."""
 RESTORE_S = 120.0
+_POWER_CUT_S = 5.0
 
 
 class NotApplicable(Exception):
@@ -46,12 +48,49 @@ def node_engine(lab: LabClient, node: str) -> Client:
 
 
 class Workload(ABC):
-    """A Deployment or a Swarm service. The `plan_` methods take its ready replicas."""
+    """One part of an application. The `plan_` methods take its ready replicas."""
 
     def __init__(self, cluster: str, lab: LabClient | None, sender: str) -> None:
         """`lab` is None for a cluster outside the lab. The requests start on the node `sender`."""
         self.journal = DisturbanceJournal(cluster)
         self._lab, self._sender = lab, sender
+
+    @abstractmethod
+    def plan_crash(self, replicas: Sequence[Replica]) -> Plan: ...
+
+    @abstractmethod
+    def plan_delete(self, replicas: Sequence[Replica]) -> Plan: ...
+
+    @abstractmethod
+    def plan_scale(self, replicas: Sequence[Replica]) -> Plan: ...
+
+    @abstractmethod
+    def plan_node(self, replicas: Sequence[Replica], store_nodes: Collection[str]) -> Plan: ...
+
+    @abstractmethod
+    def plan_drain(self, replicas: Sequence[Replica]) -> Plan: ...
+
+    @abstractmethod
+    def plan_rollout(self, replicas: Sequence[Replica]) -> Plan: ...
+
+    def engine_of(self, replica: Replica) -> Client | None:
+        """Return a new client of the engine that runs a replica, if labkit can reach that."""
+        return node_engine(self._lab, replica.node) if self._lab else None
+
+    def restore(self) -> None:
+        """Undo the journal's changes, unless they were overwritten since. Raises Conflict."""
+        self.journal.restore(self._undo_entry)
+
+    @abstractmethod
+    def close(self) -> None:
+        """Close the connection to the orchestrator."""
+
+    @abstractmethod
+    def _undo_entry(self, entry: JsonDict) -> None: ...
+
+
+class ClusterWorkload(Workload):
+    """A workload whose replicas are spread over the nodes of a cluster or a swarm."""
 
     def plan_crash(self, replicas: Sequence[Replica]) -> Plan:
         lab = self._require_lab("kill a container")
@@ -61,7 +100,7 @@ class Workload(ABC):
             with closing(node_engine(lab, victim.node)) as engine:
                 engine.request("POST", f"/containers/{victim.container}/kill")
 
-        return Plan(f"kill the container of {victim.name}", kill, victim.name)
+        return Plan(f"kill the container of {victim.object_name}", kill, victim.name)
 
     def plan_scale(self, replicas: Sequence[Replica]) -> Plan:
         count = len(replicas)
@@ -69,32 +108,20 @@ class Workload(ABC):
             raise NotApplicable("there is only one replica")
         return Plan(f"scale from {count} to {count - 1}", lambda: self._scale(count - 1))
 
-    def plan_node(self, replicas: Sequence[Replica]) -> Plan:
+    def plan_node(self, replicas: Sequence[Replica], store_nodes: Collection[str]) -> Plan:
+        """Plan a node's failure. One of the `store_nodes` returns soon: its store cannot move."""
         lab = self._require_lab("cut a node's power")
         node = self._busiest_node(replicas, {self._sender: "sends the requests"} | self._vital())
 
         def kill() -> None:
             self.journal.add("node", f"the power of {node}", node=node)
             lab.json("POST", "/v1/chaos", {"action": "kill", "nodes": [node]})
+            if node in store_nodes:
+                time.sleep(_POWER_CUT_S)
+                self.restore()
 
-        return Plan(f"cut the power of {node}", kill)
-
-    @abstractmethod
-    def plan_delete(self, replicas: Sequence[Replica]) -> Plan: ...
-
-    @abstractmethod
-    def plan_drain(self, replicas: Sequence[Replica]) -> Plan: ...
-
-    @abstractmethod
-    def plan_rollout(self, replicas: Sequence[Replica]) -> Plan: ...
-
-    def restore(self) -> None:
-        """Undo the journal's changes, unless they were overwritten since. Raises Conflict."""
-        self.journal.restore(self._undo_entry)
-
-    @abstractmethod
-    def close(self) -> None:
-        """Close the connection to the orchestrator."""
+        duration = f" for {_POWER_CUT_S:g} s" if node in store_nodes else ""
+        return Plan(f"cut the power of {node}{duration}", kill)
 
     def _undo_entry(self, entry: JsonDict) -> None:
         if entry["kind"] != "node":

@@ -22,7 +22,7 @@ async def start(call: Call[Lab]) -> web.Response:
     """POST /v1/loads: start a load test.
 
     The body is {"service": "web", "rate": 50, "seconds": 10, "timeout": 3, "port": 0, "path": "/"}.
-    "host" sets the Host header.
+    `load/options.py` has the other fields, such as "method", "headers", "data" and "read".
     """
     load = await run_shielded(call.state.loads.start(await call.body()))
     return json_response(load.summary(), status=201)

@@ -186,15 +186,22 @@ class LabView(EngineView):
         """Return the latest result of each disturbance of `%lab load SERVICE --disturb`, by name.
 
         Each has a `verdict`, `failed` and `causes`, and the workload's `uid` and `generation`.
+        With `--read` it has `writes`. One that was aimed at another workload is named like
+        `crash statefulset/db`, and `left_alone` lists the workloads that its run did not disturb.
         """
+        from labkit.client.diagnosis.load_results import title_of
+
         results = {}
         for load in self._loads_of(service):
             for result in load.get("disturbances", ()):
-                results[result["name"]] = result | {key: load[key] for key in ("uid", "generation")}
+                facts = {
+                    key: load[key] for key in ("uid", "generation", "left_alone") if key in load
+                }
+                results[title_of(result, load)] = result | facts
         return results
 
     def _loads_of(self, service: str) -> list[dict[str, Any]]:
-        if service.startswith("deployment/"):
+        if service.startswith(("deployment/", "statefulset/", "daemonset/", "pod/")):
             self._require_lab_cluster()
         return [load for load in self._lab().get("/v1/loads") if load["service"] == service]
 

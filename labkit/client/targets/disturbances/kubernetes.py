@@ -1,4 +1,4 @@
-"""The disturbances of a Kubernetes Deployment."""
+"""The disturbances of a Kubernetes workload."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import time
 from collections.abc import Sequence
 from http import HTTPStatus
 
+from labkit.base.kubeapi.metadata import labels_of
 from labkit.base.kubeapi.timestamps import micro_stamp
 from labkit.base.polling import wait_until
 from labkit.base.types import JsonDict
@@ -16,9 +17,9 @@ from labkit.client.targets.disturbances.field_owners import FIELD_MANAGER, owner
 from labkit.client.targets.disturbances.workload import (
     BLOCKED_S,
     RESTORE_S,
+    ClusterWorkload,
     NotApplicable,
     Plan,
-    Workload,
     field_of,
 )
 from labkit.load.record import Replica
@@ -29,23 +30,37 @@ _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 _RESTARTED_AT = ("spec", "template", "metadata", "annotations", "kubectl.kubernetes.io/restartedAt")
 
 
-class Deployment(Workload):
-    """A Deployment in the lab's cluster or in another."""
+class KubeWorkload(ClusterWorkload):
+    """A Deployment, a StatefulSet, a DaemonSet or a Pod, in the lab's cluster or in another."""
 
     def __init__(
         self, client: KubeClient, namespace: str, name: str, lab: LabClient | None, sender: str
     ) -> None:
+        """`name` is such as `statefulset/db`."""
         super().__init__("kubernetes" if lab else client.context.server, lab, sender)
         self._client, self._name = client, name
+        self._kind, _, own_name = name.partition("/")
         self._pods = f"/api/v1/namespaces/{namespace}/pods"
-        self._replica_sets = f"/apis/apps/v1/namespaces/{namespace}/replicasets"
-        self._path = f"/apis/apps/v1/namespaces/{namespace}/deployments/{name}"
+        apps = f"/apis/apps/v1/namespaces/{namespace}"
+        revisions = "replicasets" if self._kind == "deployment" else "controllerrevisions"
+        self._revisions, self._path = f"{apps}/{revisions}", f"{apps}/{self._kind}s/{own_name}"
+
+    def _require_controller(self, *, is_scalable: bool = False) -> None:
+        if self._kind == "pod":
+            raise NotApplicable("nothing would replace a Pod that has no controller")
+        if is_scalable and self._kind == "daemonset":
+            raise NotApplicable("a DaemonSet keeps one Pod on each node")
+
+    def plan_scale(self, replicas: Sequence[Replica]) -> Plan:
+        self._require_controller(is_scalable=True)
+        return super().plan_scale(replicas)
 
     def close(self) -> None:
         self._client.close()
 
     def plan_delete(self, replicas: Sequence[Replica]) -> Plan:
-        name = max(replicas, key=lambda replica: replica.crashes).name
+        self._require_controller()
+        name = max(replicas, key=lambda replica: replica.crashes).object_name
 
         def delete() -> None:
             self._client.request("DELETE", f"{self._pods}/{name}")
@@ -53,7 +68,8 @@ class Deployment(Workload):
         return Plan(f"delete Pod {name}", delete)
 
     def plan_drain(self, replicas: Sequence[Replica]) -> Plan:
-        """Plan a drain that evicts only this Deployment's Pods: others may hold the user's data."""
+        """Plan a drain that evicts only this workload's Pods: others may hold the user's data."""
+        self._require_controller(is_scalable=True)
         node = self._busiest_node(replicas, {})
         others = [item for item in self._nodes() if item["metadata"]["name"] != node]
         if not any(_accepts_pods(item) for item in others):
@@ -63,7 +79,7 @@ class Deployment(Workload):
             what = f"the scheduling on {node}"
             self._set(what, f"{_NODES}/{node}", ("spec", "unschedulable"), value=True)
             for replica in replicas:
-                if replica.node == node and (problem := self._evict(replica.name)):
+                if replica.node == node and (problem := self._evict(replica.object_name)):
                     return problem
             return None
 
@@ -89,19 +105,23 @@ class Deployment(Workload):
         )
 
     def plan_rollout(self, _replicas: Sequence[Replica]) -> Plan:
-        if self._client.get(self._path)["spec"].get("paused"):
+        self._require_controller()
+        spec = self._client.get(self._path)["spec"]
+        if spec.get("paused"):
             raise NotApplicable("the Deployment is paused")
+        if field_of(spec, ("updateStrategy", "type")) == "OnDelete":
+            raise NotApplicable("its `updateStrategy` is OnDelete")
 
         def restart() -> None:
             stamp = micro_stamp(time.time())
-            what = f"the revisions of deployment/{self._name}"
-            self.journal.add("revision", what, path=self._replica_sets, stamp=stamp)
-            self._set(f"the template of deployment/{self._name}", self._path, _RESTARTED_AT, stamp)
+            what = f"the revisions of {self._name}"
+            self.journal.add("revision", what, path=self._revisions, stamp=stamp)
+            self._set(f"the template of {self._name}", self._path, _RESTARTED_AT, stamp)
 
         return Plan("replace every Pod", restart)
 
     def _scale(self, count: int) -> None:
-        what = f"the replicas of deployment/{self._name}"
+        what = f"the replicas of {self._name}"
         self._set(what, self._path, ("spec", "replicas"), count)
 
     def _nodes(self) -> list[JsonDict]:
@@ -170,13 +190,22 @@ class Deployment(Workload):
                     raise
 
     def _remove_revision(self, entry: JsonDict) -> bool:
-        """Delete the rollout's ReplicaSet once it is empty, or `rollout undo` would choose it."""
-        for replica_set in self._client.get(entry["path"])["items"]:
-            if field_of(replica_set, _RESTARTED_AT) == entry["stamp"]:
-                if replica_set["spec"]["replicas"]:
+        """Delete the rollout's revision once it has no Pods, or `rollout undo` would choose it."""
+        for revision in self._client.get(entry["path"])["items"]:
+            if field_of(revision.get("data", revision), _RESTARTED_AT) == entry["stamp"]:
+                if self._has_pods(revision):
                     return False
-                self._client.request("DELETE", f"{entry['path']}/{replica_set['metadata']['name']}")
+                self._client.request("DELETE", f"{entry['path']}/{revision['metadata']['name']}")
         return True
+
+    def _has_pods(self, revision: JsonDict) -> bool:
+        """Return whether a ReplicaSet wants Pods, or a ControllerRevision still has some."""
+        if "data" not in revision:
+            return bool(revision["spec"]["replicas"])
+        metadata = revision["metadata"]
+        pods = self._client.get(f"/api/v1/namespaces/{metadata['namespace']}/pods")["items"]
+        hashes = {labels_of(pod).get("controller-revision-hash") for pod in pods}
+        return not hashes.isdisjoint({metadata["name"], metadata["name"].rpartition("-")[2]})
 
 
 def _accepts_pods(node: JsonDict) -> bool:

@@ -1,0 +1,47 @@
+"""The sentences about a load run's writes, which its report and its picture share."""
+
+from __future__ import annotations
+
+from labkit.base.types import Json
+
+
+def totals_of(writes: Json) -> str:
+    """Return what became of all the writes."""
+    acknowledged, unread = writes["acknowledged"], writes["unread"]
+    if writes["present"] == acknowledged:
+        text = f"All {acknowledged} acknowledged writes were read back."
+    else:
+        states = ("present", "lost", "inconsistent", "unread")
+        counts = ", ".join(f"{writes[state]} {state}" for state in states if writes[state])
+        text = f"Of {acknowledged} acknowledged writes: {counts}."
+    if unread:
+        text += f" Unread is not lost: {writes['problem'] or 'no read-back has covered them'}."
+    if unknown := writes["unknown"]:
+        text += (
+            f" {unknown} more got an error or no answer, so whether they were stored is unknown."
+        )
+    return text
+
+
+def count_of(cause: Json) -> str:
+    """Return such a text as "12 writes lost"."""
+    return f"{cause['count']} write{'s' * (cause['count'] != 1)} {cause['state']}"
+
+
+def times_of(cause: Json, load: Json) -> str:
+    """Return when the writes of a cause were sent, and what happened then."""
+    began = load["started_at"]
+    first, last = cause["spans"][0][0] - began, cause["spans"][-1][1] - began
+    period = f"at {first:.1f} s" if last - first < 0.1 else f"from {first:.1f} s to {last:.1f} s"
+    event = f" At {cause['event_at'] - began:.1f} s, {cause['event']}." if cause["event"] else ""
+    return f"Written {period}.{event}"
+
+
+def heading_of(cause: Json, load: Json) -> str:
+    """Return how many writes a cause has cost, and when."""
+    return f"{count_of(cause)} ({cause['label']}). {times_of(cause, load)}"
+
+
+def explanation_of(cause: Json) -> str:
+    """Return the sentence and the remedy of a cause of lost writes or requests."""
+    return f"{cause['sentence']} {cause['remedy']}".strip()

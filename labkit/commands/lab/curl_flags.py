@@ -1,0 +1,50 @@
+"""curl's flags -X, -d and -H, as the fields of a load run's request."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from labkit.base.errors import InvalidParameter
+from labkit.base.types import JsonDict
+from labkit.load.request import BODY_MAX
+
+if TYPE_CHECKING:
+    from labkit.commands.grammar.flags import Flags
+    from labkit.commands.surface import Surface
+
+
+def request_fields(flags: Flags, surface: Surface) -> JsonDict:
+    """Return `method`, `data` and `headers`, as far as they were given. Raises InvalidParameter."""
+    fields: JsonDict = {"method": flags["request"]} if flags.given("request") else {}
+    parts, headers = [], []
+    for value in flags["data"]:
+        if value.startswith("@"):
+            parts.append(_read("-d", value[1:], surface).replace("\r", "").replace("\n", ""))
+        else:
+            parts.append(value)
+    for value in flags["header"]:
+        lines = _read("-H", value[1:], surface).splitlines() if value.startswith("@") else [value]
+        headers += filter(None, lines)
+    if parts:
+        fields["data"] = "&".join(parts)
+    return {**fields, "headers": headers} if headers else fields
+
+
+def _read(flag: str, name: str, surface: Surface) -> str:
+    """Return a file's text, or for `-` that of stdin. Other bytes than UTF-8 are kept too."""
+    if name == "-" and surface.stdin is None:
+        raise InvalidParameter(f"{flag} @-: there is no standard input here", hint=f"{flag} @FILE")
+    try:
+        if name == "-" and surface.stdin is not None:
+            data = surface.stdin.read(BODY_MAX + 1)
+        else:
+            with Path(name).expanduser().open("rb") as file:
+                data = file.read(BODY_MAX + 1)
+    except OSError as error:
+        raise InvalidParameter(
+            f"{flag}: cannot read {name}: {error.strerror}", hint="after @ comes a file's name"
+        ) from None
+    if len(data) > BODY_MAX:
+        raise InvalidParameter(f"{flag}: {name} is larger than 1 MiB", hint="use a smaller file")
+    return data.decode(errors="surrogateescape")

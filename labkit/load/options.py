@@ -1,0 +1,91 @@
+"""The options of a load run, from the body of POST /v1/loads."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from labkit.base.errors import InvalidParameter
+from labkit.base.types import JsonDict
+from labkit.load.request import Request, parse_read, parse_request
+
+_RATE, _WRITE_RATE = 50.0, 10.0
+"""Every write is read again after each disturbance, so fewer are sent."""
+_RATE_MAX, _SECONDS_MAX, _TIMEOUT_MAX, _READ_TIMEOUT_MAX = 500.0, 3600.0, 20.0, 600.0
+
+
+@dataclass(frozen=True)
+class LoadOptions:
+    """What a user has asked for."""
+
+    service: str = ""
+    namespace: str = "default"
+    project: str = ""
+    """The Compose project, or "" for the only one that has the service."""
+    node: str = ""
+    """The lab's node whose engine runs that project, or "" for the lab host."""
+    port: int = 0
+    host: str = ""
+    request: Request = field(default_factory=Request)
+    read: Request | None = None
+    """The request that reads a write back."""
+    rate: float = _RATE
+    seconds: float = 10.0
+    timeout_s: float = 3.0
+    read_timeout_s: float = 15.0
+    aims: Sequence[str] = ()
+    """The workloads to disturb. Without any, it is the one that gets the requests."""
+
+
+def parse_options(body: JsonDict) -> LoadOptions:
+    """Validate the options of a run. Raises InvalidParameter."""
+    port = body.get("port") or 0
+    if type(port) is not int or not 0 <= port <= 65535:
+        raise InvalidParameter("port must be a number between 1 and 65535")
+    data = None if body.get("data") is None else _text(body, "data")
+    path, method = _text(body, "path") or "/", _text(body, "method")
+    request = parse_request(path, method, _texts(body, "headers"), data)
+    read = parse_read(_text(body, "read"), request) if "read" in body else None
+    hosts = [value for name, value in request.headers if name.lower() == "host"]
+    hosts += filter(None, [_text(body, "host")])
+    if len(hosts) > 1 or not re.fullmatch(r"[\w.:\[\]-]{0,260}", "".join(hosts), re.ASCII):
+        raise InvalidParameter(
+            "host must be one name, with or without a port", hint="--host shop.test"
+        )
+    return LoadOptions(
+        service=_text(body, "service"),
+        namespace=_text(body, "namespace") or LoadOptions.namespace,
+        project=_text(body, "project"),
+        node=_text(body, "node"),
+        port=port,
+        host="".join(hosts),
+        request=request,
+        read=read,
+        rate=_number(body, "rate", _WRITE_RATE if read else _RATE, _RATE_MAX),
+        seconds=_number(body, "seconds", LoadOptions.seconds, _SECONDS_MAX),
+        timeout_s=_number(body, "timeout", LoadOptions.timeout_s, _TIMEOUT_MAX),
+        read_timeout_s=_number(body, "read-timeout", LoadOptions.read_timeout_s, _READ_TIMEOUT_MAX),
+        aims=_texts(body, "aim"),
+    )
+
+
+def _text(body: JsonDict, name: str) -> str:
+    value = body.get(name) or ""
+    if not isinstance(value, str):
+        raise InvalidParameter(f"{name} must be a string")
+    return value
+
+
+def _texts(body: JsonDict, name: str) -> list[str]:
+    values = body.get(name) or []
+    if not isinstance(values, list) or not all(isinstance(value, str) for value in values):
+        raise InvalidParameter(f"{name} must be a list of strings")
+    return values
+
+
+def _number(body: JsonDict, name: str, default: float, maximum: float) -> float:
+    value = body.get(name, default)
+    if isinstance(value, bool) or not isinstance(value, int | float) or not 0 < value <= maximum:
+        raise InvalidParameter(f"{name} must be between 0 and {maximum:.0f}")
+    return float(value)
