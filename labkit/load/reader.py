@@ -163,10 +163,12 @@ class _Reader:
         await self._read(writes)
         deadline = await self._wait_for([write for write in writes if write.id not in lost])
         late = [write for write in writes if FOUND in self._reads[write.id].partition(MISSED)[2]]
-        while (is_inconsistent := await self._is_any_missed(late)) and time.monotonic() < deadline:
+        is_inconsistent = await self._is_any_missed(late)
+        while is_inconsistent and time.monotonic() < deadline:  # a replica may only be behind
             await asyncio.sleep(_PAUSE_S)
+            is_inconsistent = await self._is_any_missed(late)
         # Reads from before the store's time was up prove nothing, except that a write was found.
-        self._reads = defaultdict(str, {key: FOUND for key in self._found(writes)})
+        self._reads = defaultdict(str, dict.fromkeys(self._found(writes), FOUND))
         missing = [write for write in self._not_found(writes) if write.id not in lost]
         is_cheap = len(_by_path(missing)) <= _SAMPLE_SIZE
         misses = required_misses(self._job.replicas) if is_inconsistent or is_cheap else MISSES_MIN
@@ -237,7 +239,7 @@ class _Reader:
         return False
 
     async def _decide(self, writes: Sequence[Write], misses: int) -> None:
-        """Read each write until it is lost or inconsistent, or `misses` reads have shown neither."""
+        """Read each write until it is lost or inconsistent, or `misses` reads show neither."""
         for _ in range(misses + MISSES_MIN):  # a few reads may fail
             undecided = (State.UNREAD, State.PRESENT)
             writes = [

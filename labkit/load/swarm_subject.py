@@ -113,7 +113,7 @@ def _stack_of(service: JsonDict) -> str:
 
 
 def _mounts_of(container: JsonDict) -> tuple[tuple[str, Scope], ...]:
-    """Return a task's volumes. A named one stays on its node, unless a driver keeps it elsewhere."""
+    """Return a task's volumes. A named one stays on its node, unless a driver shares it."""
     mounts: list[tuple[str, Scope]] = []
     for mount in container.get("Mounts") or ():
         driver = (mount.get("VolumeOptions") or {}).get("DriverConfig") or {}

@@ -21,6 +21,8 @@ ROOT = Path(__file__).parents[2]
 PACKAGES = sysconfig.get_path("platlib")
 ROUNDS, SECONDS = 5, 2
 RATES = {"as fast as it can": 1e6, "at 500 per second, the most that load accepts": 500}
+GET = {"method": "GET", "path": "/", "headers": [], "body": None}
+WRITE = {"method": "POST", "path": "/", "headers": [["X-Key", "abcdefgh"]], "body": "item={{id}}"}
 BODY = b"shop, version 1\n" * 40
 RESPONSE = (
     b"HTTP/1.1 200 OK\r\nServer: bench\r\nDate: Mon, 04 Jan 2027 12:00:00 GMT\r\n"
@@ -39,21 +41,28 @@ def cpu_seconds(pid):
     return int(Path(f"/proc/{pid}/schedstat").read_text().split()[0]) / 1e9
 
 
-def measure(tree, port, rate):
+def measure(tree, port, rate, request):
     """Return the answered requests per CPU second of a tree's sender, without its start."""
     flags = [] if tree == ROOT else ["-S"]  # else the editable installation would take precedence
     with open("/proc/self/ns/net") as own:
         namespace = own.fileno() if os.geteuid() == 0 else None
         options = {"target": {"host": "127.0.0.1", "port": port}, "namespace": namespace}
         options |= {"rate": rate, "requested_rate": rate, "seconds": SECONDS}
+        # Before it could send headers, which may be secret, the sender took an argument.
+        arguments = [] if Path(tree, "labkit/load/process.py").exists() else [json.dumps(options)]
+        options |= {"request": request, "ids": ("w00000000", 0), "tracks_backends": bool(namespace)}
+        options["read_path"] = "/{{id}}" if request["body"] else ""
         with subprocess.Popen(
-            [sys.executable, *flags, "-m", "labkit.load.sender", json.dumps(options)],
+            [sys.executable, *flags, "-m", "labkit.load.sender", *arguments],
             cwd=tree,
             env={**os.environ, "PYTHONPATH": PACKAGES},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             pass_fds=[own.fileno()],
         ) as process:
+            if not arguments:
+                process.stdin.write(f"{json.dumps(options)}\n".encode())
+                process.stdin.flush()
             process.stdout.readline()
             start_s, answered = cpu_seconds(process.pid), 0
             for line in process.stdout:
@@ -74,18 +83,20 @@ def main():
         tempfile.TemporaryDirectory() as earlier,
         socket.create_server(("127.0.0.1", 0), backlog=4096) as listener,
     ):
-        trees = {"working tree": ROOT}
+        trees = {"working tree": (ROOT, GET), "with --read": (ROOT, WRITE)}
         for revision in sys.argv[1:2]:
             export(revision, earlier)
-            trees[revision] = earlier
+            trees[revision] = earlier, GET
         server = multiprocessing.get_context("fork").Process(target=serve, args=[listener])
         server.start()
         try:
             for title, rate in RATES.items():
                 results = {name: [] for name in trees}
                 for _ in range(ROUNDS):
-                    for name, tree in trees.items():
-                        results[name].append(measure(tree, listener.getsockname()[1], rate))
+                    for name, (tree, request) in trees.items():
+                        results[name].append(
+                            measure(tree, listener.getsockname()[1], rate, request)
+                        )
                 print(f"{title}: requests per CPU second, median (range)")
                 for name, rates in results.items():
                     spread = f"{min(rates):.0f} to {max(rates):.0f}"

@@ -107,7 +107,8 @@ VARIANTS = "wire/test_incidents.py wire/test_lazy_repairs.py"
 VARIANTS_ONLINE = f"{BEHIND_MOCK_HUB} {pytest('wire/test_incidents.py')}"
 VARIANT_MARKS = "notebooks/test_incident_levels.py"
 ANSWERS = "notebooks/test_exercise_answers.py notebooks/test_task_answers.py"
-NOT_WIRE = f"{DRILLS} {PROJECT} {OWN_KERNEL} {VARIANTS}"
+LOST_WRITES = "wire/test_lost_write_matrix.py"
+NOT_WIRE = f"{DRILLS} {PROJECT} {OWN_KERNEL} {VARIANTS} {LOST_WRITES}"
 NOT_NOTEBOOKS = f"{DOCUMENTED} {UPGRADE} {VARIANT_MARKS} {ANSWERS}"
 # The other comparisons with recorded answers need no lab, and are among the unit tests.
 RECORDED = (
@@ -135,6 +136,7 @@ RELEASE = [
     Part("milestones-online", course("--online", "milestone"), unread=PROSE + OTHER_TESTS),
     *shards(4, Part("variant-marks", pytest(VARIANT_MARKS), unread=PROSE + OTHER_TESTS)),
     *shards(2, Part("answers", pytest(ANSWERS), unread=PROSE + OTHER_TESTS)),
+    *shards(2, Part("lost-writes", pytest(LOST_WRITES), unread=NOT_FOR_LABS)),
 ]
 PARTS = [
     *RELEASE,

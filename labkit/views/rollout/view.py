@@ -51,7 +51,8 @@ class RolloutView(DrawingView):
                 "name": "Rollout",
                 "error": "",
             }
-            state["code"] = rollout_code(load)
+            is_set = load["service"].startswith(("statefulset/", "daemonset/"))
+            state["code"] = [] if is_set else rollout_code(load)
             if not load["running"]:
                 ended.update(state)
             return state
@@ -64,8 +65,9 @@ def _own_steps(client: LabClient, identifier: str) -> list[str]:
     """Return the steps of a load run's rollout, or none if labkit's code does not perform it."""
     if isinstance(client, PublicApiSource):
         return []
-    if not client.json("GET", f"/v1/loads/{identifier}")["service"].startswith("deployment/"):
-        return ROLLOUT_STEPS["service"]
+    kind = client.json("GET", f"/v1/loads/{identifier}")["service"].rpartition("/")[0]
+    if kind != "deployment":
+        return [] if kind else ROLLOUT_STEPS["service"]
     try:
         is_upstream = "upstream" in client.json("GET", "/v1/kube")
     except LabkitError:  # the cluster is gone, and with it the record of its kind

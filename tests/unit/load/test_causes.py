@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from labkit.client.diagnosis.load_results import as_shown, load_notes
-from labkit.load.causes import Kind, attribute
+from labkit.load.causes import Cause, Kind, attribute
 from labkit.load.pressure import Sample, add_period
 from labkit.load.record import LoadRecord, Loss
 from labkit.load.wording import WORDINGS, explain_losses
@@ -261,7 +261,7 @@ def test_a_stop_that_labkit_saw_only_after_a_stall_still_explains_a_loss():
 def test_a_probe_that_failed_at_the_cpu_limit_names_the_replica():
     record = record_of({1: [A], 10: [UNREADY]})
     record.throttled = {"a": [(7, 10)]}
-    assert attribute(record, [refused(10.2)]) == [("cpu-limit", "a", "")]
+    assert attribute(record, [refused(10.2)]) == [Cause("cpu-limit", "a")]
 
 
 @pytest.mark.parametrize("period", [(2, 5), (9, 10.2)])
@@ -279,12 +279,12 @@ def test_an_error_names_the_replica_that_sent_it_if_that_is_known():
 def test_a_reused_address_belongs_to_the_new_pod_just_before_a_poll_sees_it():
     heir = NEW._replace(address=A.address)
     record = record_of({1: [A, B], 10: [B], 12: [B, heir]}, {A.address: [1, 9, 15]})
-    assert attribute(record, [refused(11.8, A)]) == [("not-listening", "new", "")]
+    assert attribute(record, [refused(11.8, A)]) == [Cause(Kind.NOT_LISTENING, "new")]
 
 
 def test_a_replica_that_has_long_been_backing_off_is_not_blamed_for_a_new_outage():
     record = record_of({1: [BACKING_OFF, B], 10: [BACKING_OFF, down(B)]})
-    assert attribute(record, [refused(11)]) == [("one-replica", "b", "")]
+    assert attribute(record, [refused(11)]) == [Cause(Kind.ONE_REPLICA, "b")]
 
 
 def test_a_workload_that_was_switched_off_for_a_moment_needs_no_other_cause():
@@ -316,12 +316,12 @@ def test_only_a_node_without_an_endpoint_may_learn_late_that_an_outage_is_over()
 def test_without_addresses_the_only_replica_that_fits_is_named(samples, loss, cause):
     record = record_of(samples)
     record.answers.clear()
-    assert attribute(record, [loss]) == [cause]
+    assert attribute(record, [loss]) == [Cause(*cause)]
 
 
 def test_the_replica_that_was_left_alone_is_named():
     record = record_of({1: [A, B], 8: [A, stopping(B)], 10: [CRASHED, stopping(B)]})
-    assert attribute(record, [refused(11)]) == [("one-replica", "a", "")]
+    assert attribute(record, [refused(11)]) == [Cause("one-replica", "a")]
 
 
 def test_each_cause_has_its_words_and_is_in_the_manual():
@@ -337,7 +337,7 @@ def test_each_orchestrator_gets_its_own_words():
     assert (cause["failed"], cause["spans"]) == (3, [[10, 11], [20, 20]])
     assert cause["sentence"].startswith("Pod new ")
     assert "readinessProbe" in cause["remedy"]
-    record.is_swarm = True
+    record.orchestrator = "swarm"
     [cause] = explain_losses(record, losses)
     assert cause["sentence"].startswith("Task new ")
     assert "healthcheck" in cause["remedy"]

@@ -12,14 +12,30 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from labkit.load.exchange import Target
+from labkit.load.options import LoadOptions
 from labkit.load.record import LoadRecord
+from labkit.load.request import Request, ids, parse_request
 from labkit.load.responses import why_untested
 from labkit.load.run import Load
-from labkit.load.sender import Bucket, count
+from labkit.load.sender import Bucket, Requester
 from labkit.load.subject import Observation
 
 CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
 LARGE = b"HTTP/1.1 200 OK\r\nContent-Length: 2000002\r\n\r\n" + b"a\n" * 1_000_001
+
+
+PAGE = Request(path="/page")
+OK = b"HTTP/1.1 200 OK\r\n"
+
+
+async def count(target, bucket):
+    await Requester(PAGE, ids("w", 0)).count(target, bucket)
+
+
+def load_of(closed, rate, seconds):
+    subject = Mock(orchestrator="swarm", route="")
+    subject.name, subject.observe = "web", AsyncMock(return_value={"web": Observation()})
+    return Load(subject, Target(*closed.getsockname()), LoadOptions(rate=rate, seconds=seconds))
 
 
 def served(answer: bytes, times: int = 1) -> Bucket:
@@ -44,7 +60,7 @@ async def send_requests(port: int, times: int, server: asyncio.Server) -> Bucket
     bucket = Bucket(0.0)
     async with server:
         for _ in range(times):
-            await count(Target("127.0.0.1", port, "/page", "web"), bucket)
+            await count(Target("127.0.0.1", port, "web"), bucket)
     return bucket
 
 
@@ -62,8 +78,11 @@ def test_answers_are_counted_by_their_first_line() -> None:
         b"HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\na",
         b"HTTP/1.0 200 OK\n\na\n",  # as `echo | nc -l` sends it
         LARGE,
+        OK + b"Powered By : me\r\nContent-Length: 1\r\n\r\na",
+        OK + b"Transfer-Encoding: identity\r\n\r\na",
+        OK + b"Content-Length: 7\r\nContent-Length: 1\r\n\r\na",
     ],
-    ids=["chunked", "informational", "line feeds", "large"],
+    ids=["chunked", "informational", "line feeds", "large", "spaces", "identity", "two lengths"],
 )
 def test_a_complete_response_is_an_answer_in_any_framing(answer):
     result = served(answer)
@@ -82,7 +101,7 @@ def test_a_complete_response_is_an_answer_in_any_framing(answer):
 def test_a_run_without_any_success_has_tested_nothing(answers, reason, may_be_starting):
     buckets = [served(answer) for answer in answers]
     record = LoadRecord(losses=[loss for bucket in buckets for loss in bucket.losses])
-    untested = why_untested(sum((bucket.statuses for bucket in buckets), Counter()), record)
+    untested = why_untested(sum((bucket.statuses for bucket in buckets), Counter()), record, PAGE)
     assert (untested and untested.may_be_starting) == may_be_starting
     assert reason is None or reason in untested.reason
 
@@ -94,14 +113,51 @@ def test_server_errors_and_malformed_responses_count_as_failures() -> None:
         (b"", "the connection was interrupted"),
         (b"nonsense\r\n\r\n", "the response is not HTTP"),
         (b"-ERR unknown command\r\n", "the response is not HTTP"),
-        (b"HTTP/1.1 two hundred\r\n\r\n", "the response is not valid HTTP"),
+        (b"HTTP/1.1 two hundred\r\n\r\n", "the response is not valid HTTP: illegal status line"),
+        (OK + b"no colon\r\n\r\n", "the response is not valid HTTP: illegal header line"),
+        (OK + b"A B: c\r\nContent-Length: 9\r\n\r\none", "the connection was interrupted"),
         (CHUNKED + b"1\r\na\r\n", "the connection was interrupted"),
-        (CHUNKED + b"not a size\r\n", "the response is not valid HTTP"),
+        (CHUNKED + b"not a size\r\n", "the response is not valid HTTP: illegal chunk header"),
         (LARGE[:-1], "the connection was interrupted"),
     ):
         result = served(answer)
         assert result.answered == 0
         assert dict(result.failures) == {reason: 1}
+
+
+@pytest.mark.parametrize(
+    ("answer", "acknowledged", "unknown", "failure"),
+    [
+        (b"HTTP/1.0 201 Created\r\n\r\n", 1, 0, None),
+        (b"HTTP/1.0 303 See Other\r\n\r\n", 1, 0, None),
+        (b"HTTP/1.0 308 Moved\r\n\r\n", 0, 0, "answered 308 Moved"),
+        (b"HTTP/1.0 422 No\r\n\r\n", 0, 0, "answered 422 No"),
+        (b"HTTP/1.0 500 No s3cr3t-token\r\n\r\n", 0, 1, "answered 500 No ***"),
+        (b"", 0, 1, "the connection was interrupted"),
+        (OK + b"Content-Length: 9\r\n\r\n", 0, 1, "the connection was interrupted"),
+    ],
+)
+async def test_a_write_is_acknowledged_rejected_or_unknown(answer, acknowledged, unknown, failure):
+    received = []
+
+    async def serve(reader, writer):
+        received.append(await reader.readuntil(b"&end"))
+        writer.write(answer)
+        writer.close()
+
+    request = parse_request("/a/{{id}}", "", ["X-Key: s3cr3t-token"], "é={{id}}&end")
+    bucket, requester = Bucket(0.0), Requester(request, ids("w12345678", 1), "/read")
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        await requester.count(Target(*server.sockets[0].getsockname(), "web"), bucket)
+    assert received == [
+        (
+            b"POST /a/w12345678010000000 HTTP/1.1\r\nHost: web\r\nX-Key: s3cr3t-token\r\n"
+            b"Content-Type: application/x-www-form-urlencoded\r\nContent-Length: 25\r\n"
+            b"Connection: close\r\n\r\n\xc3\xa9=w12345678010000000&end"
+        )
+    ]
+    assert (len(bucket.writes), len(bucket.unknown_writes)) == (acknowledged, unknown)
+    assert list(bucket.failures) == ([failure] if failure else [])
 
 
 def test_a_refused_connection_counts_as_a_failure() -> None:
@@ -134,10 +190,9 @@ async def test_a_request_that_this_machine_cannot_send_is_not_the_services_loss(
 
 
 async def test_a_runs_time_begins_with_its_first_request() -> None:
-    subject = Mock(namespace=None, observe=AsyncMock(return_value=Observation()))
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
-        load, ended = Load(subject, Target(*closed.getsockname()), 100, 1), asyncio.Event()
+        load, ended = load_of(closed, 100, 1), asyncio.Event()
         load.on_end(ended.set)
         time.sleep(1)  # noqa: ASYNC251  # a busy machine delays the sender's start
         await ended.wait()
@@ -145,10 +200,9 @@ async def test_a_runs_time_begins_with_its_first_request() -> None:
 
 
 async def test_a_command_that_outlasts_the_run_is_no_fault_of_the_orchestrator():
-    subject = Mock(namespace=None, observe=AsyncMock(return_value=Observation()))
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
-        load, ended = Load(subject, Target(*closed.getsockname()), 20, 0.05), asyncio.Event()
+        load, ended = load_of(closed, 20, 0.05), asyncio.Event()
         load.on_end(ended.set)
         await ended.wait()
     load.mark({"event": "acted"})
@@ -158,10 +212,9 @@ async def test_a_command_that_outlasts_the_run_is_no_fault_of_the_orchestrator()
 
 async def test_a_run_at_a_lowered_rate_still_sends_enough_requests_for_a_check(monkeypatch):
     monkeypatch.setattr("labkit.load.run.is_user_mode_linux", lambda: True)
-    subject = Mock(namespace=None, observe=AsyncMock(return_value=Observation()))
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
-        load, ended = Load(subject, Target(*closed.getsockname()), 20, 0.05), asyncio.Event()
+        load, ended = load_of(closed, 20, 0.05), asyncio.Event()
         load.on_end(ended.set)
         await ended.wait()
     summary = load.summary()

@@ -53,7 +53,7 @@ def test_failures_in_a_row_take_one_line_and_their_cause_is_drawn() -> None:
     for bucket in load["buckets"][4:8]:
         bucket["failed"] = 2
     loss = Loss(load["buckets"][4]["at"], load["ended_at"], "connect", "connection refused")
-    load["causes"] = explain_losses(LoadRecord(is_swarm=True), [loss])
+    load["causes"] = explain_losses(LoadRecord(orchestrator="swarm"), [loss])
     assert describe(load).count("requests failed") == 1
     assert "8 requests failed within 1 s" in describe(load)
     assert "No task was ready." in describe(load)

@@ -2,7 +2,7 @@
 
     python -m tests.wire.lost_writes [PATTERN] [--runs 3] [--keep DIRECTORY]
 
-The runs of a case follow each other on the same data, except where the first one breaks it for good.
+The runs of a case follow each other on the same data, so old writes must not hide a lost one.
 """
 
 import argparse
@@ -36,8 +36,9 @@ def run_case(name, runs, keep):
                     timeline = lab.request("GET", f"/v1/loads/{result['id']}", lab=True)[1]
                     (keep / f"{name}-{result['id']}.json").write_text(json.dumps(timeline))
                 outcome = score(lab.env, name, case, result)
+                mark = "ok " if is_correct(case, outcome) else "BAD"
                 print(
-                    f"{'ok ' if is_correct(case, outcome) else 'BAD'} {name:27} {outcome.verdict:12} "
+                    f"{mark} {name:27} {outcome.verdict:12} "
                     f"{outcome.lost:4} of {result['writes']['acknowledged']:4} lost, "
                     f"{outcome.wrongly_lost} wrongly  {time.monotonic() - started:3.0f} s  "
                     f"load {os.getloadavg()[0]:4.1f}  {' '.join(sorted(outcome.causes))}",

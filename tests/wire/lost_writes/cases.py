@@ -64,6 +64,7 @@ INSERT = """async function addOrder(item) {
   const sql = "INSERT INTO orders (item) VALUES ($1) RETURNING id";
   return (await database.query(sql, [item])).rows[0];
 """
+LATE_FLUSH = "--innodb-flush-log-at-trx-commit=0, --innodb-flush-log-at-timeout=5"
 MARIADB = '"mysql:host=db;dbname=guestbook", "root", "example"'
 
 CASES = {
@@ -142,8 +143,7 @@ CASES = {
         (
             "compose.yaml",
             "    image: mariadb:11\n",
-            "    image: mariadb:11\n"
-            "    command: [--innodb-flush-log-at-trx-commit=0, --innodb-flush-log-at-timeout=5]\n",
+            f"    image: mariadb:11\n    command: [{LATE_FLUSH}]\n",
         ),
     ),
     "guestbook-sqlite-each": weak(

@@ -43,7 +43,7 @@ class ComposeService(Workload):
         return Plan(f"kill the container {victim.object_name}", kill, victim.name)
 
     def plan_delete(self, replicas: Sequence[Replica]) -> Plan:
-        """Plan what `compose down` and `up` do to a container. Its anonymous volumes stay behind."""
+        """Plan what `compose down` and `up` do to a container. Anonymous volumes stay behind."""
         old = self._restartable(replicas[0])
         name = old["Name"].removeprefix("/")
         for row in self._client.json("GET", "/containers/json"):

@@ -9,7 +9,7 @@ from labkit.commands.surface import BufferSurface
 
 LOAD = {
     "id": "l1", "running": False, "service": "web", "answered": 99, "failed": 1, "p50_ms": 2.0,
-    "p99_ms": 9.0, "failures": {"refused": 1}, "problem": "", "rate": 50,
+    "p99_ms": 9.0, "failures": {"refused": 1}, "problem": "", "rate": 50, "method": "GET",
 }  # fmt: skip
 CLUSTER = {
     "state": "running", "pods": 3, "hollow": 0,
@@ -43,16 +43,37 @@ class Lab:
         ("web -r 2.5 --sec 3 -p80", {"rate": 2.5, "seconds": 3.0, "port": 80}),
         ("web --path /x -- true", {"path": "/x", "seconds": 3600.0}),
         ("web -s 2 -- true", {"seconds": 2.0}),
-        ("deployment/web -n shop", {"service": "deployment/web", "namespace": "shop"}),
+        (
+            "deployment/web -n shop",
+            {"service": "deployment/web", "namespace": "shop", "project": "shop"},
+        ),
+        ("web -XPUT -d a=1 -d b=2", {"method": "PUT", "data": "a=1&b=2"}),
+        ("web -H A:1,2 -H B:3", {"headers": ["A:1,2", "B:3"]}),
     ],
 )
 def test_load_arguments_become_the_request_body(line, body):
     progress = {"sending": True, "unsettled": "", "timeout_s": 0, "unchanged_s": 60}
     lab, surface = Lab(LOAD | progress), BufferSurface()
     assert load.run(line.split(), lab, surface) == 0
-    usual = {"service": "web", "rate": 50, "seconds": 10, "timeout": 3, "port": 0, "path": "/"}
+    usual = {
+        "service": "web",
+        "node": "default",
+        "seconds": 10,
+        "timeout": 3,
+        "port": 0,
+        "path": "/",
+    }
     assert lab.asked[0] == ("POST", "/v1/loads", {**usual, "namespace": "default", **body})
     assert "1 × refused" in surface.stdout
+
+
+def test_load_reads_data_and_headers_from_files_as_curl_does(tmp_path):
+    (tmp_path / "data").write_bytes(b"a=\xff\r\n&b=2\n")
+    (tmp_path / "headers").write_text("A: 1\n\nB: 2\n")
+    lab = Lab(LOAD)
+    load.run(["web", "-d", f"@{tmp_path}/data", "-H", f"@{tmp_path}/headers"], lab, BufferSurface())
+    body = lab.asked[0][2]
+    assert (body["data"], body["headers"]) == ("a=\udcff&b=2", ["A: 1", "B: 2"])
 
 
 def test_a_lower_rate_than_requested_is_reported():
@@ -72,6 +93,10 @@ def test_a_lower_rate_than_requested_is_reported():
         "web --disturb fire",
         "web --disturb all -s 5",
         "web --disturb all -- true",
+        "web --aim db",
+        "web --read-timeout 5",
+        "web -d @absent",
+        "web -H @-",
     ],
 )
 def test_invalid_load_arguments_send_no_request(line):

@@ -119,6 +119,11 @@ def test_the_loads_are_those_of_the_named_service(world, lab):
     lab.routes["/v1/loads"].append({"id": 3, "service": "web", "disturbances": [crash], **identity})
     assert [load["failed"] for load in world.loads("web")] == [0]
     assert world.disturbances("web") == {"crash": crash | identity}
+    aimed = {"name": "crash", "workload": "db", "writes": {"lost": 3}}
+    identity["left_alone"] = ["web"]
+    lab.routes["/v1/loads"].append({"id": 4, "service": "web", "disturbances": [aimed], **identity})
+    assert list(world.disturbances("web")) == ["crash", "crash db"]
+    assert world.disturbances("web")["crash db"] == aimed | identity
 
 
 def test_a_netlink_query_returns_rows_or_fails_the_check_with_the_error(world, lab):

@@ -1,0 +1,189 @@
+"""The picture of a load run that reads its writes back, or disturbs other workloads.
+
+The disturbances, each workload's replicas, the requests and the writes share one time axis. So lost
+writes stand to the left of the failure that took them, and failed requests below it.
+"""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from labkit.client.diagnosis.load_results import title_of
+from labkit.client.diagnosis.lost_writes import count_of, explanation_of, times_of, totals_of
+from labkit.views.common.style import OKABE_ITO
+from labkit.views.common.svg import Drawing, fit, fit_name, text_on
+from labkit.views.rollout.chart import FAILED, REQUEST_COLOURS, Scale, draw_bars, draw_seconds
+
+_Load = Mapping[str, Any]
+_WIDTH, _MARGIN, _LEFT = 760, 18, 178
+_LANE, _CHART, _LINE = 24, 56, 17
+_COLUMNS = 108
+_READY = OKABE_ITO["sky"]
+_WRITE_COLOURS = {
+    "present": OKABE_ITO["green"],
+    "unread": OKABE_ITO["orange"],
+    "inconsistent": OKABE_ITO["purple"],
+    "lost": FAILED,
+    "unknown": "var(--soft)",
+}
+_VERDICT_COLOURS = {"failed": FAILED, "inconclusive": OKABE_ITO["orange"]}
+
+
+def draw_application(load: _Load, description: str) -> str:
+    """Return the picture as an SVG document."""
+    title = f"{load['service']} under load"
+    drawing = Drawing(_WIDTH, title, description)
+    facts = f"{load['method']} {load['path']} · {load['actual_rate']:g} per second"
+    drawing.heading(_MARGIN, 32, title, facts + (" · running" if load["running"] else ""), 15)
+    _headline(drawing, load, 55)
+    scale = Scale(load, _LEFT, _WIDTH - _MARGIN)
+    results = [result for result in load.get("disturbances", ()) if not result["skipped"]]
+    top = 100 if results else 80
+    lanes_end = top + _LANE * len(load["ready"])
+    bottom = lanes_end + 18 + _CHART + (_CHART + 50 if "writes" in load else 0)
+    _disturbance_bands(drawing, results, scale, top, bottom)
+    _lanes(drawing, load, scale, top)
+    counts = {"answered": load["answered"], "failed": load["failed"]}
+    _chart_label(drawing, "requests/s", counts, REQUEST_COLOURS, lanes_end + 18)
+    draw_bars(
+        drawing, load["buckets"], REQUEST_COLOURS, scale, lanes_end + 18, lanes_end + 18 + _CHART
+    )
+    if "writes" in load:
+        _writes(drawing, load, scale, bottom - _CHART - 26, bottom)
+    draw_seconds(drawing, scale, bottom + 17)
+    y = _disturbance_list(drawing, results, load, bottom + 30)
+    return drawing.document(_causes(drawing, load, y) + 8)
+
+
+def _headline(drawing: Drawing, load: _Load, y: float) -> None:
+    if "writes" in load:
+        writes = load["writes"]
+        text, is_bad = (
+            totals_of(writes).partition(". ")[0].rstrip("."),
+            writes["verdict"] == "failed",
+        )
+    else:
+        text = f"{load['answered'] + load['failed']} requests, {load['failed']} of them failed"
+        is_bad = load.get("verdict") == "failed"
+    text = fit(text, _WIDTH - 2 * _MARGIN, 13)
+    drawing.text(_MARGIN, y, text, size=13, fill=FAILED if is_bad else "")
+
+
+def _badge(drawing: Drawing, x: float, y: float, number: int, verdict: str) -> None:
+    colour = _VERDICT_COLOURS.get(verdict, OKABE_ITO["green"])
+    drawing.rect(x - 9, y - 9, 18, 18, fill=colour, radius=3 if verdict == "failed" else 9)
+    drawing.text(x, y + 4, str(number), size=11, classes="b", fill=text_on(colour), anchor="middle")
+
+
+def _disturbance_bands(
+    drawing: Drawing, results: Sequence[_Load], scale: Scale, top: int, bottom: int
+) -> None:
+    if results:
+        drawing.text(_MARGIN, top - 14, "disturbances", size=12, classes="b")
+    free = 0.0
+    for number, result in enumerate(results, 1):
+        start, end = scale.x(result["started_at"]), scale.x(result["ended_at"])
+        drawing.rect(start, top - 8, end - start, bottom - top + 8, fill="var(--panel)", radius=0)
+        drawing.rect(start - 0.5, top - 10, 1, bottom - top + 10, fill="var(--soft)", radius=0)
+        x = max(start, free)
+        _badge(drawing, x, top - 18, number, result["verdict"])
+        free = x + 19
+
+
+def _lanes(drawing: Drawing, load: _Load, scale: Scale, top: int) -> None:
+    """Draw how many replicas of each workload were ready, and a cross where writes were lost."""
+    causes = load.get("writes", {}).get("causes", ())
+    for index, (name, counts) in enumerate(load["ready"].items()):
+        bottom = top + _LANE * (index + 1) - 6
+        classes = "s" if name in load.get("left_alone", ()) else ""
+        drawing.text(_MARGIN, bottom - 3, fit_name(name, _LEFT - 14), size=12, classes=classes)
+        peak = max(count for _, count in counts)
+        drawing.text(_LEFT - 8, bottom - 3, str(peak), size=12, classes="s", anchor="end")
+        starts = [scale.left, *(scale.x(at) for at, _ in counts[1:])]
+        for (_, count), start, end in zip(counts, starts, [*starts[1:], scale.right], strict=True):
+            height = round(14 * count / peak, 1) if count else 3
+            width = round(max(end - start, 1.5), 1)
+            drawing.rect(
+                start, bottom - height, width, height, fill=_READY if count else FAILED, radius=0
+            )
+        for cause in causes:
+            if cause["workload"] == name and cause["event"]:
+                cross = f"M{scale.x(cause['event_at']) - 5:g} {bottom - 13}l10 10m0 -10l-10 10"
+                for colour, width in (("var(--back)", 5), (FAILED, 2.5)):
+                    drawing.raw(f'<path d="{cross}" stroke="{colour}" stroke-width="{width}"/>')
+
+
+def _chart_label(
+    drawing: Drawing, title: str, counts: _Load, colours: Mapping[str, str], top: float
+) -> None:
+    """Write a chart's title, and below it the legend with the totals."""
+    y = top + 5
+    drawing.text(_MARGIN, y, title, size=12, classes="b")
+    for key, colour in colours.items():
+        if counts[key]:
+            y += 15
+            drawing.rect(_MARGIN, y - 9, 10, 10, fill=colour, radius=2)
+            drawing.text(_MARGIN + 15, y, f"{counts[key]} {key}", size=12)
+
+
+def _writes(drawing: Drawing, load: _Load, scale: Scale, top: int, bottom: int) -> None:
+    writes = load["writes"]
+    _chart_label(drawing, "writes/s", writes, _WRITE_COLOURS, top)
+    draw_bars(drawing, load["write_buckets"], _WRITE_COLOURS, scale, top, top + _CHART)
+    drawing.text(_LEFT - 8, bottom - 3, "read-backs", size=12, classes="s", anchor="end")
+    for read_back in writes["read_backs"]:
+        start, end = scale.x(read_back["started_at"]), scale.x(read_back["ended_at"])
+        drawing.rect(start, bottom - 11, max(end - start, 2.0), 8, fill=OKABE_ITO["blue"], radius=2)
+
+
+def _disturbance_list(drawing: Drawing, results: Sequence[_Load], load: _Load, top: int) -> int:
+    """Name the numbered disturbances in two columns. Return where the next part begins."""
+    rows, column_width = (len(results) + 1) // 2, (_WIDTH - 2 * _MARGIN) // 2
+    for index, result in enumerate(results):
+        x, y = _MARGIN + column_width * (index // rows), top + 12 + 22 * (index % rows)
+        _badge(drawing, x + 9, y, index + 1, result["verdict"])
+        lost = result.get("writes", {}).get("lost")
+        text = f"{title_of(result, load)}: {result['verdict']}"
+        text += f", {count_of({'count': lost, 'state': 'lost'})}" if lost else ""
+        drawing.text(x + 24, y + 4, fit(text, column_width - 10), size=12)
+    y = top + 22 * rows + 2
+    if left_alone := load.get("left_alone"):
+        y = _wrapped(drawing, f"Not disturbed: {', '.join(left_alone)}", _MARGIN, y, "s") + 2
+    return y
+
+
+def _causes(drawing: Drawing, load: _Load, y: int) -> int:
+    """Explain each cause once, the lost writes first. Return where the last explanation ends."""
+    groups: dict[str, list[_Load]] = {}
+    for cause in load.get("writes", {}).get("causes", ()):
+        groups.setdefault(explanation_of(cause), []).append(cause)
+    for explanation, causes in groups.items():
+        first = causes[0]
+        total = count_of({**first, "count": sum(cause["count"] for cause in causes)})
+        times = [times_of(cause, load) for cause in causes]
+        colour = _WRITE_COLOURS[first["state"]]
+        y = _card(drawing, f"{total}: {first['label']}", [*times, explanation], colour, y)
+    for cause in load["causes"]:
+        heading = (
+            f"{cause['failed']} request{'s' * (cause['failed'] != 1)} failed: {cause['label']}"
+        )
+        colour = "var(--soft)" if cause["unavoidable"] else FAILED
+        y = _card(drawing, heading, [explanation_of(cause)], colour, y)
+    return y
+
+
+def _card(drawing: Drawing, heading: str, paragraphs: Sequence[str], colour: str, top: int) -> int:
+    y = _wrapped(drawing, heading, _MARGIN + 12, top + 8, "b")
+    for paragraph in paragraphs:
+        y = _wrapped(drawing, paragraph, _MARGIN + 12, y)
+    drawing.rect(_MARGIN, top + 12, 3, y - top - 8, fill=colour, radius=1.5)
+    return y + 6
+
+
+def _wrapped(drawing: Drawing, text: str, x: int, y: int, classes: str = "") -> int:
+    for line in textwrap.wrap(text.replace("`", ""), _COLUMNS, break_on_hyphens=False):
+        y += _LINE
+        drawing.text(x, y, line, size=12, classes=classes)
+    return y
