@@ -25,7 +25,7 @@ _PLACEHOLDER = re.compile(r"\{\{\s*([\w.-]+)\s*\}\}")
 _RESPONSE_FIELD = re.compile(r"\{\{response\.([\w.-]+)\}\}")
 _TOKEN = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)
 _OWN_HEADERS = ("connection", "content-length", "transfer-encoding")
-_PUBLIC_HEADERS = ("accept", "accept-encoding", "accept-language", "content-type", "host")
+PUBLIC_HEADERS = ("accept", "accept-encoding", "accept-language", "content-type", "host")
 _SECRET_MIN = 6
 """Masking a shorter value would garble responses that contain it by chance."""
 
@@ -59,7 +59,7 @@ class Request:
     def conceal(self, text: str) -> str:
         """Mask the values of the headers in a text that the server has sent."""
         for name, value in self.headers:
-            if name.lower() not in _PUBLIC_HEADERS:
+            if name.lower() not in PUBLIC_HEADERS:
                 for part in re.split(r"[\s;=:]+", value):
                     text = text.replace(part, "***") if len(part) >= _SECRET_MIN else text
         return text

@@ -8,7 +8,8 @@ import subprocess
 import pytest
 
 from tests.wire.conftest import private_lab
-from tests.wire.lost_writes.deployment import LABKIT, labkit
+from tests.wire.lost_writes.deployment import labkit
+from tests.wire.survival import LABKIT
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.timeout(300)]
 

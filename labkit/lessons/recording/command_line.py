@@ -23,6 +23,7 @@ from labkit.client.endpoint import resolve
 from labkit.client.kubeconfig import chosen_kubeconfig
 from labkit.commands.grammar.flags import Flag, FlagError, FlagHelp, Flags, parse_flags
 from labkit.commands.grammar.tree import Command, Tree
+from labkit.load.request import PUBLIC_HEADERS
 
 MASK = "…"
 _ONLY_PRINTS = {
@@ -46,6 +47,14 @@ _CREDENTIAL = r"(?:pass(?:word|wd)?|secret|token|api[_-]?key|(?:secret|access)_k
 _SECRET_ARGUMENT = re.compile(
     rf"""(?is)(?<!--){_CREDENTIAL}(?:=|"?: |":)(?!true|false)(.+)|://[^/:]*:(.+)@"""
 )
+
+
+def _header_secret(previous: str, word: str) -> str:
+    """Return the value of a header that an argument of `load` gives, unless that is public."""
+    is_attached = word.startswith(("-H", "--header="))
+    name, _, value = word.removeprefix("-H").removeprefix("--header=").partition(":")
+    is_header = is_attached or previous in ("-H", "--header")
+    return value.lstrip() if is_header and name.lower() not in PUBLIC_HEADERS else ""
 
 
 def is_reader(argv: Sequence[str]) -> bool:
@@ -224,6 +233,8 @@ class CommandLine:
             secret = value.partition("=")[2] if flag == "--from-literal" else value
             if flag in flags and secret:
                 words.append(word.removesuffix(secret) + MASK)
+            elif self.program == "load" and (secret := _header_secret(previous, word)):
+                words.append(word.removesuffix(secret) + MASK)
             elif word.startswith("-p") and word[2:] and {"mysql", "mariadb"} & set(words):
                 words.append(f"-p{MASK}")
             elif match := _SECRET_ARGUMENT.search(word):
@@ -238,6 +249,12 @@ class CommandLine:
         names = list(flagged_files(self._own_words)) if self.program != "host" else []
         if self.verb.endswith(("build", "cp", "import", "secret create", "config create")):
             names += self.operands[:1] if self.verb.endswith("cp") else self.operands
+        if self.program == "load":
+            names += [
+                word[1:]
+                for flag, word in pairwise(self.argv)
+                if flag in ("-d", "--data") and word.startswith("@")
+            ]
         # Any other absolute path may be a container's or a node's.
         for word in self.argv[1:] if self.program == "load" else self._own_words:
             for name in (word, *re.split(r"[=,: ]", word)):

@@ -26,7 +26,7 @@ _WRITE_COLOURS = {
     "unread": OKABE_ITO["orange"],
     "inconsistent": OKABE_ITO["purple"],
     "lost": FAILED,
-    "unknown": "var(--soft)",
+    "unknown": "var(--line)",
 }
 _VERDICT_COLOURS = {"failed": FAILED, "inconclusive": OKABE_ITO["orange"]}
 
@@ -60,15 +60,14 @@ def draw_application(load: _Load, description: str) -> str:
 def _headline(drawing: Drawing, load: _Load, y: float) -> None:
     if "writes" in load:
         writes = load["writes"]
-        text, is_bad = (
-            totals_of(writes).partition(". ")[0].rstrip("."),
-            writes["verdict"] == "failed",
-        )
+        is_bad, text = writes["verdict"] == "failed", totals_of(writes).partition(". ")[0]
+        if writes["lost"]:
+            text = f"{writes['lost']} of {writes['acknowledged']} acknowledged writes are gone."
     else:
         text = f"{load['answered'] + load['failed']} requests, {load['failed']} of them failed"
         is_bad = load.get("verdict") == "failed"
     text = fit(text, _WIDTH - 2 * _MARGIN, 13)
-    drawing.text(_MARGIN, y, text, size=13, fill=FAILED if is_bad else "")
+    drawing.text(_MARGIN, y, text, size=13, classes="b", fill=FAILED if is_bad else "")
 
 
 def _badge(drawing: Drawing, x: float, y: float, number: int, verdict: str) -> None:
@@ -85,7 +84,9 @@ def _disturbance_bands(
     free = 0.0
     for number, result in enumerate(results, 1):
         start, end = scale.x(result["started_at"]), scale.x(result["ended_at"])
-        drawing.rect(start, top - 8, end - start, bottom - top + 8, fill="var(--panel)", radius=0)
+        drawing.raw('<g opacity="0.14">')
+        drawing.rect(start, top - 8, end - start, bottom - top + 8, fill="var(--soft)", radius=0)
+        drawing.raw("</g>")
         drawing.rect(start - 0.5, top - 10, 1, bottom - top + 10, fill="var(--soft)", radius=0)
         x = max(start, free)
         _badge(drawing, x, top - 18, number, result["verdict"])
@@ -98,9 +99,8 @@ def _lanes(drawing: Drawing, load: _Load, scale: Scale, top: int) -> None:
     for index, (name, counts) in enumerate(load["ready"].items()):
         bottom = top + _LANE * (index + 1) - 6
         classes = "s" if name in load.get("left_alone", ()) else ""
-        drawing.text(_MARGIN, bottom - 3, fit_name(name, _LEFT - 14), size=12, classes=classes)
+        drawing.text(_MARGIN, bottom - 3, fit_name(name, _LEFT), size=12, classes=classes)
         peak = max(count for _, count in counts)
-        drawing.text(_LEFT - 8, bottom - 3, str(peak), size=12, classes="s", anchor="end")
         starts = [scale.left, *(scale.x(at) for at, _ in counts[1:])]
         for (_, count), start, end in zip(counts, starts, [*starts[1:], scale.right], strict=True):
             height = round(14 * count / peak, 1) if count else 3
@@ -108,6 +108,10 @@ def _lanes(drawing: Drawing, load: _Load, scale: Scale, top: int) -> None:
             drawing.rect(
                 start, bottom - height, width, height, fill=_READY if count else FAILED, radius=0
             )
+        if len(starts) == 1 or starts[1] - starts[0] > 50:
+            ready = counts[0][1]
+            fill = text_on(_READY) if ready == peak > 0 else ""
+            drawing.text(_LEFT + 4, bottom - 3, f"{ready} ready", size=11, fill=fill)
         for cause in causes:
             if cause["workload"] == name and cause["event"]:
                 cross = f"M{scale.x(cause['event_at']) - 5:g} {bottom - 13}l10 10m0 -10l-10 10"
@@ -136,6 +140,9 @@ def _writes(drawing: Drawing, load: _Load, scale: Scale, top: int, bottom: int) 
     for read_back in writes["read_backs"]:
         start, end = scale.x(read_back["started_at"]), scale.x(read_back["ended_at"])
         drawing.rect(start, bottom - 11, max(end - start, 2.0), 8, fill=OKABE_ITO["blue"], radius=2)
+        if end - start > 150:
+            middle, text = (start + end) / 2, f"paused to read {read_back['checked']} writes"
+            drawing.text(middle, top + _CHART / 2 + 4, text, classes="s", anchor="middle")
 
 
 def _disturbance_list(drawing: Drawing, results: Sequence[_Load], load: _Load, top: int) -> int:

@@ -13,7 +13,7 @@ from labkit.views.common.svg import Drawing
 BUCKET_S = 0.25
 FAILED = OKABE_ITO["vermillion"]
 REQUEST_COLOURS = {"answered": "var(--soft)", "failed": FAILED}
-_BARS_MAX = 160
+_BARS_MAX, _REQUESTS_MIN = 160, 10
 _VISIBLE = 5.0
 """The least height of a bar's upper parts, so that a single failure shows."""
 
@@ -24,6 +24,7 @@ class Scale:
     def __init__(self, load: Mapping[str, Any], left: int, right: int) -> None:
         self.left, self.right = left, right
         self.began = load["started_at"]
+        self.rate = load.get("actual_rate", load["rate"])
         self.span = max(1.0, (load["ended_at"] or load["now"]) - self.began)
 
     def x(self, at: float) -> float:
@@ -58,6 +59,8 @@ def draw_bars(
 ) -> None:
     """Draw the buckets' counts per second, stacked in the order of `colours`."""
     width_s = BUCKET_S * math.ceil(scale.span / _BARS_MAX / BUCKET_S)
+    if scale.rate * width_s < _REQUESTS_MIN:  # bars of two or three requests would zigzag
+        width_s = 2 * BUCKET_S * math.ceil(width_s / (2 * BUCKET_S))
     first = math.floor(scale.began / BUCKET_S) * BUCKET_S
     bars: dict[int, Counter[str]] = {}
     for bucket in buckets:

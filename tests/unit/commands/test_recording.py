@@ -32,6 +32,7 @@ from labkit.lessons.recording.typed_command import TypedCommand
         "kubectl create configmap a --from-literal 'notice=Open until six'",
         "kubectl patch secret a -p '…'",
         "helm install a b --set 'auth.password=…'",
+        "load web -H 'X-Shop: …' '-HCookie:…' -H 'Content-Type: text/csv' -H @token.txt -d a:b",
     ],
 )
 def test_only_secret_values_are_masked(line):

@@ -2,12 +2,11 @@
 
 import socket
 import subprocess
-import sys
 import tempfile
 from contextlib import contextmanager
 from pathlib import Path
 
-LABKIT = (sys.executable, "-m", "labkit.cli")
+from tests.wire.survival import LABKIT
 
 
 def labkit(env, *args, check=True):

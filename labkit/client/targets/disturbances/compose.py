@@ -104,6 +104,8 @@ class ComposeService(Workload):
         old = self._identifier_of(entry["id"])
         current = self._identifier_of(entry["name"]) if entry["kind"] == "replaced" else old
         if old and not current:
+            # The engine finishes an interrupted stop, which would end it after the start below.
+            self._client.request("POST", f"/containers/{old}/stop")
             self._rename(old, entry["name"])
         if current or old:
             self._client.request("POST", f"/containers/{current or old}/start")
