@@ -285,7 +285,7 @@ class _Attribution:
             for outage in workload._outages
             if outage.start > workload._record.first_sample_at
             and outage.cause.kind is not Kind.UNREADY
-            and outage.start - SLACK_S <= loss.ended_at
+            and self._earliest_start(outage) <= loss.ended_at
             and loss.sent_at <= self._end_of_failures(outage)
         ]
         causes = [self._cause_in(loss, outage, workload) for outage, workload in outages]
@@ -331,6 +331,13 @@ class _Attribution:
         outage = self._outage_at(loss._replace(address=""), _REPORT_S)
         return outage if outage and outage.start > self._record.first_sample_at else None
 
+    def _earliest_start(self, outage: _Outage) -> float:
+        """Return when an outage may have begun. A node reports it late, and a poll can stall."""
+        stalls = [
+            start for start, end in self._record.stalls if start <= outage.start <= end + SLACK_S
+        ]
+        return min([outage.start, *stalls]) - _REPORT_S
+
     def _end_of_failures(self, outage: _Outage) -> float:
         """Return until when requests kept failing. Clients take a moment to connect again."""
         if outage.end not in self._failing_until:
@@ -366,14 +373,18 @@ class _Attribution:
         needed = 1
         if self._record.orchestrator == "compose":
             needed = sum(history.was_serving(first_at, first_at) for history in histories) or 1
-        outages, start = [], None
+        # These stop a replica before they start the next, even if no poll has seen the gap.
+        stops_first = self._record.name.startswith(("compose/", "statefulset/"))
+        outages, start, before = [], None, set[History]()
         for at in sorted({first_at, *times}):
-            is_served = sum(history.was_serving(at, at) for history in histories) >= needed
-            if start is None and not is_served:
+            serving = {history for history in histories if history.was_serving(at, at)}
+            is_unseen = stops_first and before and len(before & serving) < needed
+            if start is None and (len(serving) < needed or is_unseen):
                 start = at
-            elif start is not None and is_served:
+            if start is not None and len(serving) >= needed:
                 outages.append(_Outage(start, at, self._cause_of_outage(start, at)))
                 start = None
+            before = serving
         if start is not None:
             outages.append(_Outage(start, math.inf, self._cause_of_outage(start, math.inf)))
         return outages

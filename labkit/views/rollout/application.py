@@ -26,7 +26,7 @@ _WRITE_COLOURS = {
     "unread": OKABE_ITO["orange"],
     "inconsistent": OKABE_ITO["purple"],
     "lost": FAILED,
-    "unknown": "var(--line)",
+    "unknown": OKABE_ITO["yellow"],
 }
 _VERDICT_COLOURS = {"failed": FAILED, "inconclusive": OKABE_ITO["orange"]}
 

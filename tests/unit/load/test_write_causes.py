@@ -146,6 +146,17 @@ def test_an_outage_explains_only_the_failures_that_began_with_it(
     assert request_causes(application(event, mounts, files), losses).keys() == causes
 
 
+@pytest.mark.parametrize(
+    ("name", "orchestrator", "cause"),
+    [("compose/db", "compose", "restart"), ("statefulset/db", "kubernetes", "store-down")],
+)
+def test_a_store_that_was_replaced_between_two_slow_polls_was_down(name, orchestrator, cause):
+    record = application(lambda db: {1: [db], 15: [db._replace(name="db-0 #2")]})
+    record.orchestrator = record.others["db"].orchestrator = orchestrator
+    record.others["db"].name, record.stalls = name, [(10, 15)]
+    assert request_causes(record, errors(10, 17)).keys() == {cause}
+
+
 UNREADY = {1: [A, B], 11: [A._replace(is_ready=False), B._replace(is_ready=False)], 14: [A, B]}
 
 

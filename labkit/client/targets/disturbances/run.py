@@ -141,15 +141,15 @@ def _run_step(load: RunningLoad, workload: Workload, step: _Step, *, reads_back:
         load.resume()
         _settle(load, BLOCKED_S)
     try:
-        _perform(load, plan, step)
+        problem = _perform(load, plan, step)
     except KeyboardInterrupt:
         load.report("interrupted: restoring what was changed")
         raise
     finally:
         has_changes = bool(workload.journal.entries())
         workload.restore()
-    needs_wait = has_changes or load.progress()["unsettled"]
-    problem = _settle(load, BLOCKED_S) if needs_wait else ""
+    if has_changes or (not problem and load.progress()["unsettled"]):
+        problem = _settle(load, BLOCKED_S)
     if reads_back:
         load.read_back()
     if problem:
@@ -157,13 +157,14 @@ def _run_step(load: RunningLoad, workload: Workload, step: _Step, *, reads_back:
     return not problem
 
 
-def _perform(load: RunningLoad, plan: Plan, step: _Step) -> None:
+def _perform(load: RunningLoad, plan: Plan, step: _Step) -> str:
+    """Make a change and wait for its effects. Return what has not settled, if anything."""
     load.report(f"{step.title}: {plan.action}")
     load.mark("begin", name=step.name, workload=step.aim, action=plan.action, victim=plan.victim)
     problem = plan.perform() or ""
-    if not problem and (unsettled := _settle(load, BLOCKED_S)):
-        problem = f"it did not recover: {unsettled}"
-    load.mark("end", problem=problem)
+    unsettled = "" if problem else _settle(load, BLOCKED_S)
+    load.mark("end", problem=f"it did not recover: {unsettled}" if unsettled else problem)
+    return unsettled
 
 
 def _settle(load: RunningLoad, timeout_s: float) -> str:
