@@ -211,6 +211,7 @@ class Load:
                 return True
             finally:
                 reading.cancel()
+                self._sender = None
                 self._is_paused.set()
 
     async def _read(self, stream: asyncio.StreamReader) -> None:
@@ -243,7 +244,7 @@ class Load:
         """Pause the requests, so that a queue can empty, and then read every write back."""
 
         async def read_back() -> None:
-            if not self._expired_at:
+            if self._sender:
                 self._is_paused.clear()
                 self._order("pause")
                 await self._is_paused.wait()

@@ -20,6 +20,7 @@ from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.lab.curl_flags import request_fields
 from labkit.commands.load_report import show_causes, show_result
+from labkit.load.request import Request
 
 if TYPE_CHECKING:
     from labkit.base.types import JsonDict
@@ -123,7 +124,7 @@ def run(
     running = RunningLoad(lab, load["id"], lambda line: surface.err(f"{for_terminal(line)}\n"))
     code, reads_back = 0, flags.given("read")
     try:
-        if reads_back or load["method"] not in ("GET", "HEAD", "OPTIONS"):
+        if reads_back or Request(load["method"]).changes_data:
             running.report(
                 f"This writes data to {load['service']}, which stays there: "
                 f"{load['method']} {load['path']}, {load['actual_rate']:g} times per second."

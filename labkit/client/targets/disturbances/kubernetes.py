@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from http import HTTPStatus
 
 from labkit.base.kubeapi.metadata import labels_of
@@ -50,6 +50,19 @@ class KubeWorkload(ClusterWorkload):
             raise NotApplicable("nothing would replace a Pod that has no controller")
         if is_scalable and self._kind == "daemonset":
             raise NotApplicable("a DaemonSet keeps one Pod on each node")
+
+    def _require_restart(self, replica: Replica) -> None:
+        pod = self._client.get(f"{self._pods}/{replica.object_name}")
+        if pod["spec"].get("restartPolicy") == "Never":
+            raise NotApplicable("nothing would restart a Pod whose `restartPolicy` is Never")
+
+    def plan_crash(self, replicas: Sequence[Replica]) -> Plan:
+        self._require_restart(replicas[0])
+        return super().plan_crash(replicas)
+
+    def plan_node(self, replicas: Sequence[Replica], store_nodes: Collection[str]) -> Plan:
+        self._require_restart(replicas[0])
+        return super().plan_node(replicas, store_nodes)
 
     def plan_scale(self, replicas: Sequence[Replica]) -> Plan:
         self._require_controller(is_scalable=True)

@@ -37,11 +37,12 @@ def parse_disturbances(text: str) -> list[str]:
 
 def disturb(load: RunningLoad, names: list[str], operand: str, namespace: str) -> None:
     """Take the workloads at which the load aims through the disturbances. Raises LabkitError."""
-    if isinstance(load.source, PublicApiSource):
-        load.report(f"Disturbing {operand} outside the lab, on {load.source.target.description}")
     load.wait_for_requests()
     load.mark("prepare", names=names)
     summary = load.summary()
+    if isinstance(load.source, PublicApiSource):
+        aims, target = ", ".join(summary["aims"]), load.source.target
+        load.report(f"Disturbing {aims} outside the lab, on {target.description}")
     service, sender = summary["service"], next(reversed(summary["sent_from"]), "")
     # All workloads of a cluster share one journal, so any of them can restore the others.
     with (
