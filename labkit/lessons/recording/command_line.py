@@ -231,9 +231,9 @@ class CommandLine:
             if word[:2] in flags and previous not in flags:
                 flag, value = word[:2], word[2:]
             secret = value.partition("=")[2] if flag == "--from-literal" else value
-            if flag in flags and secret:
-                words.append(word.removesuffix(secret) + MASK)
-            elif self.program == "load" and (secret := _header_secret(previous, word)):
+            if flag not in flags:
+                secret = _header_secret(previous, word) if self.program == "load" else ""
+            if secret:
                 words.append(word.removesuffix(secret) + MASK)
             elif word.startswith("-p") and word[2:] and {"mysql", "mariadb"} & set(words):
                 words.append(f"-p{MASK}")
