@@ -64,14 +64,14 @@ def open_socket(target: Target) -> socket.socket:
 @lru_cache(maxsize=8)
 def _encode(request: Request, host: str) -> tuple[h11.Request, bytes]:
     """Return the bytes of a request, with its placeholders, and the event that h11 needs."""
-    headers = [(name, value.encode()) for name, value in request.headers]
-    if all(name.lower() != "host" for name, _ in headers):
-        headers.insert(0, ("Host", host.encode()))
+    headers = [(name.encode(), value.encode()) for name, value in request.headers]
+    if all(name.lower() != b"host" for name, _ in headers):
+        headers.insert(0, (b"Host", host.encode()))
     body = (request.body or "").encode(errors="surrogateescape")
     if request.body is not None or request.changes_data:
         length = len(body) + body.count(_ID) * (ID_LENGTH - len(_ID))
-        headers.append(("Content-Length", b"%d" % length))
-    headers.append(("Connection", b"close"))
+        headers.append((b"Content-Length", b"%d" % length))
+    headers.append((b"Connection", b"close"))
     path = quote(request.path, string.punctuation)
     head = h11.Request(method=request.method, target=path, headers=headers)
     # To parse the response, h11 needs only the method. It would serialize the headers each time.

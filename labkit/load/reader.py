@@ -13,6 +13,7 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from itertools import cycle
 from typing import NamedTuple
 
 from labkit.base.types import JsonDict
@@ -127,21 +128,21 @@ class _Reader:
                 None, {}, problem, "send one write with curl, and look at its response"
             )
         deadline, unused = time.monotonic() + self._job.timeout_s, next(self._unused_ids)
-        while True:
-            for write in (writes[0], writes[-1]):
-                control = await self._get(write.read_path, unused)
-                response = await self._get(write.read_path, write.id)
-                mentions = required_mentions(
-                    control.about(unused),
-                    response.about(write.id),
-                    is_asked_by_id=ID in write.read_path,
-                )
-                if mentions is not None:
-                    self._mentions = mentions
-                    return None
+        for write in cycle((writes[0], writes[-1])):
+            control = await self._get(write.read_path, unused)
+            response = await self._get(write.read_path, write.id)
+            mentions = required_mentions(
+                control.about(unused),
+                response.about(write.id),
+                is_asked_by_id=ID in write.read_path,
+            )
+            if mentions is not None:
+                self._mentions = mentions
+                break
             if time.monotonic() > deadline:
-                return self._unreadable(writes[-1], response, control)
-            await asyncio.sleep(_PAUSE_S)
+                return self._unreadable(write, response, control)
+            await asyncio.sleep(_PAUSE_S / 2)
+        return None
 
     def _unreadable(self, write: Write, response: _Response, control: _Response) -> ReadResult:
         read = f"GET {write.read_path.replace(ID, write.id)}"
@@ -177,7 +178,9 @@ class _Reader:
         gone = [write for write in missing if states[write.id] is State.LOST]
         if gone and not is_inconsistent and await self._is_partial_list(gone[0]):
             states |= {write.id: State.UNREAD for write in gone}
-        absent = {key: state for key, state in states.items() if state is not State.PRESENT}
+        absent: dict[str, State] = {
+            key: state for key, state in states.items() if state != State.PRESENT
+        }
         has_unread = any(absent.get(write.id) is State.UNREAD for write in missing)
         return ReadResult(self._mentions, absent, self._problem if has_unread else "")
 

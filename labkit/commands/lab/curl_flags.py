@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 def request_fields(flags: Flags, surface: Surface) -> JsonDict:
     """Return `method`, `data` and `headers`, as far as they were given. Raises InvalidParameter."""
     fields: JsonDict = {"method": flags["request"]} if flags.given("request") else {}
-    parts, headers = [], []
+    parts: list[str] = []
+    headers: list[str] = []
     for value in flags["data"]:
         if value.startswith("@"):
             parts.append(_read("-d", value[1:], surface).replace("\r", "").replace("\n", ""))

@@ -56,8 +56,7 @@ there were others, and 2 if the run was inconclusive.
     "",
     operands=(0, 2),
     flags="""
--r, --rate float       | Requests per second; by default 50, with --read 10, and in User-Mode Linux
-                       | at most 5
+-r, --rate float       | Requests per second: 50, or 10 with --read; in User-Mode Linux, at most 5
 -s, --seconds float    | Duration of the load in seconds (default 10)
 -t, --timeout float    | Seconds after which a request counts as failed (default 3)
 -p, --port int         | Port of the service to use; by default, the first
@@ -66,8 +65,7 @@ there were others, and 2 if the run was inconclusive.
 -X, --request string   | Method of the requests; by default GET, or POST with --data
 -d, --data list        | Body of the requests, or @FILE; a form, unless -H sets Content-Type
 -H, --header list      | Header of the requests, as in 'Name: value', or @FILE
---read string          | URL path that reads a write back. It can contain {{id}}, or a field of
-                       | the write's JSON response, as in /orders/{{response.id}}
+--read string          | URL path that reads a write back; it can have {{id}} or {{response.FIELD}}
 --read-timeout float   | Seconds for which a write may be missing before it is lost (default 15)
 -n, --namespace string | Namespace, or Compose project; by default, that of kubectl's context
 --disturb string       | Test with all, or some of crash,delete,scale,node,drain,rollout
