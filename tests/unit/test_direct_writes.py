@@ -57,7 +57,7 @@ ALLOWED = {
     """,
     "it has compared the file with what it wrote": "runner._broken_files",
     "it runs in the grader, or puts back what was there": """
-        repeat._changed repeat.write edited_files.keeping_file own_files.replay_edits_once
+        repeat._changed repeat.write edited_files.keeping_file own_files.start_cell
     """,
     "it writes to a pipe": "capture._relay_input",
     "it writes an archive in memory": "testbed_images.layer_of",

@@ -38,6 +38,7 @@ class Slot(Enum):
     ADVICE = auto()  # a lesson's stage may hold the advice back, until that stage finishes
     UPDATE = auto()
     VISIT = auto()
+    DRILL_FILES = auto()
     HISTORY = auto()
     EXERCISE = auto()
     CHAPTER = auto()

@@ -8,31 +8,40 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
 
 from labkit.base.errors import SystemFailure
+from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
 
 _EDIT_IN_PLACE = re.compile(r"\b(sed|perl)\b.*\s(-\w*i|--in-place)|>>|%%writefile.*\s--?a")
 
 
+class _EditsOnce(Stage):
+    """The stage that restores a file's original before the first cell that edits it in place."""
+
+    slot = Slot.DRILL_FILES
+
+    def __init__(self, originals: dict[Path, bytes]) -> None:
+        self._originals = originals
+        self._handed_in = {path: path.read_bytes() for path in originals if path.is_file()}
+
+    def start_cell(self, cell: CellRun, /) -> None:
+        edits = [line for line in cell.source.splitlines() if _EDIT_IN_PLACE.search(line)]
+        for path in list(self._originals):
+            if any(path.name in line for line in edits):
+                original = self._originals.pop(path)
+                if path.is_file() and path.read_bytes() == self._handed_in.get(path):
+                    path.write_bytes(original)
+
+
 def replay_edits_once(originals: dict[Path, bytes]) -> None:
-    """In a replay, restore a file's original before the first cell that edits it in place.
+    """In a replay, let a cell that edits a file in place begin from the file's original.
 
     The student's version has that edit already, and many edits do harm when they are repeated.
     """
     from IPython.core.getipython import get_ipython
 
-    def restore(cell: Any) -> None:
-        edits = [line for line in cell.raw_cell.splitlines() if _EDIT_IN_PLACE.search(line)]
-        for path in list(originals):
-            if any(path.name in line for line in edits):
-                original = originals.pop(path)
-                if path.is_file() and path.read_bytes() == handed_in.get(path):
-                    path.write_bytes(original)
-
-    handed_in = {path: path.read_bytes() for path in originals if path.is_file()}
     if (shell := get_ipython()) is not None:
-        shell.events.register("pre_run_cell", restore)
+        pipeline_of(shell).add(_EditsOnce(originals))
 
 
 @contextmanager

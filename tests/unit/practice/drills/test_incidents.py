@@ -12,7 +12,7 @@ from labkit.practice.drills import incident, session
 from labkit.practice.drills.catalog import FAULTS, INCIDENT_OF, INCIDENTS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import drill_of, evidence_of
-from labkit.practice.drills.incident_setup import _files_set_aside
+from labkit.practice.drills.own_files import files_set_aside
 from tests.notebooks.incidents import offer_of
 
 SEEDS = range(10**9, 10**9 + 200)
@@ -136,7 +136,7 @@ def test_a_build_keeps_the_students_files(tmp_path, was_killed):
         directory.rename(tmp_path / ".drill-shop1.yours")
         directory.mkdir()
         (directory / "Dockerfile").write_text("edited after the kill")
-    with _files_set_aside(directory):
+    with files_set_aside(directory):
         directory.mkdir()
         for name in ("Dockerfile", "deleted-by-the-student"):
             (directory / name).write_text("original")
@@ -158,7 +158,7 @@ def test_a_build_keeps_what_the_student_put_in_place_of_a_given_path(tmp_path, g
         own = own / "mine"
         own.parent.mkdir()
     own.write_text("mine")
-    with _files_set_aside(directory):
+    with files_set_aside(directory):
         (directory / given).parent.mkdir(parents=True)
         (directory / given).write_text("original")
     assert (own.read_text(), own.is_symlink()) == ("mine", own_kind == "link")
@@ -170,7 +170,7 @@ def test_a_build_removes_the_copy_that_a_killed_one_was_deleting(tmp_path):
     for folder in (directory, tmp_path / ".drill-shop1.copied"):
         folder.mkdir()
         (folder / "Dockerfile").write_text("mine")
-    with _files_set_aside(directory):
+    with files_set_aside(directory):
         directory.mkdir()
     assert list(tmp_path.iterdir()) == [directory]
     assert (directory / "Dockerfile").read_text() == "mine"
