@@ -9,6 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from labkit.base.kubeapi.metadata import annotations_of
+from labkit.base.types import Json
+
 UPSTREAM = "to try it, use `labkit kube start --upstream`"
 _REMOVE = "remove it"
 _SOURCE_RANGES = (
@@ -67,6 +70,16 @@ def field_refusal(name: str, value: Any) -> str:
         return ""
     is_refused, way_on = _REFUSED_FIELDS[name]
     return way_on if is_refused(value) else ""
+
+
+def source_ranges_refusal(service: Json) -> str:
+    """Return the way on if a Service limits the clients of its load balancer, or ""."""
+    annotation = annotations_of(service).get(SOURCE_RANGES_ANNOTATION, "").strip()
+    # As in Kubernetes, the field takes precedence over the annotation.
+    ranges = service["spec"].get("loadBalancerSourceRanges") or (
+        annotation and annotation.split(",")
+    )
+    return field_refusal("loadBalancerSourceRanges", ranges) if ranges else ""
 
 
 def ingress_refusal(option: str) -> str:

@@ -17,11 +17,13 @@ from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.controller import Event
 from labkit.cluster.control.view import IndexOf
+from labkit.cluster.kube.apiserver.unenforceable import source_ranges_refusal
 from labkit.cluster.kube.kubelet.hollow import HOLLOW_LABEL
 from labkit.cluster.kube.service_pods import slices_of
 
 LOAD_BALANCER_POOL = LOAD_BALANCERS
 """The last part of the node network, which no node uses (see the underlay network)."""
+_OPEN_TO_ALL = "No IP is assigned, because this lab cannot enforce loadBalancerSourceRanges"
 
 
 class LoadBalancerController:
@@ -53,6 +55,13 @@ class LoadBalancerController:
                 # The status of another class belongs to that class's controller.
                 if service.value["spec"].get("type") != "LoadBalancer" or _is_in_pool(address):
                     writes.append(_status_write(service, ""))
+                continue
+            # The upstream API server stores the ranges, and so did earlier releases.
+            if way_on := source_ranges_refusal(service.value):
+                if address:
+                    writes.append(_status_write(service, ""))
+                message = f"{_OPEN_TO_ALL}: remove them, and {way_on}"
+                events.append(Event(service.key, "AllocationFailed", message, warning=True))
                 continue
             requested = str(service.value["spec"].get("loadBalancerIP") or "")
             if address and requested in ("", address) and taken[address] == service.key:

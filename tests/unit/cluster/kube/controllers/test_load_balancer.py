@@ -7,6 +7,7 @@ events and the layer 2 mode of MetalLB.
 import pytest
 
 from labkit.base.kubeapi.endpoint_slices import SLICES
+from labkit.cluster.kube.apiserver.unenforceable import SOURCE_RANGES_ANNOTATION
 from labkit.cluster.kube.controllers.load_balancer import (
     LoadBalancerController,
     announcing_nodes,
@@ -47,6 +48,23 @@ def test_an_address_that_is_given_up_goes_to_the_service_that_waits_for_it(store
     store.create(API, f"spec: {{type: LoadBalancer, loadBalancerIP: {FIRST}}}")
     store.patch(WEB, f"spec: {{{change}}}")
     assert [load_balancer_ip(store[key]) for key in (WEB, API)] == [address, FIRST]
+
+
+@pytest.mark.parametrize(
+    "ranges",
+    [
+        "spec: {{loadBalancerSourceRanges: [{}]}}",
+        "metadata: {{annotations: {{" + SOURCE_RANGES_ANNOTATION + ": '{}'}}}}",
+    ],
+)
+def test_a_service_has_no_address_while_it_limits_its_clients(store, ranges):
+    store.patch(WEB, ranges.format("203.0.113.0/24"))
+    assert load_balancer_ip(store[WEB]) == ""
+    assert "NetworkPolicy" in store.messages("AllocationFailed")[0]
+    store.create(API, "spec: {type: LoadBalancer}")
+    assert [load_balancer_ip(store[key]) for key in (WEB, API)] == ["", FIRST]
+    store.patch(WEB, ranges.format("203.0.113.0/24, 0.0.0.0/0"))
+    assert load_balancer_ip(store[WEB]) == SECOND
 
 
 def test_a_service_of_another_class_is_left_to_its_controller(store):
