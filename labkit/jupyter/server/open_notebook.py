@@ -9,7 +9,7 @@ import json
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from labkit.base.errors import InvalidParameter, NotFound, SystemFailure
+from labkit.base.errors import NotFound, SystemFailure
 from labkit.base.files.stored_file import locked, replace_file
 from labkit.lessons.copy.cell_merge import digest
 from labkit.lessons.copy.learner_copy import given_cells
@@ -25,9 +25,6 @@ from labkit.records.course.course_copy import STATE, copy_around
 from labkit.records.course.course_directory import course_of
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import read_document
-
-_MAX_DELETED = 50
-_MAX_CHARACTERS = 100_000
 
 
 class DeletedCell(NamedTuple):
@@ -79,14 +76,12 @@ def answer_question(path: Path, cell_id: str, choice: str) -> None:
 
 
 def keep_deleted(path: Path, cell: DeletedCell) -> None:
-    """Add a cell to the latest ones that were deleted from a notebook. Raises LabkitError."""
-    if sum(map(len, cell)) > _MAX_CHARACTERS:
-        raise InvalidParameter(f"the cell has more than {_MAX_CHARACTERS:,} characters")
+    """Add a cell to those that were deleted from a notebook. Raises LabkitError."""
     file = _deleted_file(path)
     try:
         with locked(file):
             others = [other for other in _read_deleted(file) if other.id != cell.id]
-            replace_file(file, json.dumps([*others, cell][-_MAX_DELETED:]))
+            replace_file(file, json.dumps([*others, cell]))
     except OSError as error:
         raise SystemFailure(f"cannot write {file}: {error.strerror}") from error
 
