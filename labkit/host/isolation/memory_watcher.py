@@ -22,7 +22,8 @@ from labkit.base.tasks import supervise
 from labkit.host.isolation.cgroups.processes import ProcessTable, descendants, kill_all, read_status
 
 WATCH_FILE = "memory.json"
-"""The file in a shim's directory with the limit and the kills, which outlast the daemon."""
+"""The file in a shim's directory with the limits and the kills, which outlast the daemon."""
+_SAVED_FIELDS = ("limit_bytes", "kills", "pod_limit_bytes")
 _PERIOD_MIN_S = 0.02
 _PERIOD_MAX_S = 0.5
 _SLOWDOWN = 1.3
@@ -41,22 +42,25 @@ class MemoryWatch:
     """The name of the parent cgroup that it would share with the other containers of its pod."""
     limit_bytes: int = 0
     kills: int = 0
+    pod_limit_bytes: int = 0
+    """A copy of its pod's limit, from which the next daemon learns that."""
 
     def save(self) -> None:
         with contextlib.suppress(OSError):  # on a full disk, the limit still holds until a restart
-            record = {"limit_bytes": self.limit_bytes, "kills": self.kills}
+            record = {name: getattr(self, name) for name in _SAVED_FIELDS}
             replace_file(self.directory / WATCH_FILE, json.dumps(record), durable=False)
 
     def load(self) -> None:
         with contextlib.suppress(OSError, ValueError, KeyError, TypeError):
             record = json.loads((self.directory / WATCH_FILE).read_bytes())
-            self.limit_bytes, self.kills = int(record["limit_bytes"]), int(record["kills"])
+            for name in _SAVED_FIELDS:
+                setattr(self, name, int(record[name]))
 
 
 class MemoryWatcher:
     """The enforcer of one runtime's memory limits. `pod_limits` has those of whole pods."""
 
-    def __init__(self, processes: ProcessTable, pod_limits: Mapping[str, int]) -> None:
+    def __init__(self, processes: ProcessTable, pod_limits: dict[str, int]) -> None:
         self._processes = processes
         self._pod_limits = pod_limits
         self._watches: set[MemoryWatch] = set()
@@ -68,6 +72,9 @@ class MemoryWatcher:
         """Enforce a container's limit, if it or its pod has one, and sample often for a moment."""
         if watch.limit_bytes <= 0 and not watch.pod:
             return
+        if watch.pod:
+            self._pod_limits.setdefault(watch.pod, watch.pod_limit_bytes)
+            self._save_pod_limit(watch)
         self._watches.add(watch)
         self._wakeup.set()
         if self._task is None or self._task.done():
@@ -83,11 +90,19 @@ class MemoryWatcher:
             self._task.cancel()
             self._task = None
 
+    def _save_pod_limit(self, watch: MemoryWatch) -> None:
+        limit = self._pod_limits.get(watch.pod, 0)
+        if limit != watch.pod_limit_bytes:
+            watch.pod_limit_bytes = limit
+            watch.save()
+
     async def _run(self) -> None:
         period_s = _PERIOD_MIN_S
         while True:
             self._wakeup.clear()
             await asyncio.sleep(_PERIOD_MIN_S)
+            for watch in self._watches:
+                self._save_pod_limit(watch)  # a resize may have changed it
             roots = {watch: tuple(watch.roots) for watch in self._watches}
             is_growing = await asyncio.to_thread(self._enforce, roots)
             period_s = _PERIOD_MIN_S if is_growing else min(period_s * _SLOWDOWN, _PERIOD_MAX_S)

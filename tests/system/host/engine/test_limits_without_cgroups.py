@@ -8,6 +8,8 @@ from pathlib import Path
 import pytest
 
 from labkit.base.lab.paths import LabPaths
+from labkit.host.isolation.cgroups.driver import PARENT_PREFIX
+from labkit.host.isolation.spec import ResourceLimits
 from tests.system.host.engine.engine_lab import Lab, open_lab
 
 HOG = "x=0123456789; for i in $(seq 22); do x=$x$x; done; sleep 30; echo ${#x}"
@@ -69,6 +71,26 @@ async def test_a_limit_outlasts_the_daemon(
         exited = await restarted.engine.containers.wait("hog")
         await restarted.exec("hog", "touch", "/go")
         assert (await exited)["StatusCode"] == 137
+    finally:
+        await restarted.close()
+
+
+async def test_a_limit_on_the_sum_of_a_pod_outlasts_the_daemon(
+    lab: Lab, lab_paths: LabPaths, image_store: Path
+) -> None:
+    pod = f"{PARENT_PREFIX}shop"
+    lab.runtime.cgroups.ensure_parent(pod, ResourceLimits(memory_bytes=160 << 20))
+    script = f"until [ -e /go ]; do sleep 0.05; done; {HOG}"
+    names = [f"hog-{number}" for number in range(5)]
+    for name in names:
+        await lab.start("sh", "-c", script, name=name, HostConfig={"CgroupParent": pod})
+    await lab.close()
+    restarted = await open_lab(lab_paths, image_store)
+    try:
+        exits = [await restarted.engine.containers.wait(name) for name in names]
+        for name in names:
+            await restarted.exec(name, "touch", "/go")
+        assert (await next(asyncio.as_completed(exits)))["StatusCode"] == 137
     finally:
         await restarted.close()
 
