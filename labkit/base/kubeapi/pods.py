@@ -13,6 +13,10 @@ from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json, JsonDict
 
 BUILT_IN_ANNOTATION = "labkit.io/built-in"
+NOT_IMPLEMENTED = "NotImplemented"
+"""The reason of the event on a field that has no effect in the lab, such as a CPU limit without
+cgroups.
+"""
 
 
 def is_built_in(pod: Json) -> bool:

@@ -20,7 +20,7 @@ def departed_warnings(cluster: Cluster, namespace: str = "") -> list[Json]:
     """Return the recent warnings about Pods that no longer exist, the latest last."""
     existing = {pod["metadata"].get("uid") for pod in cluster.all("pods", namespace)}
     warnings = []
-    for event in cluster.all("events", namespace):
+    for event in cluster.events(namespace):
         involved = event["involvedObject"]
         is_gone = involved.get("kind") == "Pod" and involved.get("uid") not in existing
         is_current = time.time() - event_time_s(event) < CURRENT_S
@@ -39,7 +39,7 @@ def unowned_endings(cluster: Cluster, namespace: str) -> Iterator[Json]:
     """Yield the warnings on the end of Pods that no controller has recorded as its own."""
     for warning in departed_warnings(cluster, namespace):
         if warning.get("reason") in _ENDINGS:
-            events = cluster.all("events", namespace_of(warning))
+            events = cluster.events(namespace_of(warning))
             if not any(_names_pod_of(event, warning) for event in events):
                 yield warning
 

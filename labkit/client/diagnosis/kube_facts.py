@@ -11,7 +11,7 @@ from labkit.base.kubeapi.conditions import conditions_of
 from labkit.base.kubeapi.endpoint_slices import SLICES
 from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL
 from labkit.base.kubeapi.label_selector import matches
-from labkit.base.kubeapi.pods import has_ended, is_ready, is_terminating, node_of
+from labkit.base.kubeapi.pods import NOT_IMPLEMENTED, has_ended, is_ready, is_terminating, node_of
 from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json
 from labkit.client.diagnosis.docker_facts import Container
@@ -53,10 +53,15 @@ class Cluster:
     probes: Callable[[str], Sequence[Json] | None] = field(default=lambda _: None)
     """The failing probes of the Pod with a UID, or None if its kubelet cannot be asked."""
 
+    def events(self, namespace: str = "") -> list[Json]:
+        """Return the events, without those on what the lab lacks: that is no object's fault."""
+        events = self.all("events", namespace)
+        return [event for event in events if event.get("reason") != NOT_IMPLEMENTED]
+
     @cached_property
     def _events(self) -> dict[str, list[Json]]:
         events: dict[str, list[Json]] = {}
-        for event in self.all("events"):
+        for event in self.events():
             events.setdefault(event["involvedObject"].get("uid", ""), []).append(event)
         return events
 

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.dockerapi.mount_rows import POD_MOUNT_LABEL
 from labkit.base.errors import LabkitError, NotFound
+from labkit.base.kubeapi.pods import NOT_IMPLEMENTED
 from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json
 from labkit.cluster.control.executor import ObservedContainer
@@ -291,7 +292,7 @@ class PodRuntime:
             )
         messages += self._cgroups.warnings_for(pod)
         for message in messages:
-            self._record_event(pod, actions.RecordEvent("NotImplemented", message, True))
+            self._record_event(pod, actions.RecordEvent(NOT_IMPLEMENTED, message, True))
 
     async def _resize(self, uid: str, action: actions.ResizePod) -> ActionFailure | None:
         async with self._resize_lock:  # or two pods could take the same room

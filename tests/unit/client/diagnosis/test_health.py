@@ -8,6 +8,7 @@ import yaml
 from labkit.base.kubeapi.timestamps import stamp
 from labkit.client.diagnosis.docker_facts import Engines, Service
 from labkit.client.diagnosis.health import is_on_probation, service_differences, swarm_differences
+from labkit.client.diagnosis.kube_departed import departed_warnings
 from labkit.client.diagnosis.kube_facts import Cluster
 from labkit.client.diagnosis.kube_health import object_differences
 from labkit.client.diagnosis.kube_kinds import Kinds
@@ -82,6 +83,17 @@ status:
   conditions: [{type: Ready, status: "True"}]
   containerStatuses: [{name: c, ready: true, restartCount: 0, state: {running: {startedAt: BEGAN}}}]
 """
+
+
+def test_what_the_lab_lacks_is_no_fault_of_a_pod():
+    """A restarted kubelet repeats the event, which is then the Pod's latest."""
+    reason, message = "NotImplemented", "spec.containers[0].resources.limits.cpu: …"
+    assert kube_verdict(READY_POD, 600, [(reason, message, 5)]) == "agrees"
+    view, now = View(), stamp(time.time())
+    event = {"involvedObject": {"kind": "Pod", "uid": "u"}, "type": "Warning", "lastTimestamp": now}
+    for name in (reason, "Evicted"):
+        view.put(f"events/default/{name}", {**event, "reason": name}, 1)
+    assert [warning["reason"] for warning in departed_warnings(Cluster(view))] == ["Evicted"]
 
 
 @pytest.mark.parametrize(
