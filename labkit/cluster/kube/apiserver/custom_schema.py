@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Iterator, Mapping
+from fractions import Fraction
 from functools import cache
 from typing import Any
 
@@ -81,7 +82,14 @@ def _validator_class() -> Any:
                 yield ValidationError("duplicate", path=[index], instance=identity)
             seen.add(encoded)
 
-    return validators.extend(Draft4Validator, {"x-kubernetes-list-type": list_type})
+    def multiple_of(validator: Any, factor: float, value: Any, _: Json) -> Iterator[Any]:
+        # jsonschema divides floats, by which 0.3 is no multiple of 0.1.
+        is_comparable = factor > 0 and validator.is_type(value, "number")
+        if is_comparable and Fraction(str(value)) % Fraction(str(factor)):
+            yield ValidationError("not a multiple")
+
+    keywords = {"multipleOf": multiple_of, "x-kubernetes-list-type": list_type}
+    return validators.extend(Draft4Validator, keywords)
 
 
 @cache
@@ -107,9 +115,8 @@ def _json_schema(schema: Any) -> JsonDict:
         result["type"] = [*types, "null"] if schema.get("nullable") else types
     if not result.get("enum"):
         result.pop("enum", None)
-    # jsonschema divides floats, by which 0.3 is no multiple of 0.1.
-    if (factor := result.pop("multipleOf", 0)) >= 1 and factor == int(factor):
-        result["multipleOf"] = int(factor)
+    if (factor := result.get("multipleOf")) and factor == int(factor):
+        result["multipleOf"] = int(factor)  # as in the message of kube-apiserver
     if not _is_portable(result.get("pattern", "")):
         del result["pattern"]
     for keyword in ("additionalProperties", "items", "not"):
