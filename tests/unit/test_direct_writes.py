@@ -52,6 +52,7 @@ ALLOWED = {
         course_copy.remember_copy course_copy._create labs.save labs._create_copy_id
         trash._drop_files trash._describe environment.create_environment own_kernel.has_consent
         own_kernel.offer_kernel
+        lab_trash._reduce_to_volumes lab_trash._remove_all_but
         storage._remove_packages storage.remove_parts lesson_variables.record_variables
         move._choose_kernel practice.set_unsolved_drill tools.install_package unexpected._append
     """,
@@ -60,7 +61,7 @@ ALLOWED = {
         repeat._changed repeat.write edited_files.keeping_file own_files.start_cell
     """,
     "it writes to a pipe": "capture._relay_input",
-    "it writes an archive in memory": "testbed_images.layer_of",
+    "it writes an archive in memory": "testbed_images.layer_of tar_files.repack",
     "it opens its own standard output": "driver.main worker.__init__",
     "the file is one of labkit's records": """
         supervised.start copy_seed.ensure_seed
@@ -73,7 +74,7 @@ ALLOWED = {
         manifest.write_manifest upgrade_hint_counts.upgrade_hint_counts
     """,
     "it reads the file, and keeps what the user put there": """
-        edition_archive.pack editions.label_handouts new_edition.begin_edition
+        adoption.adopt edition_archive.pack editions.label_handouts new_edition.begin_edition
         editions.record_edition generated_page._keep_earlier generated_page.write_page
         learner_copy._sync_notebook learner_copy._write released_ids._write
         scaffold._append_entry scaffold.take_over
