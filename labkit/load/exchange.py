@@ -25,6 +25,7 @@ _HEAD_MAX = 300 << 10
 _FIRST_LINE_BYTES = 1024
 _TEXT_MAX = 60
 _ID = ID.encode()
+_FINAL_STATUS = re.compile(rb"HTTP/1\.[01] [2-5]")
 _HEAD = re.compile(rb"HTTP/[\d.]+ +(\d{3}[ -~]*)\r?\n((?:[^\n:]+:[^\n]*\n)*)\r?\n")
 
 
@@ -74,9 +75,7 @@ def _encode(request: Request, host: str) -> tuple[h11.Request, bytes]:
     headers.append((b"Connection", b"close"))
     path = quote(request.path, string.punctuation)
     head = h11.Request(method=request.method, target=path, headers=headers)
-    # To parse the response, h11 needs only the method. It would serialize the headers each time.
-    event = h11.Request(method=request.method, target="/", headers=[("Host", "-")])
-    return event, h11.Connection(h11.CLIENT).send(head) + body
+    return head, h11.Connection(h11.CLIENT).send(head) + body
 
 
 def _with_plain_head(data: bytes) -> bytes:
@@ -116,8 +115,7 @@ class Exchange:
         if self._identifier:
             message = message.replace(_ID, self._identifier.encode())
         await loop.sock_sendall(sock, message)
-        connection = _awaiting_response(event)
-        is_complete, head = False, b""
+        connection, is_complete, head = None, False, b""
         while not is_complete:
             data = await loop.sock_recv(sock, _READ_BYTES)
             if not self.status:
@@ -125,6 +123,7 @@ class Exchange:
                 # h11 would wait for the end of the headers, which another protocol never sends.
                 if not b"HTTP/".startswith(head[:5]):
                     raise BadResponse("not-http", "the response is not HTTP")
+            connection = connection or _parser_for(event, data)
             try:
                 is_complete = self._receive(connection, data)
             except h11.RemoteProtocolError as error:
@@ -132,7 +131,7 @@ class Exchange:
                     raise EOFError from None
                 if self.status or not (head := _with_plain_head(head)):
                     raise self._invalid(error) from None
-                connection = _awaiting_response(event)
+                connection = _parser_for(event, head)
                 try:
                     is_complete = self._receive(connection, head)
                 except h11.RemoteProtocolError as second_error:
@@ -193,7 +192,10 @@ class Exchange:
         return stage, str(error)[:_TEXT_MAX]
 
 
-def _awaiting_response(request: h11.Request) -> h11.Connection:
+def _parser_for(request: h11.Request, start: bytes) -> h11.Connection:
+    """Return a parser for the response that begins with `start`."""
     connection = h11.Connection(h11.CLIENT, _HEAD_MAX)
-    connection.send(request)
+    # Showing h11 the request costs a tenth of the sender's time, and it needs that only here.
+    if request.method == b"HEAD" or not _FINAL_STATUS.match(start):
+        connection.send(request)
     return connection

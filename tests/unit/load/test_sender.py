@@ -160,6 +160,18 @@ async def test_a_write_is_acknowledged_rejected_or_unknown(answer, acknowledged,
     assert list(bucket.failures) == ([failure] if failure else [])
 
 
+async def test_the_response_to_head_has_no_body():
+    async def serve(reader, writer):
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(OK + b"Content-Length: 9\r\n\r\n")
+        writer.close()
+
+    bucket, requester = Bucket(0.0), Requester(Request("HEAD"), ids("w", 0))
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        await requester.count(Target(*server.sockets[0].getsockname()), bucket)
+    assert bucket.answers == {"200 OK": 1}
+
+
 def test_a_refused_connection_counts_as_a_failure() -> None:
     async def work() -> Bucket:
         server = await asyncio.start_server(lambda *_: None, "127.0.0.1", 0)
