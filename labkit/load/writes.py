@@ -143,10 +143,12 @@ def outcomes(record: WriteRecord) -> list[Outcome]:
 
 def _updated(before: Outcome, read_back: ReadBack) -> Outcome:
     state = read_back.absent.get(before.write.id, State.PRESENT)
+    if state in (State.PRESENT, State.INCONSISTENT):
+        before = before._replace(seen_at=read_back.started_at)
     if before.state is State.INCONSISTENT and state is not State.LOST:
         return before  # a read that finds it has only reached the right replica
     if state is State.PRESENT:
-        return Outcome(before.write, state, None, read_back.started_at)
+        return before._replace(state=state, read_back=None)
     if before.state is State.LOST and state is not State.INCONSISTENT:
         return before
     return before._replace(state=state, read_back=read_back)

@@ -97,6 +97,11 @@ def test_a_loss_counts_once_and_not_at_all_if_the_write_turns_up(states, state, 
     assert [result["verdict"] for result in results] == verdicts
 
 
+def test_a_write_that_only_some_reads_found_still_existed_then():
+    [outcome] = outcomes(record_of(["inconsistent", "inconsistent", "lost"]))
+    assert (outcome.state, outcome.seen_at) == ("lost", 2)
+
+
 def test_a_write_without_an_answer_or_a_read_back_is_never_lost():
     record = record_of([""])
     report = WriteReport(LoadRecord(), record)
