@@ -113,7 +113,9 @@ def _kinds(task: str) -> list[str]:
     if task in DOMAINS:
         return [name for name in to_build if fit[name].domain == task]
     if task in TOPICS:
-        return [name for name in fit if topic_of_fault(name) == task and name not in to_build]
+        faults = [name for name in fit if topic_of_fault(name) == task and name not in to_build]
+        # The room's machines may lack a freezer. An instructor who knows better names the kind.
+        return [name for name in faults if "freezer" not in fit[name].needs]
     names = [name if name in FAULTS else f"kube-{name}" for name in task.split(",")]
     if not FAULTS.keys() >= set(names):
         return []

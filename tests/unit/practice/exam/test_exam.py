@@ -13,6 +13,7 @@ from labkit.cli import main
 from labkit.client.diagnosis.practice import is_advice_paused
 from labkit.grading.sandbox.plan import STUDENT_HOME
 from labkit.grading.submissions.discovery import find_submissions
+from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.exam.definition import Exam
 from labkit.practice.exam.grader import ExamGrader, with_exam_doubts
 from labkit.practice.exam.recorder import Recorder
@@ -51,6 +52,13 @@ def command(recorder, line):
 def test_an_unfit_task_leaves_no_exam(exam, task):
     assert main(["exam", "assign", "other", "expose", task]) != 0
     assert not Path("other").exists()
+
+
+def test_only_a_kind_that_is_named_may_need_a_freezer(exam):
+    assert main(["exam", "assign", "other", "containers", "compose", "compose-paused"]) == 0
+    *topics, named = Exam.load(Path("other")).tasks
+    assert not any("freezer" in FAULTS[kind][1].needs for task in topics for kind in task.kinds)
+    assert named.kinds == ("compose-paused",)
 
 
 def test_help_is_withheld_from_start_to_finish(exam, capfd):
