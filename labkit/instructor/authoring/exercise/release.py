@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import tempfile
 from collections.abc import Sequence
@@ -39,6 +40,7 @@ from labkit.records.course.private_content import check_private_marks
 from labkit.records.course.seed_cell import with_seed
 
 _PICTURES = (".gif", ".jpeg", ".jpg", ".png", ".svg", ".webp")
+_FOR_MARKERS = re.compile(r"(?<![a-z])(answers?(key)?|marking|rubric)(?![a-z])", re.IGNORECASE)
 
 
 def release_exercise(exercise: Exercise, out: Path, people: Sequence[Person] = ()) -> Path:
@@ -110,6 +112,19 @@ def _leaked_file(exercise: Exercise) -> Path | None:
     return None
 
 
+def _possible_answers(exercise: Exercise) -> list[str]:
+    """Return the files that are named like an answer key, and that nobody has said to give."""
+    if exercise.listed_files is not None:
+        return []
+    paths = (path.relative_to(exercise.folder) for path in exercise.given_files)
+    return [
+        path.as_posix()
+        for path in paths
+        if _FOR_MARKERS.search(path.as_posix())
+        and not any(path.name in cell.source for cell in exercise.notebook.cells)
+    ]
+
+
 def _refuse_unfit(exercise: Exercise, target: Path, *, has_seeds: bool) -> None:
     prefix = f"cannot release {exercise.name}"
     if target.exists():
@@ -141,6 +156,11 @@ def _refuse_unfit(exercise: Exercise, target: Path, *, has_seeds: bool) -> None:
         raise InvalidParameter(
             f"{prefix}: {leak.relative_to(exercise.folder)} holds the solution or a hidden check",
             hint="remove it, or list what students get under files in exercise.toml",
+        )
+    if names := _possible_answers(exercise):
+        raise InvalidParameter(
+            f"{prefix}: students would get {', '.join(names)}, which may hold the answers",
+            hint="list what students get under files in exercise.toml; files = [] gives nothing",
         )
     if leftovers := solution_leftovers(exercise):
         raise InvalidParameter(

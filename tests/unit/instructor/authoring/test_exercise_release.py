@@ -183,3 +183,23 @@ def test_no_file_of_a_student_is_copied_over_a_given_link(folder, tmp_path):
         True,
         False,
     ]
+
+
+@pytest.mark.parametrize("name", ["answers.txt", "app/Answer_Key.pdf", "marking/1.md"])
+def test_a_file_named_like_an_answer_key_is_released_only_if_it_is_listed(folder, name):
+    (folder / name).parent.mkdir(exist_ok=True)
+    (folder / name).write_text("42")
+    with pytest.raises(InvalidParameter, match=f"students would get {name}"):
+        main(["release", str(folder)])
+    assert not Path("release/21-ticket").exists()
+    (folder / "exercise.toml").write_text(f'files = ["{Path(name).parts[0]}"]')
+    main(["release", str(folder)])
+    assert Path("release/21-ticket", name).exists()
+
+
+def test_a_form_for_answers_that_the_notebook_mentions_is_released(folder):
+    notebook = folder / "21-ticket.ipynb"
+    notebook.write_text(notebook.read_text().replace("## Level 2", "Fill in answers.txt."))
+    (folder / "answers.txt").write_text("1:")
+    main(["release", str(folder)])
+    assert Path("release/21-ticket/answers.txt").exists()
