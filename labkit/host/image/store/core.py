@@ -195,8 +195,9 @@ class ImageStoreCore:
         for diff_id in image.diff_ids:
             path = self.layers.path(diff_id)
             # The grader's store keeps only archives between two hand-ins. On hostfs, a shared
-            # layer's deleted files would be visible again.
-            if path and (not path.parent.exists() or (self.shared and is_on_hostfs(path))):
+            # layer's deleted files would be visible again. A shared layer may also be a link
+            # into its owner's private cache, for which Path.exists would raise.
+            if path and (not os.path.exists(path.parent) or (self.shared and is_on_hostfs(path))):
                 path = self._unpack_from_archive(diff_id)
             if path is None or not path.is_dir():
                 raise SystemFailure(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 import shutil
@@ -312,6 +313,31 @@ def test_a_shared_store_gives_images_and_layers_in_place(
     store = ImageStore(tmp_path / "docker", shared=[tmp_path / "lender"])
     try:
         assert store.images() == []  # removed once means removed
+    finally:
+        store.close()
+
+
+def test_a_shared_layer_in_a_private_cache_is_unpacked_from_its_archive(
+    tmp_path: Path, make_image: MakeImage, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lender = ImageStore(tmp_path / "lender")
+    make_image(lender, "app", layers=[BASE])
+    lender.close()
+    (tmp_path / "layer.tar").write_bytes(BASE)
+    store, real_stat = ImageStore(tmp_path / "docker", shared=[tmp_path / "lender"]), os.stat
+
+    def stat(path, **options):  # no mode keeps root out
+        if str(path).startswith(f"{tmp_path}/lender/overlay2/"):
+            raise PermissionError(errno.EACCES, "Permission denied")
+        return real_stat(path, **options)
+
+    try:
+        with monkeypatch.context() as patch:
+            patch.setattr(store, "layer_blob_path", lambda _: tmp_path / "layer.tar")
+            patch.setattr(os, "stat", stat)
+            [layer] = store.layer_paths(store.get("app"))
+        assert layer.is_relative_to(tmp_path / "docker")
+        assert (layer / "base").exists()
     finally:
         store.close()
 
