@@ -1,4 +1,4 @@
-"""Regular expressions in Go's syntax, for Docker's name filters.
+"""Regular expressions in Go's syntax, for Docker's name filters and the schemas of CRDs.
 
 Python's `re` accepts another dialect, and a pattern such as `(.*)*x` would block the daemon's event
 loop for hours. RE2 has Go's syntax, and does not backtrack.
@@ -7,7 +7,7 @@ loop for hours. RE2 has Go's syntax, and does not backtrack.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from labkit.base.errors import InvalidParameter
 
@@ -19,6 +19,19 @@ def _too_complex() -> InvalidParameter:
     return InvalidParameter(
         "invalid filter: the pattern is too complex; use fewer values, groups or repetitions"
     )
+
+
+def matcher(pattern: str) -> Callable[[str], bool]:
+    """Return Go's `regexp.MatchString` for one pattern. Raises ValueError if it is invalid."""
+    import re2
+
+    options = re2.Options()
+    options.log_errors = False
+    try:
+        compiled = re2.compile(pattern.encode(), options)
+    except re2.error as error:
+        raise ValueError(error.args[0].decode(errors="replace")) from None
+    return lambda text: compiled.search(text.encode(errors="replace")) is not None
 
 
 class PatternSet:

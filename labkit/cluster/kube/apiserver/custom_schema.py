@@ -6,7 +6,6 @@ first use because most clusters have no CRD.
 
 from __future__ import annotations
 
-import re
 import sys
 from collections.abc import Iterator, Mapping
 from fractions import Fraction
@@ -15,8 +14,10 @@ from typing import Any
 
 import orjson
 
+from labkit.base.go.regexp import matcher
 from labkit.base.kubeapi.errors import Cause
 from labkit.base.types import Json, JsonDict
+from labkit.cluster.kube.apiserver.string_formats import STRING_FORMATS
 
 SCHEMA_TYPES = ("array", "boolean", "integer", "number", "object", "string")
 _TYPE_NAMES: Mapping[type, str] = {
@@ -47,7 +48,6 @@ _COPIED_KEYWORDS = (
     *("maxProperties", "required", "x-kubernetes-list-map-keys", "x-kubernetes-list-type"),
 )
 """`$ref` and `$schema` are not among them, so jsonschema never fetches a URL."""
-_DATE_TIME = re.compile(r"\d{4}-\d\d-\d\d[Tt]\d\d:\d\d:\d\d(\.\d+)?([Zz]|[+-]\d\d:\d\d)")
 
 
 class SchemaValidator:
@@ -88,7 +88,15 @@ def _validator_class() -> Any:
         if is_comparable and Fraction(str(value)) % Fraction(str(factor)):
             yield ValidationError("not a multiple")
 
-    keywords = {"multipleOf": multiple_of, "x-kubernetes-list-type": list_type}
+    def pattern(_: Any, expression: str, value: Any, __: Json) -> Iterator[Any]:
+        try:
+            if isinstance(value, str) and not matcher(expression)(value):
+                yield ValidationError("no match")
+        except ValueError as error:  # a stored definition is not validated again
+            invalid = f"{expression}, but pattern is invalid: {error}"
+            yield ValidationError("no match", validator_value=invalid)
+
+    keywords = {"multipleOf": multiple_of, "pattern": pattern, "x-kubernetes-list-type": list_type}
     return validators.extend(Draft4Validator, keywords)
 
 
@@ -96,10 +104,11 @@ def _validator_class() -> Any:
 def _formats() -> Any:
     from jsonschema import FormatChecker
 
-    checker = FormatChecker(("date", "email", "ipv4", "ipv6", "uuid"))
-    checker.checks("date-time")(
-        lambda value: not isinstance(value, str) or bool(_DATE_TIME.fullmatch(value))
-    )
+    checker = FormatChecker(("date", "email", "ipv4", "ipv6"))
+    for name, is_valid in STRING_FORMATS.items():
+        checker.checks(name, raises=ValueError)(
+            lambda value, is_valid=is_valid: not isinstance(value, str) or is_valid(value)
+        )
     return checker
 
 
@@ -117,8 +126,6 @@ def _json_schema(schema: Any) -> JsonDict:
         result.pop("enum", None)
     if (factor := result.get("multipleOf")) and factor == int(factor):
         result["multipleOf"] = int(factor)  # as in the message of kube-apiserver
-    if not _is_portable(result.get("pattern", "")):
-        del result["pattern"]
     for keyword in ("additionalProperties", "items", "not"):
         if keyword in schema:
             result[keyword] = _json_schema(schema[keyword])
@@ -128,14 +135,6 @@ def _json_schema(schema: Any) -> JsonDict:
     properties = schema.get("properties") or {}
     result["properties"] = {name: _json_schema(child) for name, child in properties.items()}
     return result
-
-
-def _is_portable(pattern: str) -> bool:
-    """Return whether Python reads a regular expression that was written for Go."""
-    try:
-        return "[:" not in pattern and re.compile(pattern) is not None
-    except re.error:
-        return False
 
 
 def _causes(error: Any) -> Iterator[Cause]:

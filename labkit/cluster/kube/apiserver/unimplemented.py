@@ -163,6 +163,11 @@ def unimplemented_on_node(pod: Json) -> list[str]:
     return [*paths, "spec.runtimeClassName"] if pod["spec"].get("runtimeClassName") else paths
 
 
+def unenforceable_on_node(pod: Json) -> list[tuple[str, str]]:
+    """Return the path and the way on for each rule of a pod that the kubelet cannot enforce."""
+    return [part for part in _unimplemented_fields(type_of("core.v1.Pod"), pod, "") if part.way_on]
+
+
 def _with_rules_counted(parts: list[_Part]) -> list[_Part]:
     """Return the parts with one for all CEL rules, of which a real definition has dozens."""
     rules = [part for part in parts if part.subject.endswith(_CEL)]

@@ -20,11 +20,12 @@ from labkit.daemon.kube.apiserver.cluster import Cluster
 _LOG = logging.getLogger("labkit.kube")
 _KIND = "certificatesigningrequests.certificates.k8s.io/"
 _SIGNERS = {
-    "kubernetes.io/kube-apiserver-client": (False, True),
-    "kubernetes.io/kube-apiserver-client-kubelet": (False, True),
-    "kubernetes.io/kubelet-serving": (True, False),
+    "kubernetes.io/kube-apiserver-client": {"client auth"},
+    "kubernetes.io/kube-apiserver-client-kubelet": {"client auth", "digital signature"},
+    "kubernetes.io/kubelet-serving": {"server auth", "digital signature"},
 }
-"""For each signer, whether its certificates are valid for a server and for a client."""
+"""For each signer, the usages that a request must name."""
+_OPTIONAL_USAGES = {"digital signature", "key encipherment"}
 # The default of kube-controller-manager's --cluster-signing-duration.
 _YEAR_S = 365 * 86400
 
@@ -66,26 +67,36 @@ def _check_subject(signer: str, subject: Subject) -> None:
         raise InvalidParameter(f"use of {signer} signer with {MASTERS} group is not allowed")
 
 
+def _check_usages(signer: str, usages: set[str]) -> None:
+    """Raise InvalidParameter if the signer does not issue certificates for these usages."""
+    kind = "server" if "server auth" in _SIGNERS[signer] else "client"
+    if invalid := usages - _SIGNERS[signer] - _OPTIONAL_USAGES:
+        raise InvalidParameter(f"invalid usage for {kind} certificate: {min(invalid)}")
+    if missing := _SIGNERS[signer] - usages:
+        raise InvalidParameter(f"missing required usage for {kind} certificate: {min(missing)}")
+
+
 def _signed_status(
     authority: Authority, value: dict[str, Any], now: float
 ) -> dict[str, Any] | None:
     """Return the CSR's new status: a certificate or a Failed condition; None for other signers."""
     spec = value["spec"]
-    usages = _SIGNERS.get(spec.get("signerName", ""))
-    if usages is None:
+    if spec.get("signerName") not in _SIGNERS:
         return None
+    usages = set(spec.get("usages") or ())
     try:
         request = base64.b64decode(spec["request"])
         subject = read_request(request).subject
         _check_subject(spec["signerName"], subject)
+        _check_usages(spec["signerName"], usages)
         certificate = authority.sign(
             request,
             subject,
             datetime.fromtimestamp(now, UTC),
             timedelta(seconds=spec.get("expirationSeconds") or _YEAR_S),
             names=read_request(request).names,
-            server=usages[0],
-            client=usages[1],
+            server="server auth" in usages,
+            client="client auth" in usages,
             rsa=True,
         )
     except (LabkitError, binascii.Error, KeyError) as error:

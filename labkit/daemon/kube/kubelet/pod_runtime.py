@@ -20,7 +20,7 @@ from labkit.base.kubeapi.pods import NOT_IMPLEMENTED
 from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json
 from labkit.cluster.control.executor import ObservedContainer
-from labkit.cluster.kube.apiserver.unimplemented import unimplemented_on_node
+from labkit.cluster.kube.apiserver.unimplemented import unenforceable_on_node, unimplemented_on_node
 from labkit.cluster.kube.kubelet import actions
 from labkit.cluster.kube.kubelet.actions import (
     ActionFailure,
@@ -312,6 +312,11 @@ class PodRuntime:
     async def _create(self, uid: str, pod: Json, name: str, attempt: int) -> str | ActionFailure:
         container = container_config.container_of(pod, name)
         is_ephemeral = container in (pod["spec"].get("ephemeralContainers") or ())
+        # The upstream API server accepts these rules, and a stored pod may have them.
+        for path, way_on in unenforceable_on_node(pod):
+            if is_ephemeral or not path.startswith("spec.ephemeralContainers"):
+                message = f"{path} would have no effect in this lab; {way_on}"
+                return ActionFailure("CreateContainerConfigError", message)
         try:
             if is_ephemeral and container.get("volumeMounts"):  # it may be a volume's first user
                 await self.mount(pod)

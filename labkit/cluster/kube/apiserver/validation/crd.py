@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from labkit.base.go.regexp import matcher
 from labkit.base.kubeapi.schema_types import type_of
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.custom_schema import SCHEMA_TYPES, SchemaValidator
@@ -131,6 +132,12 @@ def _check_schema(faults: FieldErrors, schema: Json, position: str) -> None:
     for keyword in _UNSUPPORTED_KEYWORDS:
         if schema.get(keyword):
             faults.forbidden(keyword, f"{keyword} is not supported")
+    if pattern := schema.get("pattern"):
+        try:
+            matcher(pattern)
+        except ValueError as error:
+            reason = f"must be a valid regular expression, but isn't: {error}"
+            faults.invalid("pattern", pattern, reason)
     if schema.get("uniqueItems"):
         reason = "uniqueItems cannot be set to true since the runtime complexity becomes quadratic"
         faults.forbidden("uniqueItems", reason)

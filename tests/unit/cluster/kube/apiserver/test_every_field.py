@@ -82,8 +82,8 @@ OTHERWISE_HANDLED = {
     "ObjectReference.fieldPath ObjectReference.resourceVersion PodTemplate.template "
     "PriorityClass.description ServiceAccount.secrets "
     "VolumeResourceRequirements.limits",
-    "differs as docs/differences.md says": "CertificateSigningRequestSpec.usages "
-    "CustomResourceDefinitionNames.listKind JSONSchemaProps.x-kubernetes-map-type",
+    "differs as docs/differences.md says": "CustomResourceDefinitionNames.listKind "
+    "JSONSchemaProps.x-kubernetes-map-type",
 }
 EXPLAINED = set(" ".join(OTHERWISE_HANDLED.values()).split())
 

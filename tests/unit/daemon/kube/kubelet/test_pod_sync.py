@@ -126,6 +126,24 @@ def test_a_field_without_effect_is_named_in_an_event(node):
     assert message.startswith("spec.runtimeClassName has no effect")
 
 
+@pytest.mark.parametrize(("kind", "phase"), [("Localhost", "Pending"), ("Unconfined", "Running")])
+def test_a_pod_with_a_rule_that_is_not_enforced_does_not_start(node, kind, phase):
+    node.apply(pod(securityContext={"appArmorProfile": {"type": kind}}))
+    assert node.status()["phase"] == phase
+    if phase == "Pending":
+        waiting = node.status()["containerStatuses"][0]["state"]["waiting"]
+        assert waiting["reason"] == "CreateContainerConfigError"
+        assert waiting["message"].endswith("use seccompProfile or capabilities")
+
+
+def test_the_rule_of_a_debug_container_does_not_stop_the_others(node):
+    context = {"appArmorProfile": {"type": "Localhost"}}
+    debug = {"name": "debug", "image": "busybox", "securityContext": context}
+    node.apply(pod(ephemeralContainers=[debug]))
+    assert "running" in node.status()["containerStatuses"][0]["state"]
+    assert "waiting" in node.status()["ephemeralContainerStatuses"][0]["state"]
+
+
 # -- admission -------------------------------------------------------------------------------------
 
 
