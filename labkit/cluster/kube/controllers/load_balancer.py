@@ -56,7 +56,7 @@ class LoadBalancerController:
                 if service.value["spec"].get("type") != "LoadBalancer" or _is_in_pool(address):
                     writes.append(_status_write(service, ""))
                 continue
-            # The upstream API server stores the ranges, and so did earlier releases.
+            # The upstream API server accepts the ranges, and a stored Service may have them.
             if way_on := source_ranges_refusal(service.value):
                 if address:
                     writes.append(_status_write(service, ""))
