@@ -325,7 +325,8 @@ def test_an_ordinary_user_can_grade_too(short_tmp: Path) -> None:
     assert "one id, this user's" in done.stdout
     grades = table(short_tmp / "out" / "grades.csv")
     assert (grades["ann"]["status"], grades["ann"]["score"]) == ("ok", "5")
-    assert (grades["eve"]["status"], grades["eve"]["score"]) == ("killed", "0")
+    # Her notebook has none of the exercise's cells, so it may be the wrong file.
+    assert (grades["eve"]["status"], grades["eve"]["undecided"]) == ("killed", "yes")
 
 
 def test_a_cloned_exercise_gets_what_the_student_wrote(exercise: Path, tmp_path: Path) -> None:
