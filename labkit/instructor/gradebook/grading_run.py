@@ -95,7 +95,7 @@ class GradingRun:
         grader, exercise = self._grader, self._grader.exercise
         return Checks(
             exercise.name,
-            exercise.title,
+            f"Sample class: {exercise.title}" if self._options.is_sample else exercise.title,
             grader.conditions,
             {name: edition.digest.hex() for name, edition in exercise.earlier_editions.items()},
             grader.written_solutions(),

@@ -84,7 +84,6 @@ async def test_each_listener_says_why_it_is_not_served(plane):
     listeners = {
         "port: 1, protocol: TCP": ("Accepted", "UnsupportedProtocol"),
         "port: 2, protocol: HTTPS": ("Accepted", "UnsupportedValue"),
-        'port: 3, protocol: HTTP, hostname: "a\\n"': ("Accepted", "UnsupportedValue"),
         "port: 4, protocol: HTTP": ("Conflicted", "HostnameConflict"),
         "protocol: HTTP, port: 4": ("Conflicted", "HostnameConflict"),
         "port: 5, protocol: HTTPS, tls: {certificateRefs: [name: missing]}": (
@@ -117,7 +116,6 @@ async def test_each_route_says_why_it_is_not_served(plane):
     routes = {
         "parentRefs: [{name: edge, sectionName: web}]": ("Accepted", "NoMatchingParent"),
         f"{PARENT}, hostnames: [shop.example]": ("Accepted", "NoMatchingListenerHostname"),
-        f'{PARENT}, hostnames: ["evil.test\\n"]': unsupported,
         f"{PARENT}, rules: [matches: [path: {{type: RegularExpression, value: /e}}]]": unsupported,
         f'{PARENT}, rules: [matches: [path: {{value: "/evil\\" {{"}}]]': unsupported,
         f"{PARENT}, rules: [{{filters: [{{type: CORS, cors: {{}}}}], {TO_WEB}}}]": unsupported,
@@ -140,6 +138,13 @@ async def test_each_route_says_why_it_is_not_served(plane):
         assert route_reasons(plane, f"{ROUTE}{index}")[kind] == reason, spec
     assert "evil" not in nginx_config(plane)
     assert plane.view.value(GATEWAY)["status"]["listeners"][0]["attachedRoutes"] == 2
+
+
+async def test_a_host_name_with_a_line_break_is_refused(plane):
+    with pytest.raises(AssertionError, match="hostname in body should match"):
+        await create_gateway(plane, '{name: a, port: 3, protocol: HTTP, hostname: "a\\n"}')
+    with pytest.raises(AssertionError, match=r"hostnames\[0\] in body should match"):
+        await create(plane, ROUTE, f'{PARENT}, hostnames: ["evil.test\\n"]')
 
 
 async def test_a_rule_with_an_unknown_filter_fails_its_requests_and_the_others_work(plane):
