@@ -35,6 +35,7 @@ from labkit.records.labs.disk_usage import (
     grader_store,
     measure_home,
     package_directories,
+    project_store,
 )
 from labkit.records.labs.labs import LessonLab, all_labs, exclusive
 from labkit.records.labs.trash import TrashDirectory, files_in, volume_trash_path
@@ -148,10 +149,12 @@ def remove_parts(paths: LabPaths, parts: list[Part]) -> None:
             for trash in _trash_directories(own):
                 for item in trash.items():
                     trash.delete(item)
-        if HAND_INS in names:
-            with _unused_grader_store(own) as store:
-                # The index goes first, so that after a kill the rest counts as leftovers.
-                for path in [*store.glob("image.db*"), *store.glob("packages-*"), *store.iterdir()]:
+        stores = (grader_store(own), project_store(own)) if HAND_INS in names else ()
+        for store in filter(Path.exists, stores):
+            with _unused(store):
+                # The records go first, so that after a kill the rest counts as leftovers.
+                records = [*store.glob("prepared"), *store.glob("image.db*")]
+                for path in [*records, *store.glob("packages-*"), *store.iterdir()]:
                     if path.name != _IN_USE:
                         remove_tree(path)
         if CACHE in names:
@@ -210,13 +213,13 @@ def hold_grader_store(store: Path) -> IO[str]:
 
 
 @contextmanager
-def _unused_grader_store(paths: LabPaths) -> Iterator[Path]:
-    with (grader_store(paths) / _IN_USE).open("a") as lock:
+def _unused(store: Path) -> Iterator[None]:
+    with (store / _IN_USE).open("a") as lock:
         if not lock_file(lock, timeout_s=0):
             raise Conflict(
                 "cannot remove the grader's images: it is running", hint="wait until it has ended"
             )
-        yield grader_store(paths)
+        yield
 
 
 @contextmanager
@@ -226,5 +229,5 @@ def shrinking_grader_store() -> Iterator[None]:
         yield
     finally:
         paths = LabPaths.from_environment()
-        with suppress(LabkitError, OSError), _unused_grader_store(paths):  # it only costs space
+        with suppress(LabkitError, OSError), _unused(grader_store(paths)):  # it only costs space
             run_action(paths, "shrink-grader")

@@ -57,12 +57,17 @@ class SelfCheck:
 
 
 def prepare_images(
-    exercise: Exercise, factory: BaseLabFactory, say: Callable[[str], None]
+    exercise: Exercise,
+    factory: BaseLabFactory,
+    say: Callable[[str], None],
+    *,
+    then: Callable[[BaseLab], object] = bool,
 ) -> list[str]:
     """Put the exercise's images and packages into the shared store; return any error messages.
 
     An image that the user's own lab has is used with the same ID, because `%check` runs there.
     Only the grader's own lab writes the store, and it shuts down before any submission reads it.
+    `then` can add to the store with that lab.
     """
     if not exercise.images:
         return []
@@ -72,11 +77,23 @@ def prepare_images(
         # Images on the disk of a lab's own kernel can be read only while that lab runs.
         has_disk = (LabPaths.from_environment().home / DISK).exists()
         with running_own_lab() if has_disk or factory.in_own_kernel else nullcontext():
-            return _fill_store(exercise, factory, say)
+            return _fill_store(exercise, factory, say, then)
+
+
+def own_images_version() -> str:
+    """Return a text that changes whenever the images of the user's own lab do."""
+    paths = LabPaths.from_environment()
+    files = [*paths.host_data("default").glob("image.db*"), *paths.home.glob(DISK)]
+    return ",".join(
+        str(path.stat().st_mtime_ns) for path in sorted(files) if path.suffix != ".db-shm"
+    )
 
 
 def _fill_store(
-    exercise: Exercise, factory: BaseLabFactory, say: Callable[[str], None]
+    exercise: Exercise,
+    factory: BaseLabFactory,
+    say: Callable[[str], None],
+    then: Callable[[BaseLab], object],
 ) -> list[str]:
     own = Client(f"unix://{LabPaths.from_environment().docker_socket}")
     lab = factory.open(exercise, prepare_images=True)
@@ -110,6 +127,7 @@ def _fill_store(
             replace_file(factory.taken, json.dumps(taken))
         lab.unpack(names, deadline_s=_PULL_S)
         download_packages(exercise.packages, lab, factory.taken.parent, say)
+        then(lab)
         lab.shut_down()
     except LabkitError as error:
         return [f"the images could not be prepared: {error.message}"]

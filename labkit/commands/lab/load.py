@@ -10,8 +10,10 @@ load web -d 'item={{id}}' --read /items --disturb all --aim db     which writes 
 from __future__ import annotations
 
 import contextlib
+import re
 import time
 from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, InvalidParameter
@@ -20,6 +22,7 @@ from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.lab.curl_flags import request_fields
 from labkit.commands.load_report import show_causes, show_result
+from labkit.load.application import FILE, described_directory, read_application
 from labkit.load.request import Request
 
 if TYPE_CHECKING:
@@ -38,14 +41,15 @@ _EXIT_CODES = {"passed": 0, "failed": 1, "inconclusive": 2}
 
 TABLE = Command(
     "",
-    "[OPTIONS] SERVICE [-- COMMAND]",
+    "[OPTIONS] [SERVICE] [-- COMMAND]",
     """Send requests to a service at a steady rate, and count those that fail
 
 SERVICE is a Swarm service (web), a Compose service (compose/web), or in Kubernetes a workload
 (deployment/web), its Service (service/web) or a route (httproute/web). Each request is plain HTTP
 on a new connection. -X, -d and -H are curl's, and {{id}} in a path, body or header gives each
 request a value of its own. With -- COMMAND the load lasts until that command has ended and the
-service has settled.
+service has settled. In a project with a labkit.toml, that file has the SERVICE, and its requests
+unless you give your own.
 
 With --disturb, it crashes a container, deletes a Pod, scales down, cuts a node's power, drains a
 node and rolls the service out, and undoes each change. With --read, it checks after each that every
@@ -98,16 +102,17 @@ def run(
         return 0
     flags, operands = line
     command = words[separator + 1 :]
-    if not operands or (separator < len(words) and not command):
+    operand, described = _described(flags, "/".join(operands), surface)
+    if not operand or (separator < len(words) and not command):
         raise InvalidParameter("missing service name or command", hint=f"{prog} load web")
-    service = subject_name(operands)
+    service = subject_name([operand])
     disturbances = parse_disturbances(flags["disturb"]) if flags.given("disturb") else []
     if disturbances and (command or flags.given("seconds")):
         raise InvalidParameter(
             "--disturb decides what happens, and for how long",
             hint="leave out --seconds and -- COMMAND",
         )
-    body = _body(flags, surface)
+    body = _body(flags, surface, described)
     if (command or disturbances) and not flags.given("seconds"):
         body["seconds"] = _SECONDS_OF_A_COMMAND
     lab, _, note = load_source(service, lambda: lab, is_sending=True)
@@ -120,7 +125,7 @@ def run(
             "the lab runs in User-Mode Linux, which is slow. A short load therefore lasts longer.\n"
         )
     running = RunningLoad(lab, load["id"], lambda line: surface.err(f"{for_terminal(line)}\n"))
-    code, reads_back = 0, flags.given("read")
+    code, reads_back = 0, "read" in body
     try:
         if reads_back or Request(load["method"]).changes_data:
             running.report(
@@ -154,19 +159,34 @@ def run(
     return code or (_EXIT_CODES[load["writes"]["verdict"]] if reads_back else 0)
 
 
-def _body(flags: Flags, surface: Surface) -> JsonDict:
+def _described(flags: Flags, operand: str, surface: Surface) -> tuple[str, JsonDict]:
+    """Return the service, and the options that the surrounding project's description adds."""
+    has_request = any(map(flags.given, ("path", "request", "data", "header", "read")))
+    directory = None if operand and has_request else described_directory(Path.cwd())
+    if directory is None:
+        return operand, {}
+    application = read_application(directory)
+    # A chart or a stack puts its own name in front. Any other service must get no writes.
+    if operand and not re.search(rf"(^|[/_-]){re.escape(application.entry)}$", operand):
+        return operand, {}
+    if not has_request:
+        surface.err(f"Using the requests of {for_terminal(str(directory / FILE))}\n")
+    return operand or application.entry, {} if has_request else application.load_options()
+
+
+def _body(flags: Flags, surface: Surface, described: JsonDict) -> JsonDict:
     """Return the options for POST /v1/loads. Raises LabkitError."""
     from labkit.client.targets.selection import current_namespace, selected_engine
 
     for name, needed in (("aim", "disturb"), ("read-timeout", "read")):
-        if flags.given(name) and not flags.given(needed):
+        if flags.given(name) and not (flags.given(needed) or needed in described):
             raise InvalidParameter(
                 f"--{name} has no effect without --{needed}", hint=f"add --{needed}"
             )
     body = {name: flags[name] for name in ("seconds", "timeout", "port", "path", "namespace")}
     optional = ("rate", "host", "read", "read-timeout", "aim")
     body |= {name: flags[name] for name in optional if flags.given(name)}
-    body |= request_fields(flags, surface)
+    body |= request_fields(flags, surface) | described
     if body["namespace"]:
         body["project"] = body["namespace"]
     else:

@@ -6,6 +6,7 @@ import importlib.util
 import os
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, SystemFailure, Unavailable
 from labkit.base.lab.paths import LabPaths
@@ -49,13 +50,14 @@ def require_package(name: str) -> None:
 
 
 @contextmanager
-def open_factory(kernel: str = "") -> Iterator[BaseLabFactory]:
+def open_factory(kernel: str = "", *, images: Path | None = None) -> Iterator[BaseLabFactory]:
     """Provide sandboxes in the kernel "machine" or "own". Raises NoSandbox.
 
     The default is LABKIT_KERNEL, or else the machine's kernel if it allows namespaces.
+    `images` is their image store, if not the grader's.
     """
     require_package("ipykernel")
-    images = grader_store(LabPaths.from_environment())
+    images = images or grader_store(LabPaths.from_environment())
     reason = _own_kernel_reason(kernel)
     if not reason:
         with Zygote() as zygote, closing(LabFactory(zygote, images=images)) as factory:

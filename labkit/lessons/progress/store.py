@@ -4,7 +4,8 @@ The files are in the answers directory (`records/course/answers.py`):
 
     course      `route`; `ran:NN` and `parts:NN`, the IDs of a chapter's steps that ran and of its
                 finished parts; `attempts:NN`, the failures at each requirement; `milestones`
-    places      `last-part`, in which a step last succeeded; `last-cells`, the cells on screen
+    places      `last-part`, in which a step last succeeded; `last-cells`, the cells on screen;
+                `project`, the directory of the learner's project
     marks       an exercise's latest marks, for the course panel; no grader reads them.
                 `scores:NAME` has each check's score, and `SOURCE:NAME` a score, its maximum and
                 the identity of the checks that gave it
@@ -172,6 +173,17 @@ def record_attempt(number: str, step: str, report: Checklist | None) -> None:
 def milestones_done() -> set[int]:
     """Return the numbers of the project's milestones that have passed their check."""
     return {int(number) for number in _stored_ids("milestones") if number.isdecimal()}
+
+
+def chosen_project() -> Path | None:
+    """Return the directory in which `project start` last ran, if any."""
+    path = _read(_PLACES).get("project")
+    return Path(path) if isinstance(path, str) else None
+
+
+def record_project(directory: Path) -> None:
+    """Record the directory of the learner's project."""
+    update("project", lambda _: str(directory), exercise=_PLACES)
 
 
 def record_milestone(number: int) -> None:

@@ -12,11 +12,12 @@ from pathlib import Path
 from labkit.base.errors import Conflict, SystemFailure
 from labkit.lessons.checks.checks import Verdict, expect
 from labkit.lessons.checks.state.world import World
-from labkit.practice.project.check import check_project
+from labkit.load.application import POLL
+from labkit.practice.project.check import check_behaviour
 from labkit.practice.project.files import files_after, files_of
 from labkit.practice.project.findings import Findings, judge_here
 from labkit.practice.project.milestones import LIMITS, MILESTONES, Milestone
-from labkit.practice.project.trial import is_lab_disposable
+from labkit.practice.project.runner import is_lab_disposable
 from labkit.records.course.judged_by import is_added_since
 from labkit.records.course.notebook_file import notebook_cell, notebook_text
 
@@ -73,7 +74,7 @@ def examine(number: int) -> None:
         for entry in judge_here(number):
             print(entry)
     else:
-        findings = check_project(MILESTONES[number - 1], Path("project"), print)
+        findings = check_behaviour(MILESTONES[number - 1], Path("project"), print)
         findings.record()
         if findings.undecided:
             print(f"Could not judge: {findings.undecided}")
@@ -88,14 +89,18 @@ def judge_milestone(world: World, number: int) -> list[Verdict]:
     findings = Findings.from_answers(world.answers)
     if findings.undecided:
         raise world.not_gradable(findings.undecided)
+    if findings.exemption:
+        raise world.not_gradable(f"the milestone does not apply: {findings.exemption}")
     milestone = MILESTONES[number - 1]
-    added_after = {c.title: milestone.added_after.get(c.function, "") for c in milestone.checks}
-    goals = {goal.title for goal in milestone.new_checks if not added_after[goal.title]}
+    requirements = {item.name: item for item in (*milestone.preconditions, *milestone.goals)}
+    names = {item.check(POLL).title: name for name, item in requirements.items()} | findings.names
     verdicts = []
     for title, problem in findings.problems.items():
-        if is_added_since(world.release, added_after.get(title, "")):
+        requirement = requirements.get(names.get(title, ""))
+        added_after = milestone.release_without(requirement) if requirement else ""
+        if is_added_since(world.release, added_after):
             continue
-        if title in goals or problem:
+        if problem or (requirement in milestone.goals and not added_after):
             found = "not checked, because of an earlier requirement" if problem is None else problem
             verdicts.append(expect(problem == "", expected=title, found=found or "met"))
     return verdicts

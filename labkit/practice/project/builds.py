@@ -1,7 +1,8 @@
-"""Reading a project's Dockerfile for its base images, and its build output for failures."""
+"""Reading a project's Dockerfile for its base images, its sources, and its build's output."""
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
@@ -34,6 +35,20 @@ _NO_DOWNLOAD = re.compile(
     r"|Name or service not known|network is unreachable|dial (tcp|udp)|Unknown ?host",
     re.IGNORECASE,
 )
+_CODE_SUFFIXES = {
+    *(".py", ".js", ".mjs", ".cjs", ".ts", ".go", ".rs", ".rb", ".php", ".pl", ".java", ".kt"),
+    *(".scala", ".clj", ".cs", ".c", ".cc", ".cpp", ".ex", ".hs", ".lua", ".swift", ".html"),
+}
+_FOREIGN_CODE = {"node_modules", "vendor", ".git"}
+
+
+def source_files(context: Path) -> list[Path]:
+    """Return the files in which a developer would change the application's own code."""
+    files = []
+    for parent, directories, names in os.walk(context):
+        directories[:] = [name for name in directories if name not in _FOREIGN_CODE]
+        files += [Path(parent, name) for name in names if name != "setup.py"]
+    return [path for path in files if path.suffix in _CODE_SUFFIXES and path.is_file()]
 
 
 @dataclass(frozen=True)

@@ -1,4 +1,4 @@
-"""A learner's check of a milestone: a copy of the project, judged in the grader's sandbox."""
+"""A learner's check of a milestone: first the files alone, then a copy in the grader's sandbox."""
 
 from __future__ import annotations
 
@@ -6,13 +6,13 @@ import os
 import shutil
 import sys
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, NotFound, SystemFailure
 from labkit.grading.sandbox.work_directory import WorkFolder
 from labkit.practice.project.findings import Findings, judge
-from labkit.practice.project.milestones import MILESTONES, Milestone
+from labkit.practice.project.milestones import Milestone
 
 _MAX_PROJECT_BYTES = 500 << 20
 _NOT_COPIED = {".git", ".venv", "venv", ".ipynb_checkpoints"}
@@ -26,13 +26,25 @@ def check_project(milestone: Milestone, directory: Path, notify: _Notify) -> Fin
     """
     if not directory.is_dir():
         raise NotFound(f"there is no project in {directory}", hint="labkit project start")
+    findings = check_files(milestone, directory)
+    if findings.unmet or findings.exemption:
+        return findings
+    return check_behaviour(milestone, directory, notify)
+
+
+def check_files(milestone: Milestone, directory: Path) -> Findings:
+    """Return the requirements that the files alone refute. Nothing is built or started."""
+    findings = Findings()
+    for _ in judge(milestone, directory.resolve(), findings, has_lab=False):
+        pass
+    findings.rows = [row for row in findings.rows if row["outcome"] == "unmet"]
+    return findings
+
+
+def check_behaviour(milestone: Milestone, directory: Path, notify: _Notify) -> Findings:
+    """Judge every requirement, as a grader does."""
     if sys.platform != "linux":
         return Findings(undecided="a disposable lab needs Linux; use labkit's container image")
-    if milestone not in MILESTONES:  # its functions exist only in this process
-        findings = Findings()
-        for entry in judge(milestone, directory.resolve(), findings, notify):
-            notify(entry)
-        return findings
     from labkit.practice.project.sandbox import judge_copy  # it needs the C core
 
     with closing(WorkFolder()) as work:
@@ -42,12 +54,15 @@ def check_project(milestone: Milestone, directory: Path, notify: _Notify) -> Fin
 
 
 def _copy_project(source: Path, target: Path, notify: _Notify) -> None:
-    size = 0
+    size, not_copied = 0, _NOT_COPIED
+    with suppress(OSError):
+        if b"node_modules" in (source / ".dockerignore").read_bytes():
+            not_copied = {*_NOT_COPIED, "node_modules"}
 
     def left_out(parent: str, names: list[str]) -> set[str]:
         nonlocal size
-        skipped = set(_NOT_COPIED)
-        for name in set(names) - _NOT_COPIED:
+        skipped = set(not_copied)
+        for name in set(names) - not_copied:
             path = Path(parent, name)
             if path.is_symlink():
                 continue

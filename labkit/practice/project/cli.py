@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from shlex import quote
 from textwrap import TextWrapper
 from typing import TYPE_CHECKING
 
-from labkit.base.errors import InvalidParameter
+from labkit.base.errors import CommandError, Conflict, InvalidParameter, LabkitError, NotFound
 from labkit.base.kubeapi.programs import tools_directory
 from labkit.base.lab.paths import LabPaths
 from labkit.client import LabClient, ensure_daemon, inherited
@@ -24,13 +25,21 @@ from labkit.commands.terminal import run_for_lab
 from labkit.lessons.checks.card import EVIDENCE_INDENT, Card, Remark, RequirementRow
 from labkit.lessons.copy.learner_copy import refresh_start_page
 from labkit.lessons.outline.navigation import Navigation
-from labkit.lessons.progress.store import chosen_route, milestones_done, record_milestone
+from labkit.lessons.progress.store import (
+    chosen_route,
+    milestones_done,
+    record_milestone,
+    record_project,
+)
+from labkit.load.application import FILE, described_directory, read_application
 from labkit.practice.drills.session import chapter_title, program, say
-from labkit.practice.project import files
+from labkit.practice.project import draft, files
 from labkit.practice.project.assignment import write_exercise
+from labkit.practice.project.borrowed import borrowed
 from labkit.practice.project.check import check_project
 from labkit.practice.project.findings import Findings
 from labkit.practice.project.milestones import MILESTONES, Milestone
+from labkit.practice.project.release import SCRIPT
 from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import course_files
 
@@ -39,9 +48,7 @@ if TYPE_CHECKING:
 
 
 _NOT_JUDGED = 3
-_DIRECTORY = (
-    "--dir string | The project's directory; by default `project` in your copy of the course"
-)
+_DIRECTORY = "--dir string | The project's directory; by default the one that you last started"
 TABLE = Tree(
     program="project",
     description="Carry an application of your own through the course\n\n"
@@ -59,7 +66,8 @@ TABLE = Tree(
         Command(
             "start",
             "[OPTIONS]",
-            "Create the project's directory",
+            "Create the poll's directory, or describe the repository that you are in\n\n"
+            f"In a directory with a Dockerfile or a Compose file, it only writes {FILE}.",
             "cli:start",
             (0, 0),
             flags=_DIRECTORY,
@@ -89,12 +97,21 @@ TABLE = Tree(
         ),
         Command(
             "hint",
-            "MILESTONE",
+            "[OPTIONS] MILESTONE",
             "Show the requirements, and where they are taught",
             "cli:hint",
             (1, 1),
+            flags=_DIRECTORY,
         ),
-        Command("solution", "MILESTONE", "Show a reference solution", "cli:solution", (1, 1)),
+        Command("solution", "MILESTONE", "Show the poll's solution", "cli:solution", (1, 1)),
+        Command(
+            "workflow",
+            "[OPTIONS]",
+            "Add a GitHub Actions workflow that runs the project's release.sh",
+            "cli:add_workflow",
+            (0, 0),
+            flags=_DIRECTORY,
+        ),
         Command(
             "assign",
             "MILESTONE DIRECTORY",
@@ -141,9 +158,46 @@ def _directory(call: Call) -> Path:
 
 def start(call: Call) -> None:
     """Run `project start`."""
+    directory, cwd = _directory(call), call.cwd.resolve()
+    if not call.flags["dir"] and draft.is_repository(cwd) and not files.is_in_course(cwd):
+        directory = described_directory(cwd) or cwd
+    if (directory / FILE).exists():
+        read_application(directory)
+        say(call, f"Your project is in {directory}", f"{FILE} describes it.")
+    elif draft.is_repository(directory) and not files.is_poll(directory):
+        _describe(call, directory)
+    else:
+        written, _ = files.catch_up(directory, 0)
+        say(call, f"Your project is in {directory}", f"Added {', '.join(written) or 'nothing'}.")
+    record_project(directory)
+
+
+def _describe(call: Call, directory: Path) -> None:
+    fields = draft.observe(directory, partial(say, call))
+    say(call, "Found in your files:", *(f"  {key}: {value}" for key, value in fields.items()))
+    if call.surface.interactive:
+        with suppress(CommandError):  # the input has ended
+            draft.complete(fields, partial(call.surface.ask, flag=FILE), partial(say, call))
+    files.add_file(directory, FILE, draft.text_of(fields).encode())
+    missing = " and ".join(f"`{key}`" for key in draft.missing(fields))
+    task = f"Fill in {missing} there" if missing else "Correct whatever is wrong there"
+    say(
+        call,
+        f"Wrote {directory / FILE}, and changed nothing else.",
+        f"{task}, and then run: {program(call)} project check 1",
+    )
+
+
+def add_workflow(call: Call) -> None:
+    """Run `project workflow`."""
     directory = _directory(call)
-    written, _ = files.catch_up(directory, 0)
-    say(call, f"Your project is in {directory}", f"Added {', '.join(written) or 'nothing'}.")
+    if not (directory / SCRIPT).is_file():
+        raise NotFound(
+            f"cannot add a workflow: {directory} has no {SCRIPT} for it to run",
+            hint="milestone 13 in notebooks/project.md writes it",
+        )
+    files.add_file(directory, files.WORKFLOW, files.workflow())
+    say(call, f"Wrote {files.WORKFLOW}. Its first lines list the settings that it needs.")
 
 
 def shell(call: Call) -> None:
@@ -190,6 +244,8 @@ def check(call: Call) -> int:
                 say(call, _wrapped(line))
 
     card = _card(call, milestone, check_project(milestone, directory, show_progress))
+    if milestone is MILESTONES[-1]:
+        card = replace(card, remarks=[*_borrowings(directory), *card.remarks])
     if card.outcome == "met":
         record_milestone(milestone.number)
         refresh_start_page(directory.parent)
@@ -206,15 +262,25 @@ def _card(call: Call, milestone: Milestone, findings: Findings) -> Card:
         return Card("not judged", f"Could not judge: {findings.undecided}")
     if milestone is MILESTONES[-1]:
         outlook = (
-            "That was the last one. Your project's README.md says how to run it on real Docker and "
-            f"Kubernetes. `{program(call)} kube delete` removes your cluster here."
+            "That was the last one. notebooks/leaving-the-lab.md takes your project to real Docker "
+            f"and Kubernetes. `{program(call)} kube delete` removes your cluster here."
         )
     else:
         steps = Navigation(load_course(course_files()), chosen_route()).milestones
         later = [step for step in steps if step.number > milestone.number]
         following = later[0] if later else MILESTONES[milestone.number]
         outlook = f"Next, after chapter {following.chapter}: {following.number}, {following.title}."
-    return Card("met", f"Milestone {milestone.number} is done.", rows, remarks=[Remark(outlook)])
+    result = f"does not apply: {findings.exemption}" if findings.exemption else "is done"
+    return Card("met", f"Milestone {milestone.number} {result}.", rows, remarks=[Remark(outlook)])
+
+
+def _borrowings(directory: Path) -> list[Remark]:
+    try:
+        lines = [f"- {sentence}" for sentence in borrowed(directory)]
+    except LabkitError:  # the card shows why the files cannot be read
+        return []
+    heading = "still borrows from the lab:" if lines else "borrows nothing from the lab."
+    return list(map(Remark, [f"Your project {heading}", *lines]))
 
 
 def _wrapped(text: str) -> str:
@@ -228,6 +294,11 @@ def _wrapped(text: str) -> str:
 def catch_up(call: Call) -> None:
     """Run `project catch-up`."""
     milestone, directory = milestone_of(call), _directory(call)
+    if (directory / FILE).exists():
+        raise Conflict(
+            f"cannot catch up: the solutions are the poll's, and {directory} is not",
+            hint=f"read them with: {program(call)} project solution {max(milestone.number - 1, 1)}",
+        )
     written, kept = files.catch_up(directory, milestone.number - 1, milestones_done())
     say(call, f"Your project is in {directory}", f"Wrote {', '.join(written) or 'nothing'}.")
     for name in kept:
@@ -239,12 +310,15 @@ def hint(call: Call) -> None:
     """Run `project hint`."""
     milestone = milestone_of(call)
     chapter = chapter_title(milestone.chapter) or milestone.chapter
+    application = read_application(_directory(call))
     names = ", ".join(f"`{name}`" for name in files.files_of(milestone.number))
+    solution = "One solution" if application.is_poll else "The poll's solution"
+    goals = [item for item in milestone.goals if item.is_for(application)]
     say(
         call,
         f"Milestone {milestone.number} applies chapter {chapter}.",
-        f"One solution writes or changes only {names}. The check looks for this:",
-        *(f"- {requirement.title}" for requirement in milestone.new_checks),
+        f"{solution} writes or changes only {names}. The check looks for this:",
+        *(f"- {goal.check(application).title}" for goal in goals),
     )
 
 

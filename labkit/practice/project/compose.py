@@ -3,16 +3,27 @@
 from __future__ import annotations
 
 import json
+from collections import defaultdict
 from pathlib import Path
 from typing import Any
 
 import yaml
 
+from labkit.base.dockerapi.compose_labels import SERVICE_LABEL
+from labkit.base.types import JsonDict
 from labkit.lessons.checks.state.engine_view import Container
+from labkit.load.application import FILE, Application
 from labkit.practice.project.builds import base_images, valid_references
-from labkit.practice.project.trial import PORT, Trial, require, tail
+from labkit.practice.project.members import Member, member_of_container, member_of_task
+from labkit.practice.project.runner import require, tail
+from labkit.practice.project.trial import Trial
 
-_COMPOSE_FILES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
+COMPOSE_FILES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
+
+
+def compose_file(directory: Path) -> str:
+    """Return the name of a project's Compose file, or ""."""
+    return next((name for name in COMPOSE_FILES if (directory / name).exists()), "")
 
 
 class ComposeTrial(Trial):
@@ -23,23 +34,27 @@ class ComposeTrial(Trial):
     @property
     def file(self) -> str:
         """The name of the project's file."""
-        names = (name for name in _COMPOSE_FILES if (self.directory / name).exists())
-        return next(names, _COMPOSE_FILES[0])
+        return compose_file(self.directory) or COMPOSE_FILES[0]
 
     def load(self) -> None:
         self.require_file(self.file)
         self._accept(json.loads(self.render("docker compose config --format json")))
+        service = self.services[self.app.service]
+        image = service.get("image") or "no image"
+        builders = [other for other in self.services.values() if other.get("image") == image]
         require(
-            "build" in self.services["web"],
-            "web has no `build`",
-            "web is built from your Dockerfile",
+            any("build" in other for other in (service, *builders)),
+            self.say("{service} has no `build`"),
+            self.say("{service} is built from your Dockerfile"),
         )
 
     def _accept(self, model: dict[str, Any]) -> None:
         self.services = model.get("services") or {}
-        for name in ("web", "redis"):
+        where = "" if self.app.is_poll else f", as {FILE} says"
+        for name in (self.app.service, *self.app.stores):
             found = f"the services are {', '.join(self.services) or 'none'}"
-            require(name in self.services, found, f"a service named {name}")
+            require(name in self.services, found, f"a service named {name}{where}")
+        self.entry = self.app.entry if self.app.entry in self.services else self.app.service
         for name, volume in (model.get("volumes") or {}).items():
             has_options = (volume or {}).get("driver_opts")
             require(not has_options, f"{name} has driver_opts", "volumes that work on any machine")
@@ -47,8 +62,9 @@ class ComposeTrial(Trial):
             for mount in service.get("volumes") or ():
                 if mount["type"] == "bind":
                     source = Path(self.directory, mount["source"]).resolve()
+                    is_data = mount["target"] == self.app.data_directory
                     require(
-                        source.is_relative_to(self.directory) and mount["target"] != "/data",
+                        source.is_relative_to(self.directory) and not is_data,
                         f"{name} has a bind mount at {mount['target']}",
                         "a named volume for data, and bind mounts only of the project's files",
                     )
@@ -66,21 +82,53 @@ class ComposeTrial(Trial):
                 needed |= names
         return needed - built
 
+    def published_ports(self, service: str) -> list[int]:
+        """Return the ports of a service's containers that the file publishes."""
+        return [port["target"] for port in self.services[service].get("ports") or ()]
+
+    @property
+    def entry_port(self) -> int:
+        if self.entry == self.app.service:
+            return self.app.port
+        ports = self.published_ports(self.entry)
+        return next((port for port in ports if port not in (443, 8443)), 80)
+
     def compose(self, line: str) -> None:
         """Run a Compose command on the project."""
         self.run(f"docker compose {line}")
 
-    def deploy(self, options: str = "") -> None:
+    def deploy(self) -> None:
         self.provide_images(self.images())
-        self.run_build(f"docker compose up -d --build {options}")
+        self.run_build("docker compose up -d --build")
 
-    def replace_redis(self) -> None:
-        """Remove Redis' container, and start a new one."""
+    def replace_data_holders(self) -> None:
+        """Remove whatever may hold data outside a volume, and start it again."""
         self.compose("down")
         self.compose("up -d")
 
+    def has_store(self) -> bool:
+        return True
+
     def containers(self, service: str) -> list[Container]:
-        return self.world.containers(label=f"com.docker.compose.service={service}")
+        return self.world.containers(label=f"{SERVICE_LABEL}={service}")
+
+    def members(self) -> list[Member]:
+        return list(map(member_of_container, self.world.containers(label=SERVICE_LABEL)))
+
+
+class ServiceTrial(ComposeTrial):
+    """The project's image with the settings and the neighbours that its Compose file gives it."""
+
+    def deploy(self) -> None:
+        self.load()
+        self.entry = self.app.service
+        super().deploy()
+
+
+def image_trial(directory: Path, application: Application) -> Trial:
+    """Return the trial for an image, which may be unable to start without its database."""
+    has_company = not application.is_poll and compose_file(directory)
+    return (ServiceTrial if has_company else Trial)(directory, application)
 
 
 class StackTrial(ComposeTrial):
@@ -93,34 +141,47 @@ class StackTrial(ComposeTrial):
     def load(self) -> None:
         self.require_file(self.file)
         self._accept(yaml.safe_load(self.render(f"docker stack config -c {self.file}")))
-        image = self.services["web"].get("image") or "no image"
-        expected = f"web has the image {self.image}, which the check builds; a stack builds nothing"
-        require(self.own_image(image) == self.image, f"web has {image}", expected)
+        service = self.app.service
+        image = self.services[service].get("image") or "no image"
+        require(
+            self.built_as(image) == self.image,
+            f"{service} has {image}",
+            f"{service} has the image {self.image}, which the check builds; a stack builds nothing",
+        )
 
     def images(self) -> set[str]:
         return valid_references(service.get("image") for service in self.services.values())
 
-    def deploy(self, options: str = "") -> None:
+    def deploy(self) -> None:
         self.provide_images(self.images())
-        if self.set_up("docker info -f {{.Swarm.LocalNodeState}}").strip() == "inactive":
-            self.set_up("docker swarm init")
-        line = f"docker stack deploy -d --resolve-image never -c {self.file} {options}"
-        self.run(f"{line.strip()} {self.name}")
+        self.set_up("docker swarm init")
+        self.run(f"docker stack deploy -d --resolve-image never -c {self.file} {self.name}")
 
     def update(self, service: str) -> None:
         """Replace the tasks of a service, and wait until that is done."""
         self.run(f"docker service update -q --force --no-resolve-image {self.name}_{service}")
 
-    def replace_redis(self) -> None:
-        self.update("redis")
+    def replace_data_holders(self) -> None:
+        own = [] if self.app.is_poll else [self.app.service]
+        for service in (*self.app.stores, *own):
+            self.update(service)
 
     def containers(self, service: str) -> list[Container]:
         return self.world.containers(label=f"com.docker.swarm.service.name={self.name}_{service}")
 
+    def members(self) -> list[Member]:
+        members = []
+        for service in self.services:
+            slots: defaultdict[object, list[JsonDict]] = defaultdict(list)
+            for task in self.world.tasks(f"{self.name}_{service}"):
+                slots[task.details.get("Slot")].append(dict(task.details))
+            members += [member_of_task(service, tasks) for tasks in slots.values()]
+        return members
+
     def address(self) -> str:
-        endpoint = self.world.service(f"{self.name}_web").details.get("Endpoint") or {}
+        endpoint = self.world.service(f"{self.name}_{self.entry}").details.get("Endpoint") or {}
         for port in endpoint.get("Ports") or ():
-            if port["TargetPort"] == PORT and port.get("PublishedPort"):
+            if port["TargetPort"] == self.entry_port and port.get("PublishedPort"):
                 return f"127.0.0.1:{port['PublishedPort']}"
         return ""
 
@@ -128,7 +189,8 @@ class StackTrial(ComposeTrial):
         return False
 
     def is_up(self) -> bool:
-        return all(task.state == "running" for task in self.world.tasks(f"{self.name}_web"))
+        tasks = self.world.tasks(f"{self.name}_{self.entry}")
+        return all(task.state == "running" for task in tasks)
 
     def diagnosis(self) -> str:
         columns = "'{{.Name}}: {{.CurrentState}} {{.Error}}'"

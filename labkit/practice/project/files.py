@@ -3,25 +3,67 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from contextlib import suppress
 from pathlib import Path
 
-from labkit.base.errors import LabkitError, SystemFailure
+from labkit.base.errors import Conflict, LabkitError, SystemFailure
 from labkit.base.files.written_files import WrittenFiles, content_hash
 from labkit.commands.kubectl.serialization import read_yaml
+from labkit.lessons.progress.store import chosen_project
+from labkit.load.application import FILE, described_directory
 from labkit.practice.project.upgrade import earlier_versions
 from labkit.records.course.course_copy import MARK
 from labkit.records.course.course_directory import builtin_course
 
+WORKFLOW = ".github/workflows/release.yml"
+
 
 def default_directory(cwd: Path) -> Path:
-    """Return the project around `cwd`, else that of the course copy, else `cwd`/project."""
-    for directory in (cwd, *cwd.parents, Path.home() / "labkit-course"):
+    """Return the project around `cwd`, else the repository last started, else the course's."""
+    if described := described_directory(cwd):
+        return described
+    for directory in (cwd, *cwd.parents):
         has_application = (directory / "app.py").is_file() or (directory / "Dockerfile").is_file()
         if directory.name == "project" and has_application:
             return directory
+    if (chosen := chosen_project()) and (chosen / FILE).is_file():
+        return chosen
+    for directory in (cwd, *cwd.parents, Path.home() / "labkit-course"):
         if (directory / MARK).is_file():
             return directory / "project"
     return cwd / "project"
+
+
+def is_in_course(directory: Path) -> bool:
+    """Return whether a directory is in a copy of the course, where lessons write Dockerfiles."""
+    return any((parent / MARK).is_file() for parent in (directory, *directory.parents))
+
+
+def is_poll(directory: Path) -> bool:
+    """Return whether a directory was started as the poll, whatever has become of it."""
+    for name, sign in (("README.md", b"# Poll"), ("app.py", b'"/votes"')):
+        with suppress(OSError):
+            if sign in (directory / name).read_bytes():
+                return not (directory / FILE).exists()
+    return False
+
+
+def add_file(directory: Path, name: str, data: bytes) -> None:
+    """Create a file in a project. Raises Conflict if it exists, or SystemFailure."""
+    files = WrittenFiles(directory)
+    if not files.is_replaceable(name):
+        raise Conflict(f"{directory / name} already exists", hint="edit it, or delete it first")
+    try:
+        files.write(name, data)
+    except OSError as error:
+        raise SystemFailure(
+            f"cannot write {directory / name}: {error.strerror}", hint="check its permissions"
+        ) from error
+
+
+def workflow() -> bytes:
+    """Return the hosted pipeline, which is the same for every application."""
+    return (builtin_course() / "notebooks" / "project" / "workflow.yml").read_bytes()
 
 
 def files_of(number: int) -> dict[str, bytes]:

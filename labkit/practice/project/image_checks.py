@@ -1,38 +1,54 @@
-"""The requirements on the project's image. They assume the contract, and no language."""
+"""The requirements on the project's image. They assume no language."""
 
 from __future__ import annotations
 
 import re
 import secrets
+import shlex
 import shutil
-from collections.abc import Callable
 from pathlib import Path
 
-from labkit.lessons.checks.checks import Verdict, check, expect, expect_all
+from labkit.base.errors import InvalidParameter
+from labkit.host.image.builder.dockerfile.parser import parse
+from labkit.lessons.checks.checks import Verdict, expect, expect_all
 from labkit.lessons.checks.state.commands import recording
 from labkit.lessons.checks.state.errors import CannotJudge, NotGradableHere
 from labkit.lessons.checks.state.image_archive import layers_holding
-from labkit.practice.project.builds import build_steps
-from labkit.practice.project.processes import server_processes
-from labkit.practice.project.trial import PORT, Trial, Unmet, tail
+from labkit.load.application import FILE
+from labkit.practice.project.builds import build_steps, source_files
+from labkit.practice.project.kubernetes import KubeTrial
+from labkit.practice.project.processes import Process, server_processes
+from labkit.practice.project.requirement import requirement
+from labkit.practice.project.runner import Unmet, tail
+from labkit.practice.project.trial import Trial
+from labkit.practice.project.writes import expect_survival, ledger_of
 
 _STOP_S = 8
 _TERMINATED, _KILLED = 143, 137
-_VOLUME = "-v poll-votes:/data"
+_NOT_WRITABLE = re.compile("permission denied|EACCES|unable to open database", re.IGNORECASE)
 _GIVEN_GREETING = re.compile(r"(^|>)\s*Hello from a container[\s!.]*(<|$)", re.MULTILINE)
-_CODE_SUFFIXES = {
-    *(".py", ".js", ".mjs", ".cjs", ".ts", ".go", ".rs", ".rb", ".php", ".pl", ".java", ".kt"),
-    *(".scala", ".clj", ".cs", ".c", ".cc", ".cpp", ".ex", ".hs", ".lua", ".swift", ".html"),
-}
 
 
-@check(title="The Dockerfile builds")
-def builds(trial: Trial) -> bool:
-    trial.build()
+def _has_dockerfiles(trial: Trial) -> bool:
+    for build in trial.app.builds.values():
+        alternative = "" if trial.app.is_poll else f"give its place under `builds` in {FILE}"
+        trial.require_file(build.dockerfile, alternative)
+        try:
+            parse((trial.directory / build.dockerfile).read_bytes())
+        except (InvalidParameter, OSError) as error:
+            reason = error.strerror if isinstance(error, OSError) else error.message
+            raise Unmet(f"{build.dockerfile}: {reason}", "a valid Dockerfile") from None
     return True
 
 
-@check(title=f"A container of the image serves the page on port {PORT}")
+@requirement("The Dockerfile builds", in_files=_has_dockerfiles, is_gate=True)
+def builds(trial: Trial) -> bool:
+    trial.start_ahead()
+    trial.build_all()
+    return True
+
+
+@requirement("A container of the image serves {page} on port {port}", is_gate=True)
 def serves(trial: Trial) -> Verdict:
     trial.deploy()
     return expect_page(trial)
@@ -41,17 +57,27 @@ def serves(trial: Trial) -> Verdict:
 def expect_page(trial: Trial) -> Verdict:
     """Wait for the page. The hint depends on how far the request came."""
     response = trial.response()
-    found, hint = "status 200", ""
-    if response.exit_code:
+    found, hint, app = "status 200", "", trial.app
+    if not trial.is_answer(response):
         found = trial.diagnosis()
-        if " 503 " in response.stderr and trial.containers("redis"):
+        if not app.is_poll:
+            found = f"{found}\n{trial.explanation()}".strip()
+        if " 503 " in response.stderr and app.is_poll and trial.has_store():
             hint = "Status 503 says that web cannot use Redis. Does REDIS_HOST name its service?"
+        elif " 404 " in response.stderr and not app.is_poll:
+            hint = f"`health` in {FILE} must be a path that {app.service} answers."
         elif "server returned" not in response.stderr and trial.is_up():
             hint = trial.unreachable_hint
-    return expect(not response.exit_code, expected="status 200 for GET /", found=found, hint=hint)
+        elif app.stores and not (app.is_poll or trial.has_store()):
+            hint = trial.say(
+                "If it cannot start without {store}, write the Compose file of milestone 4 first. "
+                "This check then starts it with that."
+            )
+    expected = f"status 200 for GET {trial.home}"
+    return expect(trial.is_answer(response), expected=expected, found=found, hint=hint)
 
 
-@check(title="The page has a greeting of your own")
+@requirement("The page has a greeting of your own", only="poll")
 def has_own_greeting(trial: Trial) -> Verdict:
     with recording():
         page = trial.page().strip()
@@ -63,12 +89,23 @@ def has_own_greeting(trial: Trial) -> Verdict:
     )
 
 
-@check(title="The application does not run as root")
+def servers(trial: Trial) -> list[Process]:
+    """Return the server processes of the image, or in a cluster those of the whole application."""
+    services = {trial.app.service: trial.running(trial.app.service)}
+    if isinstance(trial, KubeTrial):
+        services |= {name: trial.running(name) for name in trial.workloads}
+        known = {container.id for containers in services.values() for container in containers}
+        for pod in () if trial.app.is_poll else trial.serving_pods():
+            others = [c for c in trial.containers_of(pod) if c.running and c.id not in known]
+            services[pod["metadata"]["name"]] = others
+    return server_processes(trial, services)
+
+
+@requirement("The application does not run as root")
 def is_not_root(trial: Trial) -> Verdict:
     trial.world.require_user_ids()
-    services = ("web", "redis") if trial.containers("redis") else ("web",)
     return expect_all(
-        server_processes(trial, *services),
+        servers(trial),
         lambda process: not process.is_root,
         expected="a user ID other than 0",
         describe=lambda process: f"{process.label} has the user ID 0",
@@ -76,10 +113,11 @@ def is_not_root(trial: Trial) -> Verdict:
     )
 
 
-@check(title="`docker stop` ends it cleanly")
+@requirement("`docker stop` ends it cleanly")
 def stops(trial: Trial) -> Verdict:
-    trial.run(f"docker stop -t {_STOP_S} {trial.name}")
-    container = trial.world.container(trial.name)
+    name = trial.containers(trial.app.service)[0].name
+    trial.run(f"docker stop -t {_STOP_S} {name}")
+    container = trial.world.container(name)
     found, hint = f"the exit status {container.exit_code}", ""
     if container.exit_code == _KILLED:
         found = f"`{' '.join(container.command)}` was killed after {_STOP_S} s"
@@ -88,7 +126,7 @@ def stops(trial: Trial) -> Verdict:
             'needs one, and must be PID 1 itself, without a shell: CMD ["program", "argument"].'
         )
     elif container.exit_code:
-        found += f"\n{tail(trial.world.logs(trial.name))}"
+        found += f"\n{tail(trial.world.logs(name))}"
     return expect(
         container.exit_code in (0, _TERMINATED),
         expected=f"it ends at SIGTERM, with the status 0 or {_TERMINATED}",
@@ -97,13 +135,10 @@ def stops(trial: Trial) -> Verdict:
     )
 
 
-@check(title="A change to the code does not install the dependencies again")
+@requirement("A change to the code does not install the dependencies again")
 def caches_dependencies(trial: Trial) -> Verdict:
-    sources = [
-        path.relative_to(trial.directory)
-        for path in trial.directory.rglob("*")
-        if path.suffix in _CODE_SUFFIXES and path.name != "setup.py" and path.is_file()
-    ]
+    context = trial.directory / trial.app.builds[trial.app.image].context
+    sources = [path.relative_to(trial.directory) for path in source_files(context)]
     steps = build_steps(_build_variant(trial, sources, "\n"))
     installations = [step for step in steps if step.installs_dependencies]
     if not installations:
@@ -120,14 +155,15 @@ def caches_dependencies(trial: Trial) -> Verdict:
     )
 
 
-@check(title="A file .env with a password stays out of the image")
+@requirement("A file .env with a password stays out of the image")
 def has_no_secret(trial: Trial) -> Verdict:
     password = secrets.token_hex(16)
-    _build_variant(trial, [Path(".env")], f"\nPASSWORD={password}\n")
-    layers = []
-    if trial.world.image("poll:changed")["RootFS"] != trial.world.image(trial.image)["RootFS"]:
+    path = Path(trial.app.builds[trial.app.image].context, ".env")
+    _build_variant(trial, [path], f"\nPASSWORD={password}\n")
+    layers, changed = [], f"{trial.app.image}:changed"
+    if trial.world.image(changed)["RootFS"] != trial.world.image(trial.image)["RootFS"]:
         archive = trial.scratch / "image.tar"
-        trial.set_up(f"docker save -o {archive} poll:changed")
+        trial.set_up(f"docker save -o {archive} {changed}")
         layers = layers_holding(archive.read_bytes(), password.encode())
     return expect(
         not layers,
@@ -152,33 +188,33 @@ def _build_variant(trial: Trial, names: list[Path], addition: str) -> str:
         with path.open("a", encoding="utf-8") as file:
             file.write(addition)
     with recording():
-        return trial.build("poll:changed", context)
+        return trial.build(trial.app.builds[trial.app.image], f"{trial.app.image}:changed", context)
 
 
-@check(title="With a new volume at /data, a vote is counted")
-def votes_with_volume(trial: Trial) -> Verdict | bool:
-    trial.deploy(_VOLUME)
+def _with_volume(trial: Trial) -> None:
+    trial.start_container(f"-v {trial.name}-data:{shlex.quote(trial.app.data_directory)}")
+
+
+@requirement("With a new volume at {directory}, {a_write_is_stored}", is_gate=True)
+def writes_to_volume(trial: Trial) -> Verdict | bool:
+    _with_volume(trial)
     try:
-        trial.vote()
+        ledger_of(trial).write()
     except Unmet as error:
-        if "permission denied" not in trial.world.logs(trial.name).lower():
+        if not _NOT_WRITABLE.search(trial.world.logs(trial.name)):
             raise
-        hint = "A new volume gets the owner of the image's /data. Create that for your user."
-        return expect(False, expected=error.expected, found=error.found, hint=hint)
+        hint = "A new volume gets the owner of the image's {directory}. Create that for your user."
+        return expect(False, expected=error.expected, found=error.found, hint=trial.say(hint))
     return True
 
 
-@check(title="A new container with the same volume has the votes")
-def volume_keeps_votes(trial: Trial) -> Verdict:
-    hint = "The application must store the votes in the directory that DATA_DIR names."
-    if not trial.world.container(trial.name).env.get("DATA_DIR", "").startswith("/data"):
-        hint = "The variable DATA_DIR says where the votes are stored. Set it to /data, with ENV."
-    return expect_votes_survive(trial, lambda: trial.deploy(_VOLUME), hint)
-
-
-def expect_votes_survive(trial: Trial, disturb: Callable[[], None], hint: str) -> Verdict:
-    """Vote, disturb the application, and compare the totals."""
-    before = trial.vote()
-    disturb()
-    after = trial.votes()
-    return expect(after == before, expected=f"the totals {before}", found=after, hint=hint)
+@requirement("A new container with the same volume has the {writes}")
+def volume_keeps_data(trial: Trial) -> Verdict:
+    hint = f"`store` in {FILE} must be the directory to which the application writes."
+    if trial.app.is_poll:
+        hint = "The application must store the votes in the directory that DATA_DIR names."
+        if not trial.world.container(trial.name).env.get("DATA_DIR", "").startswith("/data"):
+            hint = (
+                "The variable DATA_DIR says where the votes are stored. Set it to /data, with ENV."
+            )
+    return expect_survival(trial, lambda: _with_volume(trial), hint)

@@ -1,188 +1,447 @@
-"""Trials of the project's manifests and Helm chart, in a cluster of one node."""
+"""Trials of the project's manifests, kustomization or chart, in a cluster of one node."""
 
 from __future__ import annotations
 
 import json
 import re
-from collections import Counter
-from collections.abc import Iterator
+import shlex
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
-from functools import partial
-from typing import Any
+from functools import cached_property, partial
+from pathlib import Path
 
-from labkit.base.errors import LabkitError
+from labkit.base.errors import CommandError, LabkitError
 from labkit.base.kubeapi.crash_loop import is_crash_looping
+from labkit.base.kubeapi.metadata import is_owned_by, owners_of
 from labkit.base.kubeapi.programs import find_program
+from labkit.base.polling import wait_until
+from labkit.base.types import JsonDict
 from labkit.client import LabClient
-from labkit.commands.kubectl.serialization import read_yaml
+from labkit.client.kustomize import build_confined
 from labkit.commands.lab import gateway
 from labkit.lessons.checks.state.commands import recording
 from labkit.lessons.checks.state.engine_view import Container, ExecResult
 from labkit.lessons.checks.state.errors import CannotJudge
 from labkit.lessons.checks.state.world import World
+from labkit.load.application import FILE, Application
+from labkit.load.exchange import Target
 from labkit.practice.drills.instances import Shell
+from labkit.practice.project import manifests
 from labkit.practice.project.builds import valid_references
-from labkit.practice.project.trial import PORT, Trial, Unmet, require, tail
+from labkit.practice.project.manifests import WORKLOADS, images_of, name_of, of_kind
+from labkit.practice.project.members import Member, member_of_job, member_of_pod
+from labkit.practice.project.runner import Unmet, require, stdout_of, tail
+from labkit.practice.project.trial import REQUEST_S, START_S, Trial
 
-_Object = dict[str, Any]
-_VISITOR = "check-visitor"
-# Policies add up, so this one frees the visitor from a project's default denial of egress.
-_VISITOR_POLICY = f"""apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata: {{name: {_VISITOR}}}
-spec: {{podSelector: {{matchLabels: {{run: {_VISITOR}}}}}, policyTypes: [Egress], egress: [{{}}]}}
-"""
+VISITOR = "check-visitor"
+_DOOR = "check-door"
+"""A NodePort Service for the entry's Pods, through which this process sends its writes."""
 
 
 class KubeTrial(Trial):
-    """The manifests in `k8s`. `workloads` holds those of `web` and `redis`."""
+    """The project's manifests or kustomization, or else its chart.
 
-    objects: list[_Object]
-    workloads: dict[str, _Object]
-    default_namespace = "default"
-    unreachable_hint = (
-        f"The Pods are ready. Check the Service's selector, its port 80 and its targetPort {PORT}, "
-        "and that no NetworkPolicy keeps other Pods from web."
-    )
+    `workloads` holds the objects of the services that the application's description names.
+    """
 
-    def namespace_of(self, obj: _Object) -> str:
+    objects: list[JsonDict]
+    workloads: dict[str, JsonDict]
+    entry_service: JsonDict
+
+    def __init__(self, directory: Path, application: Application) -> None:
+        super().__init__(directory, application)
+        self._cluster: Future[None] | None = None
+
+    # -- files -----------------------------------------------------------------------------------
+
+    @property
+    def has_chart(self) -> bool:
+        return (self.directory / self.app.chart / "Chart.yaml").exists()
+
+    @property
+    def uses_chart(self) -> bool:
+        return self.has_chart and not (self.directory / self.app.manifests[0]).exists()
+
+    @property
+    def default_namespace(self) -> str:
+        return self.app.namespace or (self.release if self.uses_chart else "default")
+
+    @property
+    def release(self) -> str:
+        return re.sub("[_.]", "-", self.app.image)
+
+    def is_kustomization(self, path: str) -> bool:
+        return any((self.directory / path / name).is_file() for name in manifests.KUSTOMIZATIONS)
+
+    def helm_line(self, command: str, *options: str) -> str:
+        """Return the arguments of a Helm command on the project's chart."""
+        files = [word for path in self.app.values for word in ("-f", path)]
+        chart = [self.release, f"./{self.app.chart}", "-n", self.default_namespace]
+        return f"{command} {shlex.join([*chart, *files, *options])}"
+
+    def rendered(self, *options: str) -> list[JsonDict]:
+        """Return the objects of the chart."""
+        self.require_file(f"{self.app.chart}/Chart.yaml", self._name_it("chart"))
+        line = self.helm_line("template", "--skip-tests", *options)
+        return manifests.parse(self.render(line, program=helm()).encode(), "the chart")
+
+    def _name_it(self, key: str) -> str:
+        return "" if self.app.is_poll else f"give its path as `{key}` in {FILE}"
+
+    def _read(self, name: str) -> list[JsonDict]:
+        self.require_file(name, self._name_it("manifests"))
+        path = self.directory / name
+        if self.is_kustomization(name):
+            try:
+                return manifests.parse(build_confined(path), name)
+            except CommandError as error:
+                raise Unmet(tail(error.message), "a kustomization that builds") from None
+        files = [p for p in sorted(path.glob("*")) if p.suffix in manifests.SUFFIXES]
+        return [
+            obj
+            for file in filter(Path.is_file, files if path.is_dir() else [path])
+            for obj in manifests.parse(file.read_bytes(), str(file.relative_to(self.directory)))
+        ]
+
+    def load(self) -> None:
+        if self.uses_chart:
+            self.adopt(self.rendered())
+        else:
+            self.adopt([obj for name in self.app.manifests for obj in self._read(name)])
+        manifests.require_portable(self.objects, self.default_namespace)
+        images = images_of(self.workloads[self.app.service])
+        require(
+            self.image in map(self.built_as, images),
+            self.say("{service} has ") + ", ".join(images),
+            self.say("{service} has the image ") + self.image,
+        )
+        for path in self.app.secrets.values():
+            self.require_file(path)
+        if self.app.is_poll:
+            self._require_polls_services()
+
+    def adopt(self, objects: list[JsonDict]) -> None:
+        """Find the application's services among its objects."""
+        self.objects, app = objects, self.app
+        kinds = ("Deployment",) if app.is_poll else WORKLOADS
+        self.workloads = {app.service: self.find(app.service, *kinds)}
+        self.workloads |= {name: self.find(name, *WORKLOADS[:2]) for name in app.stores}
+        # In a cluster, a Gateway may have taken the place of the proxy that Compose has.
+        if app.entry != app.service and manifests.called(of_kind(objects, *WORKLOADS), app.entry):
+            self.entry = app.entry
+            self.workloads[app.entry] = self.find(app.entry, *WORKLOADS)
+        self.entry_service = self.service_of(self.entry)
+
+    def _require_polls_services(self) -> None:
+        for name, workload in self.workloads.items():
+            actual, namespace = map(self.namespace_of, (self.service_of(name), workload))
+            expected = f"the Service {name} in its Pods' namespace, {namespace}"
+            require(actual == namespace, f"it is in {actual}", expected)
+        # Otherwise chance would decide whether a vote seems to be counted.
+        redis = self.workloads["redis"]
+        count = manifests.replicas_of(redis) if redis["kind"] == "Deployment" else 1
+        require(count < 2, f"it has {count}", "one replica of redis: each would have other votes")
+
+    def find(self, name: str, *kinds: str) -> JsonDict:
+        """Return the only object of these kinds that a name of the description means."""
+        candidates = of_kind(self.objects, *kinds)
+        if self.app.is_poll:
+            matches = [obj for obj in candidates if name_of(obj) == name]
+        else:
+            matches = manifests.called(candidates, name)
+            if not matches and name == self.app.service:  # a chart names it after the release
+                matches = manifests.called(candidates, self.release)
+        found = f"there are {len(matches)}"
+        if not matches and candidates:
+            found = f"there are only {', '.join(map(name_of, candidates))}"
+        where = "" if self.app.is_poll else f", as {FILE} says"
+        require(len(matches) == 1, found, f"one {' or '.join(kinds[:2])} named {name}{where}")
+        return matches[0]
+
+    def service_of(self, name: str) -> JsonDict:
+        """Return the Service for one of `workloads`."""
+        services = of_kind(self.objects, "Service")
+        selecting = [item for item in services if manifests.selects(item, self.workloads[name])]
+        if self.app.is_poll or not selecting:
+            return self.find(name, "Service")
+        return min(selecting, key=lambda item: item["spec"].get("clusterIP") == "None")
+
+    def images(self) -> set[str]:
+        return valid_references(c.get("image") for c in manifests.containers_in(self.objects))
+
+    def namespace_of(self, obj: JsonDict) -> str:
         return str(obj["metadata"].get("namespace") or self.default_namespace)
 
     @property
     def namespace(self) -> str:
-        """The namespace of `web`, and of the visitor."""
-        return self.namespace_of(self.workloads["web"])
+        """The namespace of the application's service."""
+        return self.namespace_of(self.workloads[self.app.service])
+
+    @property
+    def namespaces(self) -> list[str]:
+        return sorted({self.default_namespace, *map(self.namespace_of, self.objects)})
+
+    def reference(self, service: str) -> str:
+        """Return a workload as kubectl names it, such as `deployment/web`."""
+        return f"{self.workloads[service]['kind'].lower()}/{name_of(self.workloads[service])}"
+
+    # -- the cluster -----------------------------------------------------------------------------
 
     def kubectl(self, line: str, stdin: str = "") -> str:
-        """Run kubectl in the namespace of `web`."""
+        """Run kubectl in the namespace of the application's service."""
         return self.run(f"kubectl -n {self.namespace} {line}", stdin)
 
-    def read(self) -> dict[str, bytes]:
-        """Return the files of manifests by name."""
-        self.require_file("k8s")
-        return {
-            f"k8s/{path.name}": path.read_bytes()
-            for path in sorted(self.directory.glob("k8s/*"))
-            if path.suffix in (".yaml", ".yml", ".json") and path.is_file()
-        }
+    def wait_for_rollout(self, *services: str) -> None:
+        for service in services:
+            self.kubectl(f"rollout status {self.reference(service)} --timeout=150s")
 
-    def load(self) -> None:
-        self.objects = [obj for name, data in self.read().items() for obj in _parse(data, name)]
-        self.workloads = {
-            "web": self.find("web", "Deployment"),
-            "redis": self.find("redis", "Deployment", "StatefulSet"),
-        }
-        self.name = self.namespace
-        self._validate()
+    @property
+    def load_subject(self) -> str:
+        """What `load` is to send the application's requests to."""
+        return "deployment/web" if self.app.is_poll else f"service/{name_of(self.entry_service)}"
 
-    def _validate(self) -> None:
-        for name, workload in self.workloads.items():
-            actual = self.namespace_of(self.find(name, "Service"))
-            namespace = self.namespace_of(workload)
-            expected = f"the Service {name} in its Pods' namespace, {namespace}"
-            require(actual == namespace, f"it is in {actual}", expected)
-        counts = Counter(
-            f"the {obj['kind']} {self.namespace_of(obj)}/{obj['metadata']['name']}"
-            for obj in self.objects
-            if obj["kind"] != "Namespace"
-        )
-        for name, count in counts.items():
-            expected = "each object is defined once, because the last definition would win"
-            require(count == 1, f"{name} is defined {count} times", expected)
-        for key in ("hostPath", "hostPort", "hostNetwork", "volumeName", "externalIPs"):
-            expected = "nothing that ties the application to one cluster"
-            require(not any(values_of(self.objects, key)), f"a manifest sets {key}", expected)
-        match self.workloads["redis"]:
-            # Otherwise chance would decide whether a vote seems to be counted.
-            case {"kind": "Deployment", "spec": {"replicas": int(count)}} if count > 1:
-                raise Unmet(f"it has {count}", "one replica of redis: each would have other votes")
-        images = [str(container.get("image")) for container in containers_in(self.workloads["web"])]
-        has_image = self.image in map(self.own_image, images)
-        require(has_image, f"web has {', '.join(images)}", f"web has the image {self.image}")
+    def start_ahead(self) -> None:
+        def start() -> None:
+            with closing(LabClient(f"unix://{self.paths.lab_socket}", timeout_s=None)) as lab:
+                lab.json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})
 
-    def find(self, name: str, *kinds: str) -> _Object:
-        """Return the only manifest with this name and one of these kinds."""
-        matches = [o for o in self.objects if o["kind"] in kinds and o["metadata"]["name"] == name]
-        expected = f"one {' or '.join(kinds)} named {name}"
-        require(len(matches) == 1, f"there are {len(matches)}", expected)
-        return matches[0]
+        self._cluster = ThreadPoolExecutor(1).submit(start)
 
-    def images(self) -> set[str]:
-        return valid_references(c.get("image") for c in containers_in(self.objects))
+    def deploy(self) -> None:
+        self.prepare()
+        if self.uses_chart:
+            if self._pulling_containers():
+                raise CannotJudge(
+                    f"the chart always pulls the image {self.app.image}, which only the check has",
+                    hint=f"set its pull policy to IfNotPresent in a file of `values` in {FILE}",
+                )
+            line = self.helm_line("upgrade --install", "--timeout", "120s")
+            result = self.attempt(line, program=helm())
+            if result.exit_code and (explanation := self.explanation()):  # a hook has failed
+                raise Unmet(f"{tail(result.output, 2)}\n{explanation}", "Helm installs the chart")
+            stdout_of(result)
+            return
+        option = f"-n {self.app.namespace} " if self.app.namespace else ""
+        if pulling := self._pulling_containers():
+            # No registry has the build. Only this field of the learner's objects is changed.
+            for container in pulling:
+                container["imagePullPolicy"] = "IfNotPresent"
+            listing = {"apiVersion": "v1", "kind": "List", "items": self.objects}
+            self.run(f"kubectl {option}apply -f -", json.dumps(listing, default=str))
+            return
+        for path in self.app.manifests:
+            flag = "-k" if self.is_kustomization(path) else "-f"
+            self.run(f"kubectl {option}apply {flag} {shlex.quote(path)}")
 
-    def deploy(self, options: str = "") -> None:
-        self._prepare()
-        self.run(f"kubectl apply -f k8s {options}")
+    def _pulling_containers(self) -> list[JsonDict]:
+        """Return the containers for which a node would ask a registry for the project's image."""
 
-    def _prepare(self) -> None:
-        """Start the cluster, with the namespaces that the manifests name and a visitor."""
+        def pulls(container: JsonDict) -> bool:
+            image = str(container.get("image"))
+            is_latest = image.rpartition("/")[2].partition(":")[2] in ("", "latest")
+            policy = container.get("imagePullPolicy", "Always" if is_latest else "")
+            return policy == "Always" and bool(self.built_as(image))
+
+        return list(filter(pulls, manifests.containers_in(self.objects)))
+
+    def prepare(self) -> None:
+        """Give the cluster the project's namespaces and Secrets, and a visitor."""
         self.provide_images(self.images())
-        with closing(LabClient(f"unix://{self.paths.lab_socket}", timeout_s=None)) as lab:
-            lab.json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})
+        assert self._cluster is not None, "the build starts it"
+        self._cluster.result()
         if any("gateway.networking" in str(obj.get("apiVersion")) for obj in self.objects):
             gateway.enable(str(self.paths.kubeconfig))
-        for name in {self.default_namespace, *map(self.namespace_of, self.objects)} - {"default"}:
+        for name in set(self.namespaces) - {"default"}:
             namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": self._metadata(name)}
             self.run("kubectl apply -f -", json.dumps(namespace))
-        kubectl = f"kubectl -n {self.namespace}"
-        if self.set_up(f"{kubectl} get pod {_VISITOR} --ignore-not-found"):
-            return
+        for name, path in self.app.secrets.items():
+            self.kubectl(f"create secret generic {name} --from-env-file {shlex.quote(path)}")
+        self._add_visitor()
+
+    def _metadata(self, namespace: str) -> JsonDict:
+        if not self.uses_chart:
+            return {"name": namespace}
+        # With these, Helm adopts a namespace that the chart defines too.
+        release = {
+            "meta.helm.sh/release-name": self.release,
+            "meta.helm.sh/release-namespace": self.default_namespace,
+        }
+        labels = {"app.kubernetes.io/managed-by": "Helm"}
+        return {"name": namespace, "labels": labels, "annotations": release}
+
+    def _create(self, collection: str, obj: JsonDict) -> JsonDict:
+        return dict(self.world.kube_api().request("POST", collection, {}, obj)[0])
+
+    @cached_property
+    def _visitor_namespace(self) -> str:
+        return self.namespace if self.app.is_poll else "kube-public"
+
+    def _add_visitor(self) -> None:
+        """Create the Pod that sends requests. `visit` waits for it, so both can start at once.
+
+        The poll must answer other Pods. Another application may admit only its own proxy, so its
+        visitor has the node's network, to which no policy applies.
+        """
+        namespace = self._visitor_namespace
         # A Pod is refused until a controller has created its account.
-        self.set_up(f"{kubectl} wait --for=create serviceaccount/default --timeout=120s")
-        image = "--image busybox --image-pull-policy IfNotPresent"
-        self.set_up(f"{kubectl} run {_VISITOR} {image} -- sleep 1h")
-        if any(obj["kind"] == "NetworkPolicy" for obj in self.objects):
-            self.set_up(f"{kubectl} create -f -", _VISITOR_POLICY)
-        self.set_up(f"{kubectl} wait --for=condition=Ready pod/{_VISITOR} --timeout=120s")
+        wait_until(lambda: bool(self.world.objects("serviceaccounts", namespace)), START_S)
+        container = {"name": "shell", "image": "busybox", "command": ["sleep", "1h"]}
+        spec: JsonDict = {"containers": [{**container, "imagePullPolicy": "IfNotPresent"}]}
+        if not self.app.is_poll:
+            spec |= {"hostNetwork": True, "dnsPolicy": "ClusterFirstWithHostNet"}
+        metadata = {"name": VISITOR, "labels": {"run": VISITOR}}
+        try:
+            self._create(
+                f"/api/v1/namespaces/{namespace}/pods", {"metadata": metadata, "spec": spec}
+            )
+            if self.app.is_poll and of_kind(self.objects, "NetworkPolicy"):
+                # Policies add up, so this one frees the visitor from a default denial of egress.
+                selector = {"podSelector": {"matchLabels": {"run": VISITOR}}}
+                policy = {**selector, "policyTypes": ["Egress"], "egress": [{}]}
+                collection = f"/apis/networking.k8s.io/v1/namespaces/{namespace}/networkpolicies"
+                self._create(collection, {"metadata": metadata, "spec": policy})
+        except LabkitError as error:
+            raise CannotJudge(f"cannot create the check's own Pod: {error.message}") from error
 
-    def _metadata(self, namespace: str) -> _Object:
-        return {"name": namespace}
+    @cached_property
+    def _visitor(self) -> Shell:
+        def is_running() -> bool:
+            pod = self.world.object("pods", VISITOR, self._visitor_namespace)
+            return bool(pod["status"].get("phase") == "Running")
 
-    def live(self, resource: str) -> list[_Object]:
+        if not wait_until(is_running, 2 * START_S, every_s=0.1):
+            raise CannotJudge("the check's own Pod did not start", hint="labkit doctor")
+        return partial(self.world.pod_exec, VISITOR, namespace=self._visitor_namespace)
+
+    def visit(self, script: str) -> ExecResult:
+        with recording():
+            return self._visitor(["sh", "-c", script])
+
+    def live(self, resource: str) -> list[JsonDict]:
         """Return the cluster's objects of a resource, in all of the project's namespaces."""
-        namespaces = sorted(set(map(self.namespace_of, self.objects)))
-        return [obj for name in namespaces for obj in self.world.objects(resource, name)]
+        objects = (obj for name in self.namespaces for obj in self.world.objects(resource, name))
+        return [obj for obj in objects if name_of(obj) not in (VISITOR, _DOOR)]
 
-    def pods(self, service: str) -> list[_Object]:
-        """Return the Pods of the workload `web` or `redis` that are not terminating."""
-        pods = self.world.objects("pods", self.namespace_of(self.workloads[service]))
+    def all_pods(self) -> list[JsonDict]:
+        """Return the application's Pods that are not terminating."""
+        return [pod for pod in self.live("pods") if "deletionTimestamp" not in pod["metadata"]]
+
+    def serving_pods(self) -> list[JsonDict]:
+        """Return those of them that are to keep running."""
+        return [pod for pod in self.all_pods() if _workload_of(pod)]
+
+    def pods(self, service: str) -> list[JsonDict]:
+        """Return those of one of `workloads`."""
+        workload = self.workloads[service]
         return [
             pod
-            for pod in pods
-            if _workload_of(pod) == service and "deletionTimestamp" not in pod["metadata"]
+            for pod in self.world.objects("pods", self.namespace_of(workload))
+            if _workload_of(pod) == name_of(workload) and "deletionTimestamp" not in pod["metadata"]
         ]
+
+    def members(self) -> list[Member]:
+        pods, jobs = self.all_pods(), self.live("jobs.batch")
+        members = [member_of_job(job, [p for p in pods if is_owned_by(p, job)]) for job in jobs]
+        members += [member_of_pod(p) for p in pods if not any(is_owned_by(p, j) for j in jobs)]
+        # A quota or a missing account keeps a controller from creating any Pod.
+        present = set(map(_workload_of, pods))
+        for workload in of_kind(self.objects, *WORKLOADS):
+            if manifests.replicas_of(workload) and name_of(workload) not in present:
+                members.append(Member(name_of(workload), "starting"))
+        return members
+
+    @cached_property
+    def _node(self) -> JsonDict:
+        [node] = self.world.objects("nodes", "")
+        return node
 
     @property
     def node(self) -> World:
-        [node] = self.world.objects("nodes", "")
-        return self.world.on(node["metadata"]["name"])
+        return self.world.on(name_of(self._node))
 
     def containers(self, service: str) -> list[Container]:
+        return [container for pod in self.pods(service) for container in self.containers_of(pod)]
+
+    def containers_of(self, pod: JsonDict) -> list[Container]:
         containers = []
-        for pod in self.pods(service):
-            of_pod = f"io.kubernetes.pod.uid={pod['metadata']['uid']}"
-            for container in pod["spec"]["containers"]:
-                of_name = f"io.kubernetes.container.name={container['name']}"
-                containers += self.node.containers(label=[of_pod, of_name])
+        of_pod = f"io.kubernetes.pod.uid={pod['metadata']['uid']}"
+        for container in pod["spec"]["containers"]:
+            of_name = f"io.kubernetes.container.name={container['name']}"
+            containers += self.node.containers(label=[of_pod, of_name])
         return containers
 
     def shells(self, service: str) -> list[Shell]:
         return [
-            partial(self.world.pod_exec, pod["metadata"]["name"], namespace=self.namespace_of(pod))
+            partial(self.world.pod_exec, name_of(pod), namespace=self.namespace_of(pod))
             for pod in self.pods(service)
             if any("running" in s["state"] for s in pod["status"].get("containerStatuses", ()))
         ]
 
-    def replace_redis(self) -> None:
-        """Delete Redis' Pod."""
-        for pod in self.pods("redis"):
-            self.run(f"kubectl -n {self.namespace_of(pod)} delete pod {pod['metadata']['name']}")
+    def has_store(self) -> bool:
+        return True
+
+    def replace_data_holders(self) -> None:
+        """Delete the Pods that may hold data outside a volume."""
+        pods = self.pods("redis") if self.app.is_poll else self.serving_pods()
+        for namespace in sorted(set(map(self.namespace_of, pods))):
+            names = [name_of(pod) for pod in pods if self.namespace_of(pod) == namespace]
+            self.run(f"kubectl -n {namespace} delete pod {' '.join(names)}")
+
+    # -- the way to the entry --------------------------------------------------------------------
+
+    @property
+    def unreachable_hint(self) -> str:
+        ports = f"its port 80 and its targetPort {self.app.port}"
+        return self.say(
+            f"The Pods are ready. Check the Service's selector, "
+            f"{ports if self.app.is_poll else 'and its targetPort'}, "
+            "and that no NetworkPolicy keeps other Pods from {entry}."
+        )
+
+    def port_of(self, service: JsonDict) -> JsonDict:
+        """Return the port of a Service that serves plain HTTP, as the cluster has completed it."""
+        live = self.world.object("services", name_of(service), self.namespace_of(service))
+        ports = live["spec"].get("ports")
+        require(ports, "it has none", f"a port in the Service {name_of(service)}")
+
+        def rank(port: JsonDict) -> tuple[bool, bool]:
+            is_http = port["port"] == 80 or port.get("name") == "http"
+            return port["targetPort"] != self.app.port, not is_http
+
+        return dict(min(ports, key=rank))
+
+    def container_port(self, service: str, pod: JsonDict) -> int:
+        """Return the port of a Pod to which the Service of one of `workloads` sends requests."""
+        target = self.port_of(self.service_of(service))["targetPort"]
+        ports = [port for ports in manifests.values_of(pod["spec"], "ports") for port in ports]
+        named = (port["containerPort"] for port in ports if port.get("name") == target)
+        return int(target if isinstance(target, int) else next(named, 0))
 
     def address(self) -> str:
-        return "web"
+        if self.app.is_poll:
+            return "web"
+        service = self.entry_service
+        return f"{name_of(service)}.{self.namespace_of(service)}:{self.port_of(service)['port']}"
 
-    def _statuses(self) -> list[_Object]:
-        pods = (*self.pods("redis"), *self.pods("web"))
+    def node_target(self, port: int, host: str = "localhost") -> Target:
+        """Return where this process reaches a node port."""
+        addresses = {item["type"]: item["address"] for item in self._node["status"]["addresses"]}
+        return Target(addresses["InternalIP"], port, host, REQUEST_S)
+
+    @cached_property
+    def _door(self) -> Target:
+        service = self.entry_service
+        ports = [{"port": 80, "targetPort": self.port_of(service)["targetPort"]}]
+        spec = {"type": "NodePort", "selector": service["spec"].get("selector"), "ports": ports}
+        collection = f"/api/v1/namespaces/{self.namespace_of(service)}/services"
+        door = self._create(collection, {"metadata": {"name": _DOOR}, "spec": spec})
+        return self.node_target(door["spec"]["ports"][0]["nodePort"])
+
+    def target(self) -> Target:
+        return self._door
+
+    def _statuses(self) -> list[JsonDict]:
+        pods = [pod for service in reversed(self.workloads) for pod in self.pods(service)]
         return [status for pod in pods for status in pod["status"].get("containerStatuses", ())]
 
     def _stuck(self) -> list[str]:
@@ -191,13 +450,14 @@ class KubeTrial(Trial):
         for status in self._statuses():
             problem = status["state"].get("waiting") or status["state"].get("terminated") or {}
             reason = problem.get("reason", "")
-            if "ImagePull" in reason and self.own_image(status["image"]) != self.image:
+            if "ImagePull" in reason and not self.built_as(status["image"]):
                 raise CannotJudge(
                     f"the disposable lab cannot pull {status['image']}",
                     hint="set `imagePullPolicy: IfNotPresent`",
                 )
             if is_crash_looping(status) or "terminated" in status["state"]:
-                is_stuck = status["restartCount"] >= 2  # an application may exit until Redis is up
+                # An application may exit until its store is up, which takes a database longer.
+                is_stuck = status["restartCount"] >= (2 if self.app.is_poll else 3)
             else:
                 is_stuck = bool(re.search("BackOff|Err|Invalid", reason))
             if is_stuck:
@@ -208,88 +468,46 @@ class KubeTrial(Trial):
         return bool(self._stuck())
 
     def is_up(self) -> bool:
-        return bool(self.shells("web")) and all(status["ready"] for status in self._statuses())
+        return bool(self.shells(self.entry)) and all(item["ready"] for item in self._statuses())
 
     def diagnosis(self) -> str:
-        pods = self.set_up(f"kubectl -n {self.namespace} get pods -l run!={_VISITOR}")
-        return "\n".join([tail(pods), *self._stuck()[:1], super().diagnosis()])
-
-    def visit(self, script: str) -> ExecResult:
-        with recording():
-            return self.world.pod_exec(_VISITOR, ["sh", "-c", script], self.namespace)
+        pods = self.set_up(f"kubectl -n {self.namespace} get pods -l run!={VISITOR}")
+        lines = [tail(pods, 12), *self._stuck()[:1], super().diagnosis()]
+        if re.search(r"secret \S+ not found", "".join(lines)) and not self.app.is_poll:
+            lines.append(
+                f'For a Secret that is not in Git, {FILE} takes secrets = {{NAME = ".env"}}'
+            )
+        return "\n".join(filter(None, lines))
 
 
 class ChartTrial(KubeTrial):
-    """The chart in `chart`, installed as the release `poll` in the namespace `poll`."""
+    """The project's chart, installed under the image's name, in the namespace of that name."""
 
-    values = ""
-    default_namespace = "poll"
-
-    def read(self) -> dict[str, bytes]:
-        self.require_file("chart/Chart.yaml")
-        line = f"template poll ./chart -n poll --skip-tests {self.values}"
-        return {"chart": self.render(line, program=_helm()).encode()}
-
-    def deploy(self, options: str = "") -> None:
-        self._prepare()
-        self.run(f"upgrade --install poll ./chart -n poll {self.values} {options}", program=_helm())
-
-    def upgrade(self, values: str) -> None:
-        """Upgrade the release with `--set values`."""
-        self.run(f"upgrade poll ./chart -n poll --set {values}", program=_helm())
-
-    def _metadata(self, namespace: str) -> _Object:
-        # With these, Helm adopts a namespace that the chart defines too.
-        release = {"meta.helm.sh/release-name": "poll", "meta.helm.sh/release-namespace": "poll"}
-        labels = {"app.kubernetes.io/managed-by": "Helm"}
-        return {"name": namespace, "labels": labels, "annotations": release}
+    @property
+    def uses_chart(self) -> bool:
+        return True
 
 
-def values_of(document: object, *keys: str) -> Iterator[Any]:
-    """Yield the values of these keys at any depth of a document, which may be invalid."""
-    if isinstance(document, dict):
-        yield from (document[key] for key in keys if key in document)
-        document = list(document.values())
-    if isinstance(document, list):
-        for item in document:
-            yield from values_of(item, *keys)
+class ShippedTrial(KubeTrial):
+    """What the project releases: its chart, if it has one."""
+
+    @property
+    def uses_chart(self) -> bool:
+        return self.has_chart
 
 
-def containers_in(document: object) -> Iterator[_Object]:
-    """Yield the containers in manifests that the cluster has not validated yet."""
-    for containers in values_of(document, "containers", "initContainers"):
-        if isinstance(containers, list):
-            yield from (container for container in containers if isinstance(container, dict))
-
-
-def _workload_of(pod: _Object) -> str:
-    for owner in pod["metadata"].get("ownerReferences", ()):
+def _workload_of(pod: JsonDict) -> str:
+    for owner in owners_of(pod):
         if owner["kind"] == "ReplicaSet":
             return str(owner["name"].rpartition("-")[0])
-        if owner["kind"] == "StatefulSet":
+        if owner["kind"] in WORKLOADS:
             return str(owner["name"])
     return ""
 
 
-def _helm() -> str:
-    helm = find_program("helm")
-    if helm is None:
+def helm() -> str:
+    """Return Helm's path. Raises CannotJudge."""
+    path = find_program("helm")
+    if path is None:
         raise CannotJudge("helm is not installed", hint="labkit tools install helm")
-    return helm
-
-
-def _parse(data: bytes, name: str) -> list[_Object]:
-    try:
-        documents = list(read_yaml(data, name))
-    except LabkitError as error:
-        raise Unmet(error.message, "valid manifests") from None
-    objects: list[Any] = []
-    for document in documents:
-        items = document.get("items")
-        objects += items if isinstance(items, list) else [document]
-    for obj in objects:
-        match obj:
-            case {"kind": str(), "metadata": {"name": str()}}:
-                continue
-        raise Unmet(f"an object in {name} lacks one", "a `kind` and a `metadata.name`")
-    return objects
+    return path

@@ -3,17 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
+from pathlib import Path
 
-from labkit.lessons.checks.checks import Check, check_of
 from labkit.lessons.checks.exercise import Limits
+from labkit.load.application import Application
+from labkit.practice.project import chart_checks as chart
 from labkit.practice.project import image_checks as image
 from labkit.practice.project import kubernetes_checks as kube
 from labkit.practice.project import release
+from labkit.practice.project import rollout_checks as rollout
+from labkit.practice.project import route_checks as route
 from labkit.practice.project import service_checks as service
-from labkit.practice.project.compose import ComposeTrial, StackTrial
+from labkit.practice.project import survival_checks as survival
+from labkit.practice.project.compose import ComposeTrial, StackTrial, image_trial
 from labkit.practice.project.kubernetes import ChartTrial, KubeTrial
+from labkit.practice.project.requirement import NotApplicable, Requirement
 from labkit.practice.project.trial import Trial
+from labkit.practice.project.writes import ledger_of
 
 LIMITS = Limits(cell_s=900, total_s=1000, memory_bytes=3 << 30, disk_bytes=2 << 30)
 """The limits of the disposable lab, for the learner's check and for the grader."""
@@ -26,89 +33,99 @@ class Milestone:
     number: int
     chapter: str
     title: str
-    trial: type[Trial]
-    checks: tuple[Check, ...]
-    added_after: Mapping[Callable[..., object], str] = field(default_factory=dict, compare=False)
-    """The last release that lacked a requirement, by the requirement's function."""
+    trial: Callable[[Path, Application], Trial]
+    preconditions: tuple[Requirement, ...]
+    """What must hold too, but earns no points: an earlier milestone has asked for it."""
+    goals: tuple[Requirement, ...]
+    added_after: Mapping[Requirement, str] = field(default_factory=dict, compare=False)
+    """The last release that lacked a requirement."""
+    premise: Callable[[Trial], object] = bool
+    """Raises NotApplicable if the milestone is not for an application of this design."""
+
+    def requirements(self, application: Application) -> list[Requirement]:
+        """Return what is checked for an application, in order."""
+        checked = dict.fromkeys((*self.preconditions, *self.goals))
+        return [item for item in checked if item.is_for(application)]
+
+    def release_without(self, requirement: Requirement) -> str:
+        """Return the last release that lacked a requirement here, or ""."""
+        return "0.10.0" if requirement is service.all_run else self.added_after.get(requirement, "")
 
     @property
     def tool_images(self) -> list[str]:
         """The images that the check itself needs."""
-        if any(check.function is kube.routes for check in self.checks):
-            return ["busybox", kube.GATEWAY_IMAGE]
-        return ["busybox"]
-
-    @property
-    def new_checks(self) -> list[Check]:
-        """The checks that the previous milestone does not meet already."""
-        earlier = [m for m in MILESTONES[: self.number - 1] if m.trial is self.trial]
-        known = {check.function for milestone in earlier for check in milestone.checks}
-        if self.number > 1:
-            known.add(image.builds)
-        return [check for check in self.checks if check.function not in known]
+        if release.uses_registry in self.goals:
+            return ["busybox", release.REGISTRY_IMAGE]
+        return ["busybox", route.GATEWAY_IMAGE] if route.routes_votes in self.goals else ["busybox"]
 
 
-_GATES = {
-    *(image.builds, image.serves, image.votes_with_volume),
-    *(service.has_compose_file, service.has_stack_file, service.publishes, service.uses_redis),
-    *(kube.has_manifests, kube.has_chart, kube.service_answers, kube.routes),
-    release.releases_commit,
-}
+def _has_data_directory(trial: Trial) -> None:
+    if not trial.app.data_directory:
+        ledger_of(trial)
+        where = "keeps its data in {store}, and none in its own container. Milestone 4 checks that"
+        raise NotApplicable(trial.say("{service} " + where))
 
 
-def _requirements(*functions: Callable[..., object]) -> tuple[Check, ...]:
-    return tuple(replace(check_of(function), is_gate=function in _GATES) for function in functions)
+def _is_not_kustomized(trial: Trial) -> None:
+    assert isinstance(trial, ChartTrial)
+    is_kustomized = trial.is_kustomization(trial.app.manifests[0]) and not trial.has_chart
+    if is_kustomized and not trial.app.is_poll:
+        raise NotApplicable("the project is packaged with Kustomize, and needs no chart")
 
 
-_IMAGE = _requirements(image.builds, image.serves)
-_COMPOSE = _requirements(
-    image.builds, service.has_compose_file, service.publishes, service.uses_redis
+_WORKS = (service.uses_redis, service.reads_back, service.all_run)
+_IMAGE = (image.builds, image.serves)
+_COMPOSE = (image.builds, service.has_compose_file, service.publishes, *_WORKS)
+_STACK = (image.builds, service.has_stack_file, service.publishes, *_WORKS)
+_MANIFESTS = (image.builds, kube.has_manifests, kube.service_answers, *_WORKS)
+_CHART = (image.builds, chart.has_chart, kube.service_answers, *_WORKS)
+_SHIPPED = (image.builds, survival.is_described, survival.starts, *_WORKS)
+
+_GOOD_IMAGE = (image.is_not_root, image.stops, image.caches_dependencies, image.has_no_secret)
+_VOLUME = (image.writes_to_volume, image.volume_keeps_data)
+_STORE = (service.is_store_private, service.keeps_data, service.has_no_bound_data)
+_HEALTH = (
+    *(service.waits_for_store, service.tests_store, service.restarts),
+    *(service.notices_outage, service.tests_service),
 )
-_STACK = _requirements(image.builds, service.has_stack_file, service.publishes, service.uses_redis)
-_MANIFESTS = _requirements(
-    image.builds, kube.has_manifests, kube.service_answers, service.uses_redis
+_UPDATE = (service.is_replicated, service.updates_stack, service.keeps_data)
+_ROLLOUT = (
+    *(rollout.drains, rollout.survives_deletion, rollout.rolls_out),
+    *(rollout.holds_back_release_without_redis, rollout.holds_back_silent_release),
 )
-_CHART = _requirements(image.builds, kube.has_chart, kube.service_answers, service.uses_redis)
-
-_GOOD_IMAGE = _requirements(
-    image.is_not_root, image.stops, image.caches_dependencies, image.has_no_secret
+_ROUTE = (route.routes_votes, route.routes_requests, route.routes_one_host)
+_CONFINEMENT = (
+    *(image.is_not_root, kube.is_read_only, kube.is_unprivileged, kube.has_no_token),
+    *(kube.is_store_isolated, service.keeps_data),
 )
-_VOLUME = _requirements(image.is_not_root, image.votes_with_volume, image.volume_keeps_votes)
-_STORE = _requirements(
-    service.is_redis_private, service.redis_keeps_votes, service.has_no_bound_data
+_VALUES = (
+    *(chart.has_replicas_value, chart.has_greeting_value, chart.has_image_value),
+    *(chart.can_set_replicas, chart.can_set_image),
 )
-_HEALTH = _requirements(
-    service.waits_for_redis, service.tests_redis, service.restarts, service.notices_outage
-)
-_UPDATE = _requirements(service.is_replicated, service.updates_stack, service.redis_keeps_votes)
-_ROLLOUT = _requirements(kube.drains, kube.rolls_out, kube.holds_back_bad_release)
-_ROUTE = _requirements(kube.routes, kube.routes_one_host)
-_CONFINEMENT = _requirements(
-    image.is_not_root,
-    kube.is_read_only,
-    kube.is_unprivileged,
-    kube.has_no_token,
-    kube.is_redis_isolated,
-    service.redis_keeps_votes,
-)
-_VALUES = _requirements(kube.has_replicas_value, kube.has_greeting_value, kube.has_image_value)
-_PIPELINE = _requirements(
-    image.builds,
-    release.releases_commit,
-    release.releases_revert,
-    release.holds_back_broken_commit,
+_PIPELINE = (
+    *(release.releases_commit, service.all_run, release.releases_revert),
+    *(release.uses_registry, release.holds_back_broken_commit),
 )
 
 MILESTONES = (
-    Milestone(1, "00", "Your first image", Trial, _IMAGE + _requirements(image.has_own_greeting)),
-    Milestone(2, "05", "A good Dockerfile", Trial, _IMAGE + _GOOD_IMAGE),
-    Milestone(3, "07", "Data that survives", Trial, _IMAGE + _VOLUME),
+    Milestone(1, "00", "Your first image", image_trial, (), (*_IMAGE, image.has_own_greeting)),
+    Milestone(2, "05", "A good Dockerfile", image_trial, _IMAGE, _GOOD_IMAGE),
+    Milestone(
+        3,
+        "07",
+        "Data that survives",
+        Trial,
+        (*_IMAGE, image.is_not_root),
+        _VOLUME,
+        premise=_has_data_directory,
+    ),
     Milestone(
         4,
         "09",
         "Compose",
         ComposeTrial,
-        _COMPOSE + _STORE,
+        _COMPOSE,
+        (*_COMPOSE[1:], *_STORE),
         added_after={service.has_no_bound_data: "0.9.0"},
     ),
     Milestone(
@@ -116,24 +133,45 @@ MILESTONES = (
         "10",
         "Health",
         ComposeTrial,
-        _COMPOSE + _HEALTH,
-        added_after={service.tests_redis: "0.9.0"},
+        _COMPOSE,
+        _HEALTH,
+        added_after={service.tests_store: "0.9.0"},
     ),
-    Milestone(6, "14", "A stack", StackTrial, _STACK + _UPDATE),
-    Milestone(7, "16", "Manifests", KubeTrial, _MANIFESTS + _requirements(service.is_replicated)),
-    Milestone(8, "16", "A rollout without failed requests", KubeTrial, _MANIFESTS + _ROLLOUT),
-    Milestone(9, "17", "A route", KubeTrial, _MANIFESTS + _ROUTE),
+    Milestone(6, "14", "A stack", StackTrial, _STACK, (*_STACK[1:], *_UPDATE)),
     Milestone(
-        10, "18", "A claim", KubeTrial, _MANIFESTS + _requirements(service.redis_keeps_votes)
+        7, "16", "Manifests", KubeTrial, _MANIFESTS, (*_MANIFESTS[1:], service.is_replicated)
     ),
+    Milestone(
+        8,
+        "16",
+        "A rollout without failed requests",
+        KubeTrial,
+        _MANIFESTS,
+        _ROLLOUT,
+        premise=service.require_shared_data,
+    ),
+    Milestone(9, "17", "A route", KubeTrial, _MANIFESTS, _ROUTE),
+    Milestone(10, "18", "A claim", KubeTrial, _MANIFESTS, (service.keeps_data,), premise=ledger_of),
     Milestone(
         11,
         "21",
         "Least privilege",
         KubeTrial,
-        _MANIFESTS + _CONFINEMENT,
-        added_after={service.redis_keeps_votes: "0.9.0"},
+        _MANIFESTS,
+        _CONFINEMENT,
+        added_after={service.keeps_data: "0.9.0"},
     ),
-    Milestone(12, "23", "A chart", ChartTrial, _CHART + _VALUES),
-    Milestone(13, "26", "Shipping with Git", release.ReleaseTrial, _PIPELINE),
+    Milestone(
+        12, "23", "A chart", ChartTrial, _CHART, (*_CHART[1:], *_VALUES), premise=_is_not_kustomized
+    ),
+    Milestone(
+        13,
+        "26",
+        "Shipping with Git",
+        release.ReleaseTrial,
+        (image.builds,),
+        _PIPELINE,
+        added_after={release.uses_registry: "0.10.0"},
+    ),
+    Milestone(14, "26", "What it survives", survival.shipped_trial, _SHIPPED, (survival.survives,)),
 )

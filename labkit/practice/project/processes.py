@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
+from labkit.lessons.checks.state.engine_view import Container
 from labkit.practice.project.trial import Trial
 
 _READ = """cd /proc/{pid} && cat status || exit
@@ -15,7 +17,7 @@ echo Root: $(awk '$2 == "/" {{ print $4 }}' mounts)"""
 
 @dataclass(frozen=True)
 class Process:
-    """A process of `web` or `redis`."""
+    """A process of the application."""
 
     label: str
     is_root: bool
@@ -25,14 +27,14 @@ class Process:
     has_writable_root: bool
 
 
-def server_processes(trial: Trial, *services: str) -> list[Process]:
+def server_processes(trial: Trial, services: Mapping[str, Iterable[Container]]) -> list[Process]:
     """Return the processes that hold a listening socket, or all of a container that has none.
 
     An init or an entrypoint that only starts the server as another user is thus left out.
     """
     servers = []
-    for service in services:
-        for container in trial.running(service):
+    for service, containers in services.items():
+        for container in containers:
             processes = []
             for _, pid, *_, command in trial.node.top(container.id):
                 result = trial.on_host(_READ.format(pid=int(pid)))

@@ -1,37 +1,38 @@
-"""The grader's sandbox as the disposable lab of a learner's check."""
+"""The grader's sandbox as the disposable lab of a learner's check.
+
+The checks keep an image store of their own, with the project's base images and its build cache.
+A first lab writes to it. The lab that judges only reads it, and runs the same builds as a grader
+does, so a cache that is out of date costs time, and changes no verdict.
+"""
 
 from __future__ import annotations
 
+import hashlib
+import os
 from collections.abc import Callable
 from contextlib import closing, suppress
 from pathlib import Path
 
 from labkit.base.errors import LabkitError, Unavailable
-from labkit.client.storage import shrinking_grader_store
+from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
 from labkit.grading.replay.saved_outputs import output_text
 from labkit.grading.sandbox.factory import open_factory
-from labkit.grading.sandbox.interface import BaseLab
+from labkit.grading.sandbox.interface import BaseLab, BaseLabFactory
 from labkit.grading.sandbox.outer_index import PACKAGES_NEED
-from labkit.grading.self_check import prepare_images
+from labkit.grading.self_check import own_images_version, prepare_images
 from labkit.lessons.checks.exercise import Exercise
-from labkit.practice.project.builds import base_images
+from labkit.load.application import read_application
 from labkit.practice.project.findings import Findings
 from labkit.practice.project.milestones import LIMITS, Milestone
+from labkit.practice.project.trial import Trial
+from labkit.records.labs.disk_usage import project_store
 
 _Notify = Callable[[str], None]
+_BUILD_CACHE_BYTES = 1 << 30
+_NOT_BUILT = (".yaml", ".yml", ".md", ".reference")
 
 
-def _images(milestone: Milestone, directory: Path) -> tuple[str, ...]:
-    """Return the images that the project names, and the check's own."""
-    trial = milestone.trial(directory, directory.parent, print)
-    names = {*milestone.tool_images, *base_images(directory / "Dockerfile")}
-    with suppress(LabkitError):  # a requirement reports the same error
-        trial.load()
-        names |= trial.images()
-    return tuple(name for name in sorted(names) if trial.own_image(name) != trial.image)
-
-
-@shrinking_grader_store()
 def judge_copy(milestone: Milestone, folder: Path, notify: _Notify) -> Findings:
     """Judge `folder`/project, in a temporary directory that holds nothing else."""
     exercise = Exercise(
@@ -45,9 +46,10 @@ def judge_copy(milestone: Milestone, folder: Path, notify: _Notify) -> Findings:
         limits=LIMITS,
         checks=(),
     )
+    store = project_store(LabPaths.from_environment())
     try:
-        with open_factory() as factory:
-            if problems := prepare_images(exercise, factory, notify):
+        with open_factory(images=store) as factory:
+            if problems := _prepare(exercise, factory, store / "prepared", notify):
                 return Findings(undecided=problems[0])
             with closing(factory.open(exercise)) as lab:
                 return _follow(lab, milestone, notify)
@@ -55,19 +57,74 @@ def judge_copy(milestone: Milestone, folder: Path, notify: _Notify) -> Findings:
         return Findings(undecided=f"the disposable lab failed: {error}; see `labkit doctor`")
 
 
+def _images(milestone: Milestone, directory: Path) -> tuple[str, ...]:
+    """Return the images that the project names, and the check's own."""
+    names = set(milestone.tool_images)
+    with suppress(LabkitError):  # a requirement reports the same error
+        trial = milestone.trial(directory, read_application(directory))
+        names |= {name for name in trial.build_images() if not trial.built_as(name)}
+        trial.load()
+        names |= {name for name in trial.images() if not trial.built_as(name)}
+    return tuple(sorted(names))
+
+
+def _prepare(exercise: Exercise, factory: BaseLabFactory, mark: Path, notify: _Notify) -> list[str]:
+    """Fill the store, unless `mark` shows that it has these images, and this work was built."""
+    state = f"{own_images_version()} {_fingerprint(exercise.folder / 'project')}"
+    known: list[str] = []
+    with suppress(OSError):
+        known = mark.read_text("utf-8").split("\n")
+    known = known if known[:1] == [state] else [state]
+    if set(exercise.images) <= set(known):
+        return []
+
+    def build(lab: BaseLab) -> None:
+        _run(lab, f"from {__name__} import fill_build_cache; fill_build_cache()")
+
+    problems = prepare_images(exercise, factory, notify, then=build)
+    if not problems:
+        replace_file(mark, "\n".join(dict.fromkeys([*known, *exercise.images])))
+    return problems
+
+
+def _fingerprint(directory: Path) -> str:
+    """Return a value that changes with the files that a build is likely to read."""
+    digest = hashlib.sha256()
+    for parent, directories, names in os.walk(directory):
+        directories.sort()
+        for path in (Path(parent, name) for name in sorted(names)):
+            if path.suffix not in _NOT_BUILT:
+                status = path.lstat()
+                entry = path.relative_to(directory), status.st_size, status.st_mtime_ns
+                digest.update(repr(entry).encode())
+    return digest.hexdigest()
+
+
+def fill_build_cache() -> None:
+    """Build the directory `project` in the lab that writes the store, and keep only the cache."""
+    directory = Path("project").resolve()
+    with suppress(LabkitError):  # the lab that judges gets the same error
+        trial = Trial(directory, read_application(directory))
+        try:
+            trial.build_all()
+        finally:
+            trial.attempt(f"docker rmi {' '.join(f'{name}:1' for name in trial.app.builds)}")
+            trial.attempt(f"docker builder prune -f --keep-storage {_BUILD_CACHE_BYTES}")
+
+
+def _run(lab: BaseLab, source: str) -> str:
+    outcome = lab.session.run(source, LIMITS.cell_s)
+    if not outcome.ok:
+        errors = [output["evalue"] for output in outcome.outputs if "evalue" in output]
+        raise Unavailable("; ".join(errors) or "the check was interrupted")
+    return output_text(outcome.outputs).rstrip()
+
+
 def _follow(lab: BaseLab, milestone: Milestone, notify: _Notify) -> Findings:
     """Run a cell for each requirement, because a cell's output arrives only at its end."""
-
-    def run(source: str) -> str:
-        outcome = lab.session.run(source, LIMITS.cell_s)
-        if not outcome.ok:
-            errors = [output["evalue"] for output in outcome.outputs if "evalue" in output]
-            raise Unavailable("; ".join(errors) or "the check was interrupted")
-        return output_text(outcome.outputs).rstrip()
-
     lab.wait_ready()
-    run("from labkit.practice.project.findings import judge_here")
-    run(f"entries = judge_here({milestone.number})")
-    while entry := run("print(next(entries, ''))"):
+    _run(lab, "from labkit.practice.project.findings import judge_here")
+    _run(lab, f"entries = judge_here({milestone.number})")
+    while entry := _run(lab, "print(next(entries, ''))"):
         notify(entry)
     return Findings.from_answers(lab.answers())

@@ -1,54 +1,95 @@
-"""The requirements on `web` and `redis` as services. Kubernetes' milestones share some of them."""
+"""The requirements on the application's services. Kubernetes' milestones share some of them."""
 
 from __future__ import annotations
 
 import shlex
+import time
 from collections.abc import Iterator
 from dataclasses import replace
 
-from labkit.base.types import JsonDict
-from labkit.lessons.checks.availability import expect_no_failures
-from labkit.lessons.checks.checks import Verdict, check, eventually, expect
+from labkit.base.polling import wait_until
+from labkit.lessons.checks.checks import Verdict, eventually, expect
 from labkit.lessons.checks.probes import expect_failing_health_check
 from labkit.lessons.checks.state.errors import CannotJudge
 from labkit.practice.project.compose import ComposeTrial, StackTrial
-from labkit.practice.project.image_checks import expect_page, expect_votes_survive
+from labkit.practice.project.image_checks import expect_page
 from labkit.practice.project.kubernetes import KubeTrial
-from labkit.practice.project.trial import PORT, START_S, Trial
+from labkit.practice.project.manifests import of_kind, replicas_of, values_of
+from labkit.practice.project.members import broken, unsettled
+from labkit.practice.project.requirement import NotApplicable, file_requirement, requirement
+from labkit.practice.project.runner import require
+from labkit.practice.project.traffic import expect_no_loss, measure
+from labkit.practice.project.trial import START_S, Trial
+from labkit.practice.project.writes import expect_survival, ledger_of
 
 REDIS_PING = r"(printf 'PING\r\nQUIT\r\n'; sleep 1) | timeout 3 nc {host} {port}"
 _HEALTH_TIMEOUT_S = 30.0
 
 
-@check(title="compose.yaml describes web and redis")
+def stores_of(trial: Trial) -> tuple[str, ...]:
+    """Return the services that keep the data. Raises NotApplicable if there are none."""
+    if not trial.app.stores:
+        raise NotApplicable(f"{trial.app.service} has no other service that stores its data")
+    return trial.app.stores
+
+
+def require_shared_data(trial: Trial) -> None:
+    """Raise NotApplicable if replicas of the application's service could not share its data."""
+    if trial.app.data_directory and not trial.app.stores:
+        raise NotApplicable(
+            trial.say("{service} keeps its data in {directory}, so only one replica can run")
+        )
+
+
+# -- the application runs ------------------------------------------------------------------------
+
+
+@file_requirement("compose.yaml describes {services}", is_gate=True)
 def has_compose_file(trial: ComposeTrial) -> bool:
     trial.load()
     return True
 
 
-@check(title="stack.yaml describes web and redis")
+@file_requirement("stack.yaml describes {services}", is_gate=True)
 def has_stack_file(trial: StackTrial) -> bool:
     trial.load()
     return True
 
 
-@check(title="It starts, and the page answers on a published port")
+def _publishes_port(trial: ComposeTrial) -> Verdict:
+    ports = trial.published_ports(trial.entry)
+    hint = f'In `ports`, the host\'s port comes first: "8000:{trial.entry_port}".'
+    if not (ports or trial.app.is_poll) and any(map(trial.published_ports, trial.services)):
+        hint = "If visitors come through a proxy, name that as `entry` in labkit.toml."
+    return expect(
+        trial.entry_port in ports,
+        expected=f"{trial.entry} publishes its port {trial.entry_port}",
+        found=f"it publishes {ports or 'none'}",
+        hint=hint,
+    )
+
+
+@requirement(
+    "It starts, and {page} answers on a published port", in_files=_publishes_port, is_gate=True
+)
 def publishes(trial: ComposeTrial) -> Verdict:
-    ports = [port["target"] for port in trial.services["web"].get("ports") or ()]
-    if PORT not in ports:
-        return expect(
-            False,
-            expected=f"web publishes its port {PORT}",
-            found=f"it publishes {ports or 'none'}",
-            hint=f'In `ports`, the host\'s port comes first: "8000:{PORT}".',
-        )
     trial.deploy()
-    return expect_page(trial) and trial.expect_available(trial.url, "Each replica must answer.")
+    return expect_page(trial) and expect_steady_answers(trial, "Each replica must answer.")
 
 
-@check(title="A vote is stored in Redis")
+def expect_steady_answers(trial: Trial, hint: str) -> Verdict:
+    """Send many requests, unless the entry is a proxy that keeps the health path to itself."""
+    if trial.app.is_poll:
+        return trial.expect_available(trial.url, hint)
+    if trial.entry != trial.app.service and trial.request().exit_code:
+        return expect(True, expected="an answer", found="an answer")
+    arguments = ["--header", f"Host:{trial.host}", trial.url + trial.home]
+    return trial.expect_available(shlex.join(arguments), hint)
+
+
+@requirement("A vote is stored in Redis", only="poll", is_gate=True)
 def uses_redis(trial: Trial) -> Verdict:
-    trial.vote()
+    ledger_of(trial).write()
     eventually(lambda: expect(trial.shell("redis"), expected="", found=""), START_S / 3)
     keyspace = trial.shell("redis")(["redis-cli", "info", "keyspace"]).stdout
     if "Keyspace" not in keyspace:
@@ -62,83 +103,196 @@ def uses_redis(trial: Trial) -> Verdict:
     return expect("keys=" in keyspace, expected="a key after a vote", found="none", hint=hint)
 
 
-@check(title="Redis publishes no port")
-def is_redis_private(trial: ComposeTrial) -> Verdict:
-    # The host's network, or a port of another service, can expose it too.
-    ports = {"6379"}
-    for container in trial.world.containers(all=False):
-        for bindings in (container.details["NetworkSettings"].get("Ports") or {}).values():
-            ports.update(binding["HostPort"] for binding in bindings or ())
-    exposures = ["redis has `ports`"] if trial.services["redis"].get("ports") else []
-    for port in sorted(ports):
-        reply = trial.visit(REDIS_PING.format(host="127.0.0.1", port=port)).stdout
-        if reply.startswith(("+PONG", "-NOAUTH")):
-            exposures.append(f"Redis answers on the host's port {port}")
+@requirement("A write through {entry} can be read back", only="own", is_gate=True)
+def reads_back(trial: Trial) -> bool:
+    ledger_of(trial).write()
+    return True
+
+
+@requirement("Every part of the application keeps running, or completes")
+def all_run(trial: Trial) -> Verdict:
+    def is_decided() -> bool:
+        members = trial.members()
+        return bool(broken(members)) or not unsettled(members, time.time())
+
+    wait_until(is_decided, 1.5 * START_S, every_s=0.3)
+    members = trial.members()
+    failing = broken(members) or unsettled(members, time.time())
+    states = {"crashed": "crashes", "failed": "has failed", "running": "keeps restarting"}
+    found = [f"{item.name} {states.get(item.state, 'does not become ready')}" for item in failing]
+    return expect(
+        not failing,
+        expected="nothing crashes or fails",
+        found="\n".join([*found, trial.explanation()]).strip() if failing else "nothing does",
+    )
+
+
+def _states_replicas(trial: StackTrial | KubeTrial) -> Verdict | bool:
+    require_shared_data(trial)
+    if isinstance(trial, StackTrial):
+        count = (trial.services[trial.app.service].get("deploy") or {}).get("replicas", 1)
+    else:
+        workload = trial.workloads[trial.app.service]
+        if workload["kind"] == "DaemonSet":
+            raise NotApplicable(f"{trial.app.service} has a Pod on each node")
+        if of_kind(trial.objects, "HorizontalPodAutoscaler"):
+            return True
+        count = replicas_of(workload)
+    return expect(count != 1, expected="2 or more `replicas`", found=count)
+
+
+@requirement("At least two replicas of {service} run", in_files=_states_replicas)
+def is_replicated(trial: Trial) -> Verdict:
+    def has_replicas() -> Verdict:
+        count = len(trial.shells(trial.app.service))
+        return expect(count > 1, expected="2 or more running `replicas`", found=count)
+
+    return eventually(has_replicas, START_S / 3)
+
+
+# -- its data ------------------------------------------------------------------------------------
+
+
+def _states_no_port(trial: ComposeTrial) -> Iterator[Verdict]:
+    for store in stores_of(trial):
+        ports = trial.services[store].get("ports") or ()
+        # For a developer's own tools, a port on loopback is a usual and harmless choice.
+        is_local = not trial.app.is_poll and all(p.get("host_ip") == "127.0.0.1" for p in ports)
+        is_on_host = trial.services[store].get("network_mode") == "host"
+        yield _expect_private(trial, [] if is_local or not ports else [f"{store} has `ports`"])
+        yield _expect_private(trial, [f"{store} has the host's network"] if is_on_host else [])
+
+
+def _expect_private(trial: ComposeTrial, exposures: list[str]) -> Verdict:
     return expect(
         not exposures,
-        expected="only other services reach Redis",
+        expected=trial.say("only other services reach {store}"),
         found="; ".join(exposures),
         hint="Services reach each other by name, without a port on the host.",
     )
 
 
-@check(title="The votes survive when Redis is replaced")
-def redis_keeps_votes(trial: ComposeTrial | KubeTrial) -> Verdict:
+@requirement("{store} publishes no port", in_files=_states_no_port)
+def is_store_private(trial: ComposeTrial) -> Verdict | bool:
+    if not trial.app.is_poll:
+        return True
+    ports = {"6379"}  # a port of another service can expose it too
+    for container in trial.world.containers(all=False):
+        for bindings in (container.details["NetworkSettings"].get("Ports") or {}).values():
+            ports.update(binding["HostPort"] for binding in bindings or ())
+    probes = [f"{REDIS_PING.format(host='127.0.0.1', port=p)} | sed 's/^/{p} /' &" for p in ports]
+    replies = [line.split() for line in trial.visit(f"{' '.join(probes)} wait").stdout.splitlines()]
+    exposed = sorted({words[0] for words in replies if words[1:2] in (["+PONG"], ["-NOAUTH"])})
+    return _expect_private(trial, [f"Redis answers on the host's port {p}" for p in exposed])
+
+
+def _storage_hint(trial: ComposeTrial | KubeTrial) -> str:
     storage = "PersistentVolumeClaim" if isinstance(trial, KubeTrial) else "named volume"
-    hint = f"Redis must save to /data, and a {storage} must be mounted there."
-    return expect_votes_survive(trial, trial.replace_redis, hint)
+    if trial.app.is_poll:
+        return f"Redis must save to /data, and a {storage} must be mounted there."
+    holder = trial.say("{store}" if trial.app.stores else "{service}")
+    return f"A {storage} must be mounted at the very directory to which {holder} writes its data."
 
 
-@check(title="The votes are not in a bind mount")
-def has_no_bound_data(trial: ComposeTrial) -> Verdict:
-    before = trial.vote()
-    trial.compose("down --volumes")
-    trial.compose("up -d")
+def _has_storage(trial: ComposeTrial | KubeTrial) -> Verdict:
+    ledger_of(trial)  # it does not apply without writes
+    holders = [*trial.app.stores, *([] if trial.app.is_poll else [trial.app.service])]
+    if isinstance(trial, KubeTrial):
+        keys = ("persistentVolumeClaim", "volumeClaimTemplates")
+        has_storage = any(values_of([trial.workloads[name] for name in holders], *keys))
+    else:
+        mounts = [item for name in holders for item in trial.services[name].get("volumes") or ()]
+        has_storage = any(mount.get("source") for mount in mounts)
     return expect(
-        trial.votes() != before,
-        expected="the votes are deleted with the volumes",
+        has_storage,
+        expected="storage that outlasts a container",
+        found=f"{' and '.join(trial.app.stores or holders)} has none",
+        hint=_storage_hint(trial),
+    )
+
+
+@requirement("The {writes} survive when {replaced} replaced", in_files=_has_storage)
+def keeps_data(trial: ComposeTrial | KubeTrial) -> Verdict:
+    return expect_survival(trial, trial.replace_data_holders, _storage_hint(trial))
+
+
+@requirement("The {writes} are not in a bind mount")
+def has_no_bound_data(trial: ComposeTrial) -> Verdict | bool:
+    mounts = [mount for item in trial.services.values() for mount in item.get("volumes") or ()]
+    if not any(mount["type"] == "bind" and not mount.get("read_only") for mount in mounts):
+        return True
+
+    def start_afresh() -> None:
+        trial.compose("down --volumes")
+        trial.compose("up -d")
+
+    return expect(
+        not expect_survival(trial, start_afresh, ""),
+        expected=trial.say("the {writes} are deleted with the volumes"),
         found="they are still there",
         hint="A source that begins with ./ is a bind mount. Give a name, and list it in `volumes`.",
     )
 
 
-@check(title="At least two replicas of web run", wait_s=START_S / 3)
-def is_replicated(trial: Trial) -> Verdict:
-    count = len(trial.shells("web"))
-    return expect(count > 1, expected="2 or more running `replicas`", found=count)
+# -- its health ----------------------------------------------------------------------------------
 
 
-@check(title="web waits until Redis is healthy")
-def waits_for_redis(trial: ComposeTrial) -> Verdict:
-    dependency = (trial.services["web"].get("depends_on") or {}).get("redis") or {}
+@file_requirement("{service} waits until {store} is healthy")
+def waits_for_store(trial: ComposeTrial) -> Iterator[Verdict]:
+    # It may wait for a migration, which waits for the store.
+    conditions, pending = dict[str, set[str]](), [trial.app.service]
+    while pending:
+        for name, need in (trial.services.get(pending.pop(), {}).get("depends_on") or {}).items():
+            pending += [] if name in conditions else [name]
+            conditions.setdefault(name, set()).add(need["condition"])
+    for store in stores_of(trial):
+        yield expect(
+            "service_healthy" in conditions.get(store, ()),
+            expected=f"{trial.app.service} depends on {store}, with the condition service_healthy",
+            found=", ".join(sorted(conditions.get(store, ()))) or f"it does not depend on {store}",
+            hint=f"`depends_on` takes a condition, which needs a health check of {store}.",
+        )
+
+
+def _expect_failure_while_idle(trial: ComposeTrial, service: str) -> Verdict:
+    config = trial.running(service)[0].details["Config"]
+    test = (config.get("Healthcheck") or {}).get("Test") or []
+    environment = () if trial.app.is_poll else config.get("Env") or ()
+    return expect_failing_health_check(trial.world, config["Image"], test, {}, env=environment)
+
+
+@requirement("{store} is not healthy before it listens")
+def tests_store(trial: ComposeTrial) -> Iterator[Verdict]:
+    for store in stores_of(trial):
+        hint = f"Give {store} a health check that asks its server, as `pg_isready` does."
+        if trial.app.is_poll:
+            hint = "Give redis a health check that runs `redis-cli -e ping`."
+        yield replace(_expect_failure_while_idle(trial, store), hint=hint)
+
+
+def _has_restart_policy(trial: ComposeTrial) -> Verdict:
+    service = trial.services[trial.app.service]
+    policy = (service.get("deploy") or {}).get("restart_policy")
     return expect(
-        dependency.get("condition") == "service_healthy",
-        expected="web depends on redis, with the condition service_healthy",
-        found=dependency.get("condition", "it does not depend on redis"),
-        hint="`depends_on` takes a condition, which needs a health check of redis.",
+        policy is not None or service.get("restart", "no") != "no",
+        expected=trial.say("{service} runs again after its process was killed"),
+        found="it has no `restart`",
+        hint="Give it a restart policy.",
     )
 
 
-@check(title="Redis is not healthy before it listens")
-def tests_redis(trial: ComposeTrial) -> Verdict:
-    config = trial.running("redis")[0].details["Config"]
-    test = (config.get("Healthcheck") or {}).get("Test") or []
-    verdict = expect_failing_health_check(trial.world, config["Image"], test, faults={})
-    return replace(verdict, hint="Give redis a health check that runs `redis-cli -e ping`.")
-
-
-@check(title="web starts again after a crash")
+@requirement("{service} starts again after a crash", in_files=_has_restart_policy)
 def restarts(trial: ComposeTrial) -> Verdict:
-    before = trial.running("web")[0]
+    before = trial.running(trial.app.service)[0]
     # `docker kill` would count as a deliberate stop, after which no policy restarts it.
     if trial.on_host(f"kill -KILL {before.pid}").exit_code:
-        raise CannotJudge("the check could not kill the process of web")
+        raise CannotJudge(trial.say("the check could not kill the process of {service}"))
 
     def has_restarted() -> Verdict:
         container = trial.world.container(before.id)
         return expect(
             container.started_at != before.started_at,
-            expected="web runs again after its process was killed",
+            expected=trial.say("{service} runs again after its process was killed"),
             found=f"it is {container.state}",
             hint="Give it a restart policy.",
         )
@@ -149,45 +303,53 @@ def restarts(trial: ComposeTrial) -> Verdict:
     return verdict
 
 
-@check(title="The health check of web passes, and fails while Redis is down")
-def notices_outage(trial: ComposeTrial) -> Iterator[Verdict]:
-    trial.page()
-    web = trial.running("web")[0]
-    form, *command = (web.details["Config"].get("Healthcheck") or {}).get("Test") or ["NONE"]
-    if form == "NONE":
-        yield expect(False, expected="a `healthcheck` for web", found="it has none")
-        return
+def _health_status(trial: ComposeTrial) -> int:
+    """Run the health check of the application's service, and return its exit status."""
+    container = trial.running(trial.app.service)[0]
+    form, *command = (container.details["Config"].get("Healthcheck") or {}).get("Test") or ["NONE"]
+    require(form != "NONE", "it has none", trial.say("a `healthcheck` for {service}"))
     shell = ["sh", "-c"] if form == "CMD-SHELL" else []
-    line = shlex.join(["docker", "exec", web.name, *shell, *command])
-    status = trial.attempt(line, timeout_s=_HEALTH_TIMEOUT_S).exit_code
-    hint = "The image lacks that program." if status in (126, 127) else ""
-    yield expect(not status, expected="it passes while the page works", found="it fails", hint=hint)
-    if status:
-        return
+    line = shlex.join(["docker", "exec", container.name, *shell, *command])
+    return trial.attempt(line, timeout_s=_HEALTH_TIMEOUT_S).exit_code
+
+
+def _expect_healthy(trial: ComposeTrial) -> Verdict:
+    def passes() -> Verdict:
+        status = _health_status(trial)
+        hint = "The image lacks that program." if status in (126, 127) else ""
+        expected = "it passes while the application works"
+        return expect(not status, expected=expected, found="it fails", hint=hint, final=bool(hint))
+
+    trial.page()
+    # A proxy may answer before the service that has just been restarted does.
+    return passes() or eventually(passes, 0 if trial.app.is_poll else START_S / 4)
+
+
+@requirement("The health check of web passes, and fails while Redis is down", only="poll")
+def notices_outage(trial: ComposeTrial) -> Verdict:
+    if not (verdict := _expect_healthy(trial)):
+        return verdict
     trial.compose("stop redis")
-    has_failed = trial.attempt(line, timeout_s=_HEALTH_TIMEOUT_S).exit_code
+    has_failed = _health_status(trial)
     hint = "Request /healthz, and exit with an error unless its status is 200."
     if not has_failed and not trial.request("/healthz").exit_code:
         hint = "The application's /healthz must fail while Redis is down."
-    yield expect(has_failed, expected="it fails without Redis", found="it passes", hint=hint)
+    return expect(has_failed, expected="it fails without Redis", found="it passes", hint=hint)
 
 
-@check(title="No request fails while the tasks of web are replaced")
+@requirement("The health check of {service} passes, and fails unless it listens", only="own")
+def tests_service(trial: ComposeTrial) -> Verdict:
+    hint = f"Request {trial.app.health}, and exit with an error unless its status is 200."
+    verdict = _expect_healthy(trial)
+    return verdict and replace(_expect_failure_while_idle(trial, trial.app.service), hint=hint)
+
+
+@requirement("No request fails while the tasks of {service} are replaced")
 def updates_stack(trial: StackTrial) -> Verdict:
+    require_shared_data(trial)
     hint = "Another task must serve while one stops, and that one must finish its requests."
-    if not trial.running("web")[0].details["Config"].get("Healthcheck"):
+    if not trial.running(trial.app.service)[0].details["Config"].get("Healthcheck"):
         hint = "Swarm sends requests to a new task at once, unless it has a health check."
-    with trial.measure(f"{trial.name}_web") as load:
-        trial.update("web")
+    with measure(trial, f"{trial.name}_{trial.entry}") as load:
+        trial.update(trial.app.service)
     return expect_no_loss(load, hint)
-
-
-def expect_no_loss(load: JsonDict, hint: str) -> Verdict:
-    """Judge the result of `Trial.measure`. A failure names its cause, if the record shows one."""
-    causes = [cause["cause"] for cause in load["causes"]]
-    if load["problem"] or set(causes) == {"machine"}:
-        reason = load["problem"] or "requests timed out while the machine was overloaded"
-        raise CannotJudge(reason, hint="check again")
-    verdict = expect_no_failures(load["answered"], load["failed"], hint=hint)
-    sentences = [cause["sentence"] for cause in load["causes"] if cause["cause"] != "unknown"]
-    return replace(verdict, found="\n".join([verdict.found, *sentences]))

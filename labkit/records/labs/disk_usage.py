@@ -23,6 +23,11 @@ def grader_store(paths: LabPaths) -> Path:
     return paths.own.home / "grading" / "images"
 
 
+def project_store(paths: LabPaths) -> Path:
+    """Return the image store of the sandboxes in which a learner checks their project."""
+    return grader_store(paths).with_name("project")
+
+
 def package_directories(own: LabPaths) -> list[Path]:
     """Return the directories with downloaded packages, whose files may be deleted at any time."""
     from labkit.base.lab.package_index import KINDS
@@ -50,7 +55,8 @@ def measure_home(own: LabPaths) -> Counter[str]:
     cache, labs = own.image_cache, all_labs(own)
     parts = {own.home: OWN, cache: CACHE, own.home / "catalog": CACHE, own.home / "bytecode": CACHE}
     parts |= dict.fromkeys(package_directories(own), UNUSED_CACHE)
-    parts |= {grader_store(own): HAND_INS, own.home / "trash": TRASH, own.lessons / ".trash": TRASH}
+    parts |= {grader_store(own): HAND_INS, project_store(own): HAND_INS}
+    parts |= {own.home / "trash": TRASH, own.lessons / ".trash": TRASH}
     parts |= {lab.paths.home: lab.name for lab in labs}
     parts |= {volume_trash_path(paths): TRASH for paths in (own, *(lab.paths for lab in labs))}
     entries = [*cache.glob("layers/*"), *cache.glob("blobs/sha256/*")]

@@ -3,7 +3,7 @@ services:
   proxy:
     image: httpd:2.4
     restart: unless-stopped
-    ports: ["127.0.0.1:${PORT:?}:80"]
+    ports: ["127.0.0.1:${PORT:-8000}:80"]
     command:
       - httpd-foreground
       - -CLoadModule proxy_module modules/mod_proxy.so

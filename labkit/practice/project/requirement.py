@@ -1,0 +1,86 @@
+"""A requirement of a milestone: what the files must show, and how the application must behave."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from labkit.lessons.checks.checks import Check, CheckFunction, Verdict, verdicts_of
+from labkit.lessons.checks.state.errors import NotGradableHere
+from labkit.load.application import Application
+
+
+class NotApplicable(NotGradableHere):
+    """The application lacks, by design, what a requirement or a milestone is about."""
+
+
+@dataclass(frozen=True, eq=False)
+class Requirement:
+    """A check of a trial. Its title has placeholders for the application's `words`."""
+
+    name: str
+    title: str
+    in_files: CheckFunction | None
+    """What can be refused without a lab. It must fail only if no run could meet the title."""
+    in_lab: CheckFunction | None
+    only: Literal["", "poll", "own"] = ""
+    """The kind of application that it is for, if not for both."""
+    is_gate: bool = False
+
+    def is_for(self, application: Application) -> bool:
+        return self.only in ("", "poll" if application.is_poll else "own")
+
+    def check(self, application: Application, *, has_lab: bool = True) -> Check:
+        """Return its check for an application. Without a lab, that reads only the files."""
+        title = self.title.format_map(words(application))
+
+        def function(trial: Any) -> Iterator[Verdict]:
+            for part in filter(None, (self.in_files, self.in_lab if has_lab else None)):
+                verdicts = list(verdicts_of(Check(self.name, part, title), trial))
+                yield from verdicts
+                if not all(verdicts):
+                    return
+
+        return Check(self.name, function, title, is_gate=self.is_gate)
+
+
+def requirement(
+    title: str,
+    *,
+    in_files: CheckFunction | None = None,
+    only: Literal["", "poll", "own"] = "",
+    is_gate: bool = False,
+) -> Callable[[CheckFunction], Requirement]:
+    """Make a requirement of a function that needs a lab."""
+    return lambda function: Requirement(function.__name__, title, in_files, function, only, is_gate)
+
+
+def file_requirement(
+    title: str, *, only: Literal["", "poll", "own"] = "", is_gate: bool = False
+) -> Callable[[CheckFunction], Requirement]:
+    """Make a requirement of a function that only reads the project's files."""
+    return lambda function: Requirement(function.__name__, title, function, None, only, is_gate)
+
+
+def words(application: Application) -> dict[str, str]:
+    """Return what titles and hints call an application's parts."""
+    stores = " and ".join(application.stores)
+    names = dict.fromkeys((application.entry, application.service, *application.stores))
+    *others, last = names
+    is_poll = application.is_poll
+    return {
+        "service": application.service,
+        "entry": application.entry,
+        "port": str(application.port),
+        "services": f"{', '.join(others)} and {last}" if others else last,
+        "store": "Redis" if is_poll else stores or "its store",
+        "directory": application.data_directory or "its data directory",
+        "writes": "votes" if is_poll else "writes",
+        "a_write_is_stored": "a vote is counted" if is_poll else "a write is stored",
+        "a_write": "a vote" if is_poll else "a write",
+        "clients": "web" if is_poll else "the application",
+        "replaced": "Redis is" if is_poll else "the containers are",
+        "on_port": " on port 80" if is_poll else "",
+        "page": "the page" if is_poll else application.health,
+    }

@@ -1,0 +1,132 @@
+"""Steady requests to a trial's application while it is changed, and the verdict on them."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
+from dataclasses import replace
+
+from labkit.base.polling import wait_until
+from labkit.base.types import JsonDict
+from labkit.client import LabClient
+from labkit.client.diagnosis.load_results import title_of
+from labkit.client.diagnosis.lost_writes import explanation_of, heading_of
+from labkit.client.targets.running_load import RunningLoad
+from labkit.lessons.checks.availability import REQUESTS, expect_no_failures
+from labkit.lessons.checks.checks import Verdict, expect
+from labkit.lessons.checks.state.commands import record_command, recording
+from labkit.lessons.checks.state.errors import CannotJudge
+from labkit.practice.project.runner import TIMED_OUT, Unmet, tail
+from labkit.practice.project.trial import REQUEST_S, Trial
+
+_PAUSE_S, _LOAD_S, _DISTURB_S = 0.05, 600.0, 780.0
+_TRAFFIC = """rm -f /tmp/stop /tmp/done
+(sent=0; until [ -e /tmp/stop ] && [ $sent -ge {minimum} ]; do
+    sent=$((sent + 1)); second=$(date +%s)
+    if timeout 10 wget -qO /dev/null {url}; then echo $second answered
+    else echo $second failed; sent={minimum}; fi; sleep 0.05
+done > /tmp/requests; touch /tmp/done) < /dev/null > /dev/null 2>&1 &"""
+
+
+@contextmanager
+def measure(trial: Trial, service: str, namespace: str = "default") -> Iterator[JsonDict]:
+    """Run `labkit load` on a service during the block, and until enough requests were sent.
+
+    The dictionary then has its result. About one request is in flight at a time, so that a
+    server with one thread does not fail for the load itself.
+    """
+    with recording():
+        trial.page()
+        started = time.monotonic()
+        trial.request()
+    rate = 1 / (time.monotonic() - started + _PAUSE_S)
+    body = {"service": service, "namespace": namespace, "rate": rate, "timeout": REQUEST_S}
+    if not trial.app.is_poll:
+        body |= trial.app.load_options()
+        body.pop("read", None)
+    result: JsonDict = {}
+    with closing(LabClient(f"unix://{trial.paths.lab_socket}", timeout_s=None)) as lab:
+        identifier = lab.json("POST", "/v1/loads", {**body, "seconds": _LOAD_S})["id"]
+        load = RunningLoad(lab, identifier, print)
+
+        def has_enough() -> bool:
+            so_far = lab.json("GET", load.path)
+            is_decided = so_far["failed"] or so_far["answered"] >= REQUESTS
+            return bool(is_decided or not so_far["running"])
+
+        try:
+            load.wait_for_requests()
+            yield result
+            wait_until(has_enough, _LOAD_S, every_s=0.2)
+        finally:
+            result.update(lab.json("POST", f"{load.path}/stop"))
+
+
+def expect_no_loss(load: JsonDict, hint: str) -> Verdict:
+    """Judge the result of `measure`. A failure names its cause, if the record shows one."""
+    causes = [cause["cause"] for cause in load["causes"]]
+    if load["problem"] or set(causes) == {"machine"}:
+        reason = load["problem"] or "requests timed out while the machine was overloaded"
+        raise CannotJudge(reason, hint="check again")
+    verdict = expect_no_failures(load["answered"], load["failed"], hint=hint)
+    sentences = [cause["sentence"] for cause in load["causes"] if cause["cause"] != "unknown"]
+    return replace(verdict, found="\n".join([verdict.found, *sentences]))
+
+
+@contextmanager
+def record_requests(trial: Trial, url: str) -> Iterator[list[tuple[int, str]]]:
+    """Request `url` during the block, and until enough were sent or one has failed.
+
+    Unlike `measure`, it can address one Pod, also after that has left its Service.
+    The list then has the Unix time at which each was sent, and `answered` or `failed`.
+    """
+    requests: list[tuple[int, str]] = []
+    trial.visit(_TRAFFIC.format(url=url, minimum=REQUESTS))
+    try:
+        yield requests
+    finally:
+        # The dots keep the connection from timing out while a slow page gets its requests.
+        script = "touch /tmp/stop; until [ -e /tmp/done ]; do echo . >&2; sleep 0.1; done"
+        for line in trial.visit(f"{script}; cat /tmp/requests").stdout.splitlines():
+            second, result = line.split()
+            requests.append((int(second), result))
+
+
+def disturb(trial: Trial, arguments: Sequence[str]) -> JsonDict:
+    """Return the result of `labkit load ARGUMENTS`, which finds its requests in the project."""
+    line = shlex.join(["load", *arguments])
+    with recording():
+        result = trial.attempt(f"{line} --json", timeout_s=_DISTURB_S)
+    record_command(f"labkit {line}", result.exit_code, "")
+    if result.exit_code == TIMED_OUT:
+        raise CannotJudge("the disturbances took too long", hint="check again on a quieter machine")
+    if not result.stdout:
+        raise Unmet(tail(result.stderr, 3), "an application that works before it is disturbed")
+    return dict(json.loads(result.stdout))
+
+
+def expect_passed(load: JsonDict) -> Verdict:
+    """Judge the result of `disturb`. A failure has the causes, and their remedies as its hint."""
+    if load["verdict"] == "inconclusive":
+        problems = [result["problem"] for result in load["disturbances"] if result["problem"]]
+        reason = next(iter(problems), "the machine was overloaded, or some reads failed")
+        raise CannotJudge(f"the run was inconclusive: {reason}", hint="check again")
+    lines, remedies = [], []
+    for cause in load.get("writes", {}).get("causes", ()):
+        lines.append(heading_of(cause, load))
+        remedies.append(explanation_of(cause))
+    for result in (item for item in load["disturbances"] if item["verdict"] == "failed"):
+        title = title_of(result, load)
+        lines += [f"{title}: {result['problem']}"] if result["problem"] else []
+        for cause in (cause for cause in result["causes"] if not cause["unavoidable"]):
+            lines.append(f"{title}: {cause['failed']} requests failed. {cause['sentence']}")
+            remedies.append(cause["remedy"])
+    return expect(
+        load["verdict"] == "passed",
+        expected="no lost write, and no request that fails avoidably",
+        found="\n".join(lines),
+        hint=next(iter(remedies), ""),
+    )
