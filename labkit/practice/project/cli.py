@@ -233,10 +233,7 @@ def list_milestones(call: Call) -> None:
 def check(call: Call) -> int:
     """Run `project check`."""
     milestone, directory = milestone_of(call), _directory(call)
-    say(
-        call,
-        f"Checking milestone {milestone.number}, {milestone.title}. This can take a minute or two.",
-    )
+    say(call, f"Checking milestone {milestone.number}, {milestone.title}.")
 
     def show_progress(entry: str) -> None:
         for line in entry.splitlines():

@@ -13,10 +13,11 @@ from labkit.base.dockerapi.compose_labels import SERVICE_LABEL
 from labkit.base.types import JsonDict
 from labkit.lessons.checks.state.engine_view import Container
 from labkit.load.application import FILE, Application
+from labkit.load.exchange import Target
 from labkit.practice.project.builds import base_images, valid_references
 from labkit.practice.project.members import Member, member_of_container, member_of_task
 from labkit.practice.project.runner import require, tail
-from labkit.practice.project.trial import Trial
+from labkit.practice.project.trial import REQUEST_S, Trial
 
 COMPOSE_FILES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 
@@ -184,6 +185,11 @@ class StackTrial(ComposeTrial):
             if port["TargetPort"] == self.entry_port and port.get("PublishedPort"):
                 return f"127.0.0.1:{port['PublishedPort']}"
         return ""
+
+    def target(self) -> Target:
+        host, _, port = self.address().partition(":")
+        require(port, "it does not", f"{self.entry} publishes its port {self.entry_port}")
+        return Target(host, int(port), timeout_s=REQUEST_S)
 
     def has_ended(self) -> bool:
         return False

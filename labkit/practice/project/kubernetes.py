@@ -16,7 +16,6 @@ from labkit.base.kubeapi.metadata import is_owned_by, owners_of
 from labkit.base.kubeapi.programs import find_program
 from labkit.base.polling import wait_until
 from labkit.base.types import JsonDict
-from labkit.client import LabClient
 from labkit.client.kustomize import build_confined
 from labkit.commands.lab import gateway
 from labkit.lessons.checks.state.commands import recording
@@ -202,7 +201,7 @@ class KubeTrial(Trial):
 
     def start_ahead(self) -> None:
         def start() -> None:
-            with closing(LabClient(f"unix://{self.paths.lab_socket}", timeout_s=None)) as lab:
+            with closing(self.lab_client()) as lab:
                 lab.json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})
 
         self._cluster = ThreadPoolExecutor(1).submit(start)
@@ -423,10 +422,18 @@ class KubeTrial(Trial):
         service = self.entry_service
         return f"{name_of(service)}.{self.namespace_of(service)}:{self.port_of(service)['port']}"
 
-    def node_target(self, port: int, host: str = "localhost") -> Target:
-        """Return where this process reaches a node port."""
-        addresses = {item["type"]: item["address"] for item in self._node["status"]["addresses"]}
-        return Target(addresses["InternalIP"], port, host, REQUEST_S)
+    def entrance(self, service: JsonDict, port: int, host: str = "localhost") -> Target:
+        """Return where this process reaches a port of a NodePort or LoadBalancer Service."""
+        wanted = f"{self.namespace_of(service)}/{name_of(service)}", port
+
+        def find() -> list[JsonDict]:
+            with closing(self.lab_client()) as lab:
+                entrances = lab.json("GET", "/v1/kube")["entrances"]
+            return [item for item in entrances if (item["service"], item["service_port"]) == wanted]
+
+        if not (found := wait_until(find, START_S / 2, every_s=0.1)):
+            raise CannotJudge(f"the lab opened no port for the Service {name_of(service)}")
+        return Target(found[0]["address"], found[0]["local_port"], host, REQUEST_S)
 
     @cached_property
     def _door(self) -> Target:
@@ -435,7 +442,7 @@ class KubeTrial(Trial):
         spec = {"type": "NodePort", "selector": service["spec"].get("selector"), "ports": ports}
         collection = f"/api/v1/namespaces/{self.namespace_of(service)}/services"
         door = self._create(collection, {"metadata": {"name": _DOOR}, "spec": spec})
-        return self.node_target(door["spec"]["ports"][0]["nodePort"])
+        return self.entrance(door, 80)
 
     def target(self) -> Target:
         return self._door

@@ -60,9 +60,7 @@ def _states_read_only(trial: KubeTrial) -> Verdict:
         ],
         lambda item: any(values_of(item[1], "readOnlyRootFilesystem")),
         expected="/ is mounted read-only",
-        describe=lambda item: (
-            f"it is writable for the container {item[1].get('name')} of {item[0]}"
-        ),
+        describe=lambda item: f"it is writable in {item[0]} (container {item[1].get('name')})",
         hint=_READ_ONLY_HINT,
     )
 

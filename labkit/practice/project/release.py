@@ -87,7 +87,7 @@ class ReleaseTrial(KubeTrial):
             raise CannotJudge("git is not installed", hint="install the package git")
         self.prepare()
         if (self.directory / SCRIPT).exists():
-            self.set_up(f"docker run -d --network host {REGISTRY_IMAGE}")
+            self.set_up(f"docker run -d -p 5000:5000 {REGISTRY_IMAGE}")
         copy = self.scratch / self.app.image
         server = shlex.quote(f"{copy}.git")
         # Links are replaced by their content, so that the check's edits stay in the copy.
@@ -244,12 +244,12 @@ def uses_registry(trial: ReleaseTrial) -> Iterator[Verdict]:
     yield from _expect_release(trial, trial.run_script, trial.commit_mark(), hint)
     images = [name for name in images_of(trial.objects) if trial.built_as(name.partition("@")[0])]
     for image in sorted(set(images)):
-        repository, _, tag = re.sub(":[^:/]*@|@", ":", image.partition("/")[2]).partition(":")
-        accept = "--header 'Accept: application/vnd.oci.image.index.v1+json, */*'"
-        url = f"http://127.0.0.1:5000/v2/{repository}/manifests/{tag or 'latest'}"
-        is_pushed = not trial.on_host(f"wget -qO /dev/null {accept} {shlex.quote(url)}").exit_code
+        is_pushed = image.startswith(f"{_REGISTRY}/")
+        is_pushed = (
+            is_pushed and not trial.attempt(f"docker pull -q {shlex.quote(image)}").exit_code
+        )
         yield expect(
-            image.startswith(f"{_REGISTRY}/") and is_pushed,
+            is_pushed,
             expected="the Pods' image is in the registry, where any cluster's nodes can get it",
             found=f"{image} is not",
             hint='Build it as "$REGISTRY/NAME:TAG", and push it before you release it.',

@@ -152,7 +152,7 @@ def routes_requests(trial: KubeTrial) -> Verdict | bool:
         for request in (app.write, app.read)
     )
     ledger = MarkedWrites(trial, write, read)
-    ledger.target = lambda: _node_port(trial, listener, host)
+    ledger.target = lambda: _entrance(trial, listener, host)
     try:
         ledger.write()
     except Unmet as error:
@@ -165,13 +165,11 @@ def routes_requests(trial: KubeTrial) -> Verdict | bool:
     return True
 
 
-def _node_port(trial: KubeTrial, listener: _Listener, host: str) -> Target:
+def _entrance(trial: KubeTrial, listener: _Listener, host: str) -> Target:
     for service in trial.live("services"):
         if labels_of(service).get(GATEWAY_NAME_LABEL) == listener.gateway:
-            for port in service["spec"]["ports"]:
-                if port["port"] == listener.port and port.get("nodePort"):
-                    return trial.node_target(port["nodePort"], host)
-    raise Unmet("it has none", f"a node port in the Service of the Gateway {listener.gateway}")
+            return trial.entrance(service, listener.port, host)
+    raise Unmet("it has none", f"a Service for the Gateway {listener.gateway}")
 
 
 @requirement("Requests for other host names do not reach {entry}")

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import strip_ansi
+from labkit.client import LabClient
 from labkit.grading.sandbox.plan import LAB_HOME
 from labkit.grading.sandbox.temporary_lab import lab_environment
 from labkit.lessons.checks.error_excerpt import error_excerpt
@@ -82,6 +83,9 @@ class Runner:
             BoundedHttpClient(partial(connect_unix, self.paths.docker_socket)),
             BoundedHttpClient(partial(connect_unix, self.paths.lab_socket)),
         )
+
+    def lab_client(self) -> LabClient:
+        return LabClient(f"unix://{self.paths.lab_socket}", timeout_s=None)
 
     @cached_property
     def scratch(self) -> Path:

@@ -11,7 +11,6 @@ from dataclasses import replace
 
 from labkit.base.polling import wait_until
 from labkit.base.types import JsonDict
-from labkit.client import LabClient
 from labkit.client.diagnosis.load_results import title_of
 from labkit.client.diagnosis.lost_writes import explanation_of, heading_of
 from labkit.client.targets.running_load import RunningLoad
@@ -48,7 +47,7 @@ def measure(trial: Trial, service: str, namespace: str = "default") -> Iterator[
         body |= trial.app.load_options()
         body.pop("read", None)
     result: JsonDict = {}
-    with closing(LabClient(f"unix://{trial.paths.lab_socket}", timeout_s=None)) as lab:
+    with closing(trial.lab_client()) as lab:
         identifier = lab.json("POST", "/v1/loads", {**body, "seconds": _LOAD_S})["id"]
         load = RunningLoad(lab, identifier, print)
 

@@ -182,9 +182,11 @@ class Trial(Runner):
 
     def target(self) -> Target:
         """Return where this process itself reaches the entry."""
-        host, _, port = self.address().partition(":")
-        require(host, f"it is not running\n{self.diagnosis()}", f"{self.entry} runs")
-        return Target(host, int(port), timeout_s=REQUEST_S)
+        for container in self.running(self.entry):
+            ports = container.details["NetworkSettings"].get("Ports") or {}
+            for binding in ports.get(f"{self.entry_port}/tcp") or ():
+                return Target("127.0.0.1", int(binding["HostPort"]), timeout_s=REQUEST_S)
+        raise Unmet("it does not", f"{self.entry} publishes its port {self.entry_port}")
 
     def has_ended(self) -> bool:
         """Return whether it is pointless to wait for an answer."""
