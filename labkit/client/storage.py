@@ -87,7 +87,7 @@ def list_parts(paths: LabPaths) -> list[Part]:
     downloads = f"{format_size(unused, digits=3)} of downloads that no lab uses; the rest stays"
     parts.append(Part(CACHE, sizes[CACHE] + unused, unused, downloads))
     if size := sizes[HAND_INS]:
-        loss = "the grader's images and packages, which it fetches again"
+        loss = "the images and builds of hand-ins and project checks, which are made again"
         parts.append(Part(HAND_INS, size, size, loss))
     titles = [item.title for item in sorted(items, key=lambda item: -item.size)]
     loss = for_terminal(abbreviate(titles, 2)) or "nothing"

@@ -24,7 +24,20 @@ class Answer(NamedTuple):
 
 
 _GREETING = ("app.py", "Hello from a container", "Moin")
-_HOOK = "hooks/post-receive"
+_HOOK, _SCRIPT = "hooks/post-receive", "release.sh"
+_HOOK_WITHOUT_REGISTRY = """#!/bin/sh
+set -eu
+image=poll:$(git rev-parse --short main)
+rm -rf build && mkdir build && git archive main | tar -x -C build && cd build
+docker build -q -t "$image" .
+docker run --rm "$image" python -c "import app"
+helm upgrade --install poll ./chart -n poll --create-namespace --set image="$image" --wait
+"""
+_CRASHING_WORKER = """apiVersion: v1
+kind: Pod
+metadata: {name: worker}
+spec: {containers: [{name: worker, image: "poll:1", command: [python, -c, import queues]}]}
+"""
 _WEB, _REDIS = "k8s/web.yaml", "k8s/redis.yaml"
 _COPY_ALL = """FROM python:slim
 WORKDIR /srv
@@ -219,10 +232,12 @@ RIGHT = (
         (_VALUES, ".Values.replicas", ".Values.replicas | default 2"),
         (_VALUES, ".Values.greeting", '.Values.greeting | default "Hi"'),
     )),
-    Answer(13, "clone-and-no-wait", (
-        (_HOOK, "git archive main | tar -x -C build", "env -u GIT_DIR git clone -q . build"),
-        (_HOOK, '--rm "$image" python', '--rm --entrypoint python "$image"'),
-        (_HOOK, " --wait --timeout 2m", ""),
+    Answer(13, "entrypoint-and-no-wait", (
+        (_SCRIPT, '--rm "$image" python', '--rm --entrypoint python "$image"'),
+        (_SCRIPT, " --wait --timeout 2m", ""),
+    )),
+    Answer(7, "kustomization", (
+        ("k8s/kustomization.yaml", "", "resources: [web.yaml, redis.yaml]\nnamespace: shop\n"),
     )),
 )  # fmt: skip
 
@@ -319,14 +334,26 @@ WRONG = (
     ), ("`replicas`", "`greeting`", "`image`")),
     Answer(12, "broken-template", ((_VALUES, "replicas }}", "replicas }"),), ("renders",)),
     Answer(13, "no-hook", unmet=("A push",), base=12, shows="there is no hooks/post-receive"),
-    Answer(13, "no-namespace", ((_HOOK, " --namespace poll", ""),), ("A push",)),
+    Answer(13, "no-namespace", ((_SCRIPT, " --namespace poll", ""),), ("A push",)),
     Answer(13, "working-copy", (
         (_HOOK, "\ncd build", '\ncd "$(dirname "$0")/.."'),
     ), ("A push",), shows="uncommitted"),
     Answer(13, "same-tag", (
-        (_HOOK, "$(git rev-parse --short main)", "1"),
-    ), ("The next push",), shows="it is as before"),
+        (_SCRIPT, "$(git rev-parse --short HEAD)", "1"),
+    ), ("The next push", "through the registry"), shows="it is as before"),
     Answer(13, "ignores-the-test", (
-        (_HOOK, "set -eu\n", ""), (_HOOK, " --wait --timeout 2m", ""),
+        (_SCRIPT, "set -eu\n", ""), (_SCRIPT, " --wait --timeout 2m", ""),
     ), ("cannot start",)),
+    Answer(13, "no-registry", (
+        (_HOOK, "", _HOOK_WITHOUT_REGISTRY), (_SCRIPT, "", ""),
+    ), ("through the registry",)),
+    Answer(13, "no-push", ((_SCRIPT, 'docker push -q "$image"', ""),), ("through the registry",)),
+    Answer(7, "crashing-worker", (
+        ("k8s/worker.yaml", "", _CRASHING_WORKER),
+    ), ("keeps running",), shows="queues"),
+    Answer(14, "snapshots", (
+        ("chart/templates/redis.yaml", ', --appendonly, "yes", --appendfsync, always', ""),
+    ), ("It survives",), shows="confirmed votes"),
+    Answer(14, "no-redis", (("chart/templates/redis.yaml", "", ""),), ("files describe",)),
+    Answer(14, "other-port", ((_VALUES, "targetPort: 5000", "targetPort: 50"),), ("It starts",)),
 )  # fmt: skip

@@ -12,11 +12,12 @@ from pathlib import Path
 import pytest
 
 from labkit.base.kubeapi.programs import find_program
-from labkit.practice.project.check import check_project
+from labkit.practice.project.check import check_behaviour, check_files, check_project
 from labkit.practice.project.files import catch_up
 from labkit.practice.project.milestones import MILESTONES
 
 from .conftest import Lab, private_lab
+from .own_projects import SOUND, WEAK, Work
 from .project_answers import RIGHT, WRONG, Answer
 
 REFERENCES = tuple(Answer(milestone.number, "reference") for milestone in MILESTONES)
@@ -78,6 +79,7 @@ def write_answer(answer: Answer, directory: Path) -> None:
             assert old in path.read_text()
             path.write_text(path.read_text().replace(old, new))
         elif new:
+            path.parent.mkdir(exist_ok=True)
             path.write_text(new)
         else:
             path.unlink()
@@ -98,13 +100,27 @@ def test_an_answer_is_judged_and_the_lab_stays_as_it_was(
     write_answer(answer, tmp_path)
     files, before = sorted(tmp_path.rglob("*")), inventory(lab)
     lines: list[str] = []
-    findings = check_project(MILESTONES[answer.milestone - 1], tmp_path, lines.append)
+    milestone = MILESTONES[answer.milestone - 1]
+    findings = check_behaviour(milestone, tmp_path, lines.append)
+    assert all(findings.problems[title] != "" for title in check_files(milestone, tmp_path).unmet)
     print(*lines, sep="\n")
     assert not findings.undecided
     assert len(findings.unmet) == len(answer.unmet)
     assert all(part in title for part, title in zip(answer.unmet, findings.unmet, strict=True))
     assert answer.shows in "\n".join(lines)
     assert (sorted(tmp_path.rglob("*")), inventory(lab)) == (files, before)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("work", [*SOUND, *WEAK], ids=lambda w: f"m{w.milestone:02}-{w.name}")
+def test_an_application_of_ones_own_is_judged_by_its_behaviour(tmp_path: Path, work: Work) -> None:
+    if not find_program("helm"):
+        pytest.skip("helm is not installed")
+    work.write(tmp_path)
+    findings = check_project(MILESTONES[work.milestone - 1], tmp_path, print)
+    assert not findings.undecided
+    assert [work.unmet in title for title in findings.unmet] == [True] * bool(work.unmet)
+    assert all(work.shows in findings.problems[title] for title in findings.unmet)
 
 
 @pytest.mark.slow

@@ -179,7 +179,7 @@ def _describe(call: Call, directory: Path) -> None:
         with suppress(CommandError):  # the input has ended
             draft.complete(fields, partial(call.surface.ask, flag=FILE), partial(say, call))
     files.add_file(directory, FILE, draft.text_of(fields).encode())
-    missing = " and ".join(f"`{key}`" for key in draft.missing(fields))
+    missing = ", ".join(f"`{key}`" for key in draft.missing(fields))
     task = f"Fill in {missing} there" if missing else "Correct whatever is wrong there"
     say(
         call,

@@ -208,12 +208,18 @@ class Trial(Runner):
         first = containers[0]
         return f"The container is {first.state}.\n{tail(self.node.logs(first.id), 12)}"
 
+    @property
+    def namespaces(self) -> list[str]:
+        """The application's namespaces in a cluster, or only "" outside one."""
+        return [""]
+
     def explanation(self) -> str:
         """Return the faults that `explain` finds in the disposable lab."""
         from labkit.commands.explain.survey import explain_lab  # only a failure needs it
 
         try:
-            findings = [finding for finding in explain_lab().findings if finding.is_fault]
+            reports = map(explain_lab, self.namespaces)
+            findings = [item for report in reports for item in report.findings if item.is_fault]
         except LabkitError as error:
             return f"`explain` could not tell why: {error.message}"
         lines = (line for item in findings[:_MAX_FINDINGS] for line in (item.text, *item.output))

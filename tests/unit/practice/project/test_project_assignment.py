@@ -14,11 +14,16 @@ from labkit.instructor.authoring.exercise.release import release_exercise
 from labkit.lessons.checks.checks import evaluate
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.state.world import World
+from labkit.load.application import POLL
 from labkit.practice.project.assignment import judge_milestone, write_exercise
 from labkit.practice.project.milestones import MILESTONES, Milestone
 from tests.wire.project_answers import WRONG
 
 ROLLOUT = MILESTONES[7]
+
+
+def titles_of(milestone: Milestone) -> list[str]:
+    return [requirement.check(POLL).title for requirement in milestone.requirements(POLL)]
 
 
 @pytest.fixture
@@ -46,17 +51,17 @@ def test_only_the_project_is_taken_from_a_submission(exercise: Exercise, tmp_pat
 @pytest.mark.parametrize(
     ("problems", "state", "score"),
     [
-        (["", "", "", "", "", "", ""], "passed", 10),
-        (["", "", "", "", "no", "", "no"], "partial", 10 / 3),
-        (["", "", "", "", "no", "no", "no"], "failed", 0),
-        (["no", None, None, None, None, None, None], "failed", 0),
+        (["", "", "", "", "", "", "", ""], "passed", 10),
+        (["", "", "", "", "", "no", "", "no"], "partial", 10 / 3),
+        (["", "", "", "", "", "no", "no", "no"], "failed", 0),
+        (["no", None, None, None, None, None, None, None], "failed", 0),
         (None, "ungradable", 0),
     ],
 )
 def test_only_the_new_requirements_earn_points(
     exercise: Exercise, problems: Any, state: str, score: float
 ) -> None:
-    titles = [requirement.title for requirement in ROLLOUT.checks]
+    titles = titles_of(ROLLOUT)
     findings = problems and dict(zip(titles, problems, strict=True))
     result = evaluate(exercise.checks[0], World(Mock(), answers={"findings": findings}))
     assert (result.state, result.score) == (state, pytest.approx(score))
@@ -64,7 +69,7 @@ def test_only_the_new_requirements_earn_points(
 
 @pytest.mark.parametrize("milestone", MILESTONES, ids=lambda milestone: str(milestone.number))
 def test_any_unmet_requirement_rules_out_full_marks(milestone: Milestone) -> None:
-    met = {requirement.title: "" for requirement in milestone.checks}
+    met = dict.fromkeys(titles_of(milestone), "")
     for title in met:
         world = World(Mock(), answers={"findings": met | {title: "no"}})
         verdicts = judge_milestone(world, milestone.number)
@@ -81,9 +86,8 @@ def test_any_unmet_requirement_rules_out_full_marks(milestone: Milestone) -> Non
     ],
 )
 def test_an_added_requirement_costs_only_later_work_points(release, problem, passed) -> None:
-    health = MILESTONES[4]
-    [added] = (check.title for check in health.checks if check.function in health.added_after)
-    findings = {requirement.title: "" for requirement in health.checks}
+    added = "Redis is not healthy before it listens"
+    findings = dict.fromkeys(titles_of(MILESTONES[4]), "")
     findings |= {"web waits until Redis is healthy": "no", added: problem}
     world = World(Mock(), answers={"findings": findings})
     world.release = release
@@ -91,17 +95,44 @@ def test_an_added_requirement_costs_only_later_work_points(release, problem, pas
 
 
 def test_a_requirement_that_was_not_judged_gives_no_mark(exercise: Exercise) -> None:
-    findings = {requirement.title: None for requirement in ROLLOUT.checks}
+    findings = dict.fromkeys(titles_of(ROLLOUT))
     world = World(Mock(), answers={"findings": findings, "undecided": "no node:22"})
     result = evaluate(exercise.checks[0], world)
     assert (result.outcome, result.problem) == ("not judged", "no node:22")
 
 
 def test_every_requirement_has_a_wrong_answer() -> None:
-    untested = {check.title for milestone in MILESTONES for check in milestone.checks}
+    untested = {title for milestone in MILESTONES for title in titles_of(milestone)}
     for answer in WRONG:
-        titles = [check.title for check in MILESTONES[answer.milestone - 1].checks]
+        titles = titles_of(MILESTONES[answer.milestone - 1])
         for part in answer.unmet:
             [title] = [title for title in titles if part in title]
             untested.discard(title)
     assert not untested
+
+
+@pytest.mark.parametrize(
+    ("number", "count"), list(enumerate([3, 4, 2, 5, 3, 6, 4, 3, 2, 1, 5, 6, 3], 1))
+)
+def test_work_of_the_last_release_is_marked_on_as_many_goals_as_before(number, count) -> None:
+    milestone = MILESTONES[number - 1]
+    findings = {
+        item.check(POLL).title: "no" if milestone.release_without(item) == "0.10.0" else ""
+        for item in milestone.requirements(POLL)
+    }
+    world = World(Mock(), answers={"findings": findings})
+    world.release = "0.10.0"
+    assert [verdict.passed for verdict in judge_milestone(world, number)] == [True] * count
+
+
+def test_titles_with_other_names_earn_the_same_points(exercise: Exercise) -> None:
+    findings = {"api builds": "", "api drains": "", "api rolls out": "no"}
+    names = dict(zip(findings, ("builds", "survives_deletion", "rolls_out"), strict=True))
+    world = World(Mock(), answers={"findings": findings, "names": names})
+    assert evaluate(exercise.checks[0], world).score == 5
+
+
+def test_a_milestone_that_does_not_apply_is_left_to_the_instructor(exercise: Exercise) -> None:
+    world = World(Mock(), answers={"findings": {}, "exemption": "it has one replica"})
+    result = evaluate(exercise.checks[0], world)
+    assert (result.outcome, "one replica" in result.problem) == ("not judged", True)

@@ -10,16 +10,18 @@ import pytest
 
 from labkit import cli
 from labkit.base.errors import InvalidParameter
-from labkit.lessons.checks.checks import check_of, evaluate
 from labkit.lessons.checks.state.errors import CannotJudge
 from labkit.lessons.progress.store import milestones_done
-from labkit.practice.project import kubernetes_checks, service_checks
+from labkit.practice.project import rollout_checks
 from labkit.practice.project.builds import base_images, build_steps, download_failure
-from labkit.practice.project.check import check_project
+from labkit.practice.project.check import check_files, check_project
 from labkit.practice.project.files import catch_up
-from labkit.practice.project.kubernetes import KubeTrial
-from labkit.practice.project.kubernetes_checks import expect_drained
 from labkit.practice.project.milestones import MILESTONES
+from labkit.practice.project.rollout_checks import expect_drained
+from labkit.practice.project.writes import expect_survival
+from tests.wire.own_projects import SOUND, WEAK
+from tests.wire.project_answers import RIGHT, WRONG
+from tests.wire.test_project import write_answer
 
 
 @pytest.fixture
@@ -73,11 +75,17 @@ def test_only_a_failed_download_excuses_a_build() -> None:
     assert not download_failure(step("RUN pip install -r r", "Could not open requirements file"))
 
 
-@pytest.mark.parametrize(("after", "outcome"), [(1, "met"), (0, "unmet")])
-def test_the_votes_are_compared_after_redis_was_replaced(after: int, outcome: str) -> None:
-    trial = Mock(**{"vote.return_value": {"tea": 1}, "votes.return_value": {"tea": after}})
-    assert evaluate(check_of(service_checks.redis_keeps_votes), trial).outcome == outcome
-    assert [call[0] for call in trial.method_calls] == ["vote", "replace_redis", "votes"]
+@pytest.mark.parametrize(("after", "is_met"), [(1, True), (0, False)])
+def test_the_votes_are_compared_after_redis_was_replaced(after: int, is_met: bool) -> None:
+    trial = Mock(**{"page.side_effect": [f'{{"tea": {count}}}' for count in (0, 1, after)]})
+    assert bool(expect_survival(trial, trial.replace, "")) == is_met
+    assert [call[0] for call in trial.method_calls] == [
+        "page",
+        "request",
+        "page",
+        "replace",
+        "page",
+    ]
 
 
 @pytest.mark.parametrize(
@@ -93,8 +101,56 @@ def test_the_votes_are_compared_after_redis_was_replaced(after: int, outcome: st
 def test_a_malformed_manifest_is_unmet(project: Path, old: str, new: str) -> None:
     path = project / "k8s/web.yaml"
     path.write_text(path.read_text().replace(old, new))
-    trial = KubeTrial(project, project, print)
-    assert evaluate(check_of(kubernetes_checks.has_manifests), trial).outcome == "unmet"
+    assert check_files(MILESTONES[6], project).unmet == ["The manifests describe web and redis"]
+
+
+def needs_no_program(case) -> bool:
+    """Return whether the files of a case are read without Compose, Helm and Kustomize."""
+    return case.milestone in (1, 2, 3, 7, 8, 9, 10, 11) and case.name != "kustomization"
+
+
+@pytest.mark.parametrize("answer", list(filter(needs_no_program, (*RIGHT, *WRONG))))
+def test_the_files_alone_refute_only_what_a_run_refutes(tmp_path: Path, answer) -> None:
+    write_answer(answer, tmp_path)
+    for title in check_files(MILESTONES[answer.milestone - 1], tmp_path).unmet:
+        assert any(part in title for part in answer.unmet)
+
+
+@pytest.mark.parametrize(
+    "work", [work for work in (*SOUND, *WEAK) if work.milestone == 10 and work.name != "guestbook"]
+)
+def test_a_store_without_storage_is_refused_before_anything_runs(tmp_path: Path, work) -> None:
+    work.write(tmp_path)
+    findings = check_files(MILESTONES[9], tmp_path)
+    assert len(findings.unmet) == work.shows.endswith("has none")
+
+
+@pytest.mark.parametrize(
+    ("number", "lines", "reason"),
+    [
+        (3, 'store = "db"', "api keeps its data in db"),
+        (8, 'store = "/data"', "only one replica"),
+        (12, 'store = "db"', "Kustomize"),
+    ],
+)
+def test_a_milestone_that_does_not_apply_says_so(project, capsys, number, lines, reason) -> None:
+    (project / "k8s/kustomization.yaml").touch()
+    (project / "labkit.toml").write_text(
+        f'image = "shop"\nservice = "api"\nport = 80\nhealth = "/"\n{lines}\n'
+        'write = "PUT /{{id}}"\nread = "/{{id}}"'
+    )
+    assert cli.main(["project", "check", str(number), "--dir", str(project)]) == 0
+    output = " ".join(capsys.readouterr().out.split())
+    assert "does not apply" in output
+    assert reason in output
+    assert milestones_done() == {number}
+
+
+def test_a_wrong_description_is_unmet_with_an_example(project: Path) -> None:
+    (project / "labkit.toml").write_text('image = "shop"')
+    [problem] = check_files(MILESTONES[0], project).problems.values()
+    assert "`service` is missing" in problem
+    assert 'service = "api"' in problem
 
 
 def test_a_project_that_is_too_large_is_refused(project: Path) -> None:
@@ -132,7 +188,7 @@ def test_only_a_late_answer_proves_that_a_pod_drains():
 )
 def test_without_a_hook_several_pods_must_drain(monkeypatch, lifecycle, seconds_answered, is_met):
     deletions = Mock(side_effect=[[(s - 1, "answered"), (s, "failed")] for s in seconds_answered])
-    monkeypatch.setattr(kubernetes_checks, "_requests_during_deletion", deletions)
+    monkeypatch.setattr(rollout_checks, "_requests_during_deletion", deletions)
     trial = Mock(workloads={"web": {"containers": [{"lifecycle": lifecycle}]}})
-    assert bool(kubernetes_checks.drains(trial)) == is_met
+    assert bool(rollout_checks.drains.in_lab(trial)) == is_met
     assert deletions.call_count == len(seconds_answered)

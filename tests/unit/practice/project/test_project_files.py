@@ -106,15 +106,15 @@ def test_each_milestone_has_a_text_a_solution_a_goal_and_a_link_in_its_chapter()
         assert f"## {number}. {milestone.title}\n\n*After [chapter {milestone.chapter}]" in guide
         assert "Press **Check**." in guide.split(f"## {number}. ")[1].split("\n## ")[0]
         assert files_of(number)
-        assert milestone.new_checks
+        assert milestone.goals
         [chapter] = notebooks.glob(f"{milestone.chapter}-*.ipynb")
         assert f"milestone {number}](project.md" in chapter.read_text("utf-8")
 
 
-@pytest.mark.parametrize("word", ["0", "14", "05", "first"])
+@pytest.mark.parametrize("word", ["0", "15", "05", "first"])
 def test_an_unknown_milestone_is_refused(word: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["project", "solution", word]) != 0
-    assert "from 1 to 13" in capsys.readouterr().err
+    assert "from 1 to 14" in capsys.readouterr().err
 
 
 def test_a_reference_file_with_crlf_is_still_replaced(tmp_path: Path) -> None:

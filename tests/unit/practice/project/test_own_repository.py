@@ -1,0 +1,125 @@
+"""`project start` in an existing repository, and what the other commands then do to it."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from labkit import cli
+from labkit.load.application import Build, read_application
+from labkit.practice.project import draft
+from labkit.practice.project.borrowed import borrowed
+from labkit.practice.project.files import WORKFLOW, catch_up, default_directory
+from tests.wire.own_projects import Work
+
+COMPOSE = """
+services:
+  edge: {build: {context: ., dockerfile: edge/Dockerfile}, ports: ["80:80"], depends_on: [api]}
+  migrate: {build: backend, command: migrate}
+  worker: {build: backend, command: work}
+  api:
+    build: backend
+    depends_on: {migrate: {condition: service_completed_successfully}}
+  adminer: {image: adminer, ports: ["8081:8080"]}
+  db: {image: "postgres:17", ports: ["5432:5432"]}
+  cache: {image: "valkey/valkey:8"}
+"""
+
+
+@pytest.fixture
+def repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    for name in ("HOME", "LABKIT_HOME", "LABKIT_RUN"):
+        monkeypatch.setenv(name, str(tmp_path / name))
+    (directory := tmp_path / "My Shop").mkdir()
+    monkeypatch.chdir(directory)
+    return directory
+
+
+def write(directory: Path, files: dict[str, str]) -> None:
+    for name, text in files.items():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_text(text)
+
+
+def test_the_server_is_told_from_its_proxy_worker_and_migration(repository: Path) -> None:
+    backend = "FROM node\nEXPOSE 3000/tcp\nHEALTHCHECK CMD curl -f http://localhost:3000/up"
+    files = {
+        "compose.yaml": COMPOSE,
+        "backend/Dockerfile": backend,
+        "edge/Dockerfile": "FROM nginx",
+    }
+    write(repository, files | {"deploy/overlays/dev/kustomization.yaml": ""})
+    fields = draft.observe(repository, pytest.fail)
+    answers = iter(["POST /", 'POST /a {"b": "{{id}}"}', "a", "/a"])
+    complaints: list[str] = []
+    draft.complete(fields, lambda _: next(answers), complaints.append)
+    write(repository, {"labkit.toml": draft.text_of(fields)})
+    application = read_application(repository)
+    assert (application.service, application.port, application.health) == ("api", 3000, "/up")
+    assert (application.entry, set(application.stores)) == ("edge", {"db", "cache"})
+    assert application.builds == {
+        "my-shop": Build("backend", "backend/Dockerfile"),
+        "my-shop-edge": Build(".", "edge/Dockerfile"),
+    }
+    assert application.manifests == ("deploy/overlays/dev",)
+    assert (application.write.body, len(complaints)) == ('{"b": "{{id}}"}', 2)
+
+
+def test_starting_adds_one_file_and_names_what_it_lacks(repository: Path, capsys) -> None:
+    write(repository, {"Dockerfile": "FROM python\nENV PORT=8000\nVOLUME /srv/data"})
+    assert cli.main(["project", "start"]) == 0
+    assert "Fill in `health`, `write`, `read`" in capsys.readouterr().out
+    assert sorted(path.name for path in repository.iterdir()) == ["Dockerfile", "labkit.toml"]
+    assert default_directory(repository.parent) == repository
+    text = (repository / "labkit.toml").read_text()
+    assert cli.main(["project", "start"]) != 0
+    assert cli.main(["project", "catch-up", "5"]) != 0
+    assert (repository / "labkit.toml").read_text() == text
+    assert len(list(repository.iterdir())) == 2
+    for key in ("health", "write", "read"):
+        text = text.replace(f"# {key} =", f"{key} =")
+    write(repository, {"labkit.toml": text})
+    assert read_application(repository).data_directory == "/srv/data"
+
+
+def test_a_begun_poll_gets_no_description(repository: Path) -> None:
+    catch_up(repository, 4)
+    assert cli.main(["project", "start", "--dir", "."]) == 0
+    assert not (repository / "labkit.toml").exists()
+
+
+def test_hints_have_the_applications_names(repository: Path, capsys) -> None:
+    Work("orders", 7).write(repository)
+    for number in range(1, 15):
+        assert cli.main(["project", "hint", str(number)]) == 0
+    goals = [line for line in capsys.readouterr().out.splitlines() if line.startswith("- ")]
+    assert "- api waits until db is healthy" in goals
+    assert not [goal for goal in goals if any(w in goal for w in ("web", "edis", "vote", "5000"))]
+
+
+def test_the_workflow_needs_a_script_and_replaces_nothing(repository: Path) -> None:
+    Work("notes", 7).write(repository)
+    assert cli.main(["project", "workflow"]) != 0
+    write(repository, {"release.sh": ""})
+    assert cli.main(["project", "workflow"]) == 0
+    assert "./release.sh" in (repository / WORKFLOW).read_text()
+    write(repository, {WORKFLOW: "mine"})
+    assert cli.main(["project", "workflow"]) != 0
+    assert (repository / WORKFLOW).read_text() == "mine"
+
+
+def test_what_is_borrowed_follows_from_the_files(repository: Path) -> None:
+    Work("notes", 7).write(repository)
+    subjects = [sentence.partition(":")[0] for sentence in borrowed(repository)]
+    assert subjects == [
+        "Local images",
+        "The Gateway class `nginx`",
+        "The host name `notes.test`",
+        "Storage",
+        "Releases",
+    ]
+    shutil.copy(repository / "Dockerfile", repository / "release.sh")
+    write(repository, {WORKFLOW: "", "gateway.yaml": ""})
+    assert len(list(borrowed(repository))) == 2

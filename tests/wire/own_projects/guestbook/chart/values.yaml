@@ -1,0 +1,2 @@
+image: {repository: guestbook, tag: ""}
+replicaCount: 2

@@ -1,0 +1,2 @@
+image: {repository: notes, tag: ""}
+web: {count: 2}
