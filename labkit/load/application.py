@@ -272,9 +272,13 @@ def _name(value: object, key: str) -> str:
     return str(value)
 
 
+def repository_of(image: str) -> str:
+    """Return `orders` for `registry.example/shop/orders:1`."""
+    return re.split("[:@]", image.rpartition("/")[2])[0]
+
+
 def _image(value: object, key: str) -> str:
-    """Return `orders` for `registry.example/shop/orders:1`: any registry and tag mean the build."""
-    return _name(re.split("[:@]", _text(value, key).rpartition("/")[2])[0], key)
+    return _name(repository_of(_text(value, key)), key)
 
 
 def _path(value: object, key: str) -> str:

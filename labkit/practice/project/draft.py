@@ -1,4 +1,4 @@
-"""The first labkit.toml of an existing repository, from its Dockerfile and its Compose file."""
+"""The first labkit.toml of an existing repository, from its Dockerfile, Compose file and manifests."""
 
 from __future__ import annotations
 
@@ -7,15 +7,27 @@ import os
 import re
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.host.image.builder.dockerfile import instructions
 from labkit.host.image.builder.dockerfile.parser import parse
-from labkit.load.application import EXAMPLES, parse_read_path, parse_write
+from labkit.load.application import EXAMPLES, POLL, parse_read_path, parse_write, repository_of
 from labkit.practice.project.compose import compose_file
-from labkit.practice.project.manifests import KUSTOMIZATIONS, SUFFIXES
+from labkit.practice.project.kubernetes import KubeTrial
+from labkit.practice.project.manifests import (
+    KUSTOMIZATIONS,
+    SUFFIXES,
+    WORKLOADS,
+    called,
+    containers_in,
+    name_of,
+    of_kind,
+    selects,
+    values_of,
+)
 from labkit.practice.project.runner import Runner, Unmet
 
 _Service = dict[str, Any]
@@ -42,6 +54,7 @@ _URL = re.compile(r"(?:localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1\]):?(\d*)(/[\w./-
 _STORE_IMAGES = re.compile(
     r"(postgres|postgis|mysql|mariadb|redis|valkey|mongo|rabbitmq|minio|couchdb|cassandra)\b"
 )
+_PROXY_IMAGES = re.compile(r"(nginx|httpd|caddy|haproxy|traefik|envoy)\b")
 _DEPLOY_DIRECTORIES = ("k8s", "kubernetes", "manifests", "deploy", "deployment", "kustomize")
 
 
@@ -72,7 +85,47 @@ def observe(directory: Path, notify: Callable[[str], None]) -> dict[str, Any]:
     fields |= _from_dockerfile(dockerfile)
     if built:
         fields |= _from_compose(fields["service"], services)
-    return fields | _deployment_files(directory)
+    fields |= _deployment_files(directory)
+    with suppress(LabkitError):  # most repositories have no manifests yet
+        _add_from_objects(directory, fields, knows_service=bool(built))
+    return fields
+
+
+def _add_from_objects(directory: Path, fields: dict[str, Any], *, knows_service: bool) -> None:
+    """Add what only the Kubernetes objects show. Their name for the image is the one that counts."""
+    places = {"manifests": (fields.get("manifests", "k8s"),), "chart": fields.get("chart", "chart")}
+    provisional = replace(POLL, image=fields["image"], **places)
+    objects = KubeTrial(directory, provisional).stated_objects()
+    used = list(values_of(objects, "secretRef", "secretKeyRef"))
+    defined = set(map(name_of, of_kind(objects, "Secret")))
+    if (directory / ".env").is_file() and (names := set(values_of(used, "name")) - defined):
+        fields["secrets"] = dict.fromkeys(sorted(map(str, names)), ".env")
+    servers = [
+        (workload, container)
+        for workload in of_kind(objects, *WORKLOADS)
+        for container in containers_in(workload, ["containers"])
+        if not (_STORE_IMAGES.match(name := _repository(container)) or _PROXY_IMAGES.match(name))
+        if any(selects(service, workload) for service in of_kind(objects, "Service"))
+    ]
+    servers = [item for item in servers if called([item[0]], fields["service"])] or servers
+    if len(servers) != 1:
+        return
+    [(workload, container)] = servers
+    image, before = _repository(container), fields["image"]
+    fields["image"] = image
+    if "builds" in fields:
+        fields["builds"] = {image if k == before else k: v for k, v in fields["builds"].items()}
+    if not knows_service:
+        fields["service"] = name_of(workload).removeprefix(f"{before}-")
+    for port in values_of(container, "containerPort"):
+        fields |= {} if "port" in fields else _port(port)
+    for path in values_of(container.get("readinessProbe"), "path"):
+        fields.setdefault("health", path)
+
+
+def _repository(holder: dict[str, Any]) -> str:
+    """Return `orders` for the image `registry.example/shop/orders:1` of a container or service."""
+    return repository_of(str(holder.get("image", "")))
 
 
 def _dockerfile(directory: Path, service: _Service) -> Path:
@@ -89,8 +142,8 @@ def _rank(directory: Path, name: str, services: dict[str, _Service]) -> tuple[bo
     conditions = {need["condition"] for need in needs if need}
     return (
         "service_completed_successfully" not in conditions,
-        not re.match(r"(.*/)?(nginx|httpd|caddy|haproxy|traefik|envoy)", base),
-        not _STORE_IMAGES.match(base),
+        not _PROXY_IMAGES.match(repository_of(base)),
+        not _STORE_IMAGES.match(repository_of(base)),
         any(service.get(key) for key in ("ports", "expose", "healthcheck")),
         bool(conditions),
         not service.get("command"),
@@ -108,7 +161,7 @@ def _builds(directory: Path, project: str, built: dict[str, _Service]) -> dict[s
         )
         build |= {"target": target} if (target := service["build"].get("target")) else {}
         value = context if len(build) == 1 else build
-        image = re.split("[:@]", service.get("image", "").rpartition("/")[2])[0]
+        image = _repository(service)
         if image or value not in builds.values():
             builds.setdefault(image or (f"{project}-{name}" if builds else project), value)
     return builds
@@ -154,7 +207,7 @@ def _from_compose(main: str, services: dict[str, _Service]) -> dict[str, Any]:
     stores = [
         name
         for name, item in services.items()
-        if _STORE_IMAGES.match(item.get("image", "").rpartition("/")[2])
+        if _STORE_IMAGES.match(_repository(item))
         or (data_paths(item) and "build" not in item and not item.get("ports"))
     ]
     if places := stores or data_paths(service)[:1]:

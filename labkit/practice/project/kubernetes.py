@@ -102,11 +102,14 @@ class KubeTrial(Trial):
             for obj in manifests.parse(file.read_bytes(), str(file.relative_to(self.directory)))
         ]
 
-    def load(self) -> None:
+    def stated_objects(self) -> list[JsonDict]:
+        """Return the objects that the project's files describe."""
         if self.uses_chart:
-            self.adopt(self.rendered())
-        else:
-            self.adopt([obj for name in self.app.manifests for obj in self._read(name)])
+            return self.rendered()
+        return [obj for name in self.app.manifests for obj in self._read(name)]
+
+    def load(self) -> None:
+        self.adopt(self.stated_objects())
         manifests.require_portable(self.objects, self.default_namespace)
         images = images_of(self.workloads[self.app.service])
         require(

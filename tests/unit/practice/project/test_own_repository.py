@@ -84,6 +84,19 @@ def test_starting_adds_one_file_and_names_what_it_lacks(repository: Path, capsys
     assert read_application(repository).data_directory == "/srv/data"
 
 
+def test_the_manifests_name_the_image_and_the_secrets(repository: Path) -> None:
+    Work("orders", 7).write(repository)
+    text = (repository / "kubernetes.yaml").read_text().replace("orders:1", "a.example/b/shop:2")
+    secret = "valueFrom: {secretKeyRef: {name: api, key: TOKEN}}"
+    write(repository, {"k8s/all.yaml": text.replace("value: example-token", secret), ".env": ""})
+    assert draft.observe(repository, pytest.fail) == {
+        "image": "shop",
+        "service": "api",
+        "health": "/ready",
+        "secrets": {"api": ".env"},
+    }
+
+
 def test_a_begun_poll_gets_no_description(repository: Path) -> None:
     catch_up(repository, 4)
     assert cli.main(["project", "start", "--dir", "."]) == 0
