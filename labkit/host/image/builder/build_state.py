@@ -11,6 +11,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
+from weakref import WeakValueDictionary
 
 from labkit.base.dockerapi.image_reference import DEFAULT_DOMAIN, Reference, parse
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
@@ -33,6 +34,8 @@ T = TypeVar("T")
 _SMALL_TREE_NAMES = 200
 _DOCKER_HUB = "https://index.docker.io/v1/"
 Emit = Callable[[dict[str, Any]], Awaitable[None]]
+StepKey = tuple[object, ...]
+"""Everything by which the cache looks up a step."""
 
 
 class StepFailed(LabkitError):
@@ -55,6 +58,10 @@ class BuildPorts:
     pull: Puller
     fetch: Fetcher
     caches: CacheMounts
+    step_locks: WeakValueDictionary[StepKey, asyncio.Lock] = field(
+        default_factory=WeakValueDictionary
+    )
+    """A lock for each step that some stage of some build is looking up or running."""
 
 
 async def in_thread(work: Callable[..., T], *args: Any) -> T:
@@ -114,6 +121,8 @@ class BuildState:
     failed_line: int = 0
     """The Dockerfile line of the first instruction that failed."""
     steps: list[StepRecord] = field(default_factory=list)
+    built_steps: dict[StepKey, Image] = field(default_factory=dict)
+    """The results of the steps that this build has run, which its other stages share."""
     started_ns: int = field(default_factory=time.time_ns)
 
     @property

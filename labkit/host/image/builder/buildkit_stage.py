@@ -190,19 +190,27 @@ class BuildKitStage(StageBuild):
         return f"{self.summary.split(None, 1)[0]} # cache {self._cache_key(created_by)}", defaults
 
     async def use_cache(self, created_by: str, config: Mapping[str, Any]) -> bool:
-        options = self.work.options
-        if options.no_cache or self.stage.base.name in options.no_cache_stages:
-            return False
         key = self._cache_key(created_by)
         if await super().use_cache(*self._cache_entry(created_by)):
             self._advance(key, config)
-        elif layer := self._imported_layer(key):
-            await self.commit(layer, created_by, config)
-            self.record.was_built = False
+        elif self._may_use_cache() and (layer := self._imported_layer(key)):
+            entry = self._cache_entry(created_by)
+            self.image = await in_thread(self._add, layer, *entry)
+            self._advance(key, config)
+            self._end["state"] = "CACHED"
         else:
+            return False
+        return True
+
+    async def use_earlier_build(self, created_by: str, config: Mapping[str, Any]) -> bool:
+        if not self._may_use_cache() or not await super().use_earlier_build(created_by, config):
             return False
         self._end["state"] = "CACHED"
         return True
+
+    def _may_use_cache(self) -> bool:
+        options = self.work.options
+        return not options.no_cache and self.stage.base.name not in options.no_cache_stages
 
     def _imported_layer(self, key: str) -> LayerBlob | None:
         for image in self.work.cache_images:

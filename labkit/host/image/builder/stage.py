@@ -91,14 +91,15 @@ class StageBuild(StageState):
             await self.flush_pending_steps()
             self._metadata_steps = 0
         self._begin_record(step)
-        if isinstance(step, Run):
-            await self._with_line_hint(step, lambda: run_step(self, step))
-        elif isinstance(step, Copy | Add):
-            await self._with_line_hint(step, lambda: copy_step(self, step))
-        elif isinstance(step, Workdir):
-            await self._with_line_hint(step, lambda: workdir_step(self, step))
-        else:
-            await self._with_line_hint(step, lambda: self._apply_metadata(step))
+        async with self.step_lock:
+            if isinstance(step, Run):
+                await self._with_line_hint(step, lambda: run_step(self, step))
+            elif isinstance(step, Copy | Add):
+                await self._with_line_hint(step, lambda: copy_step(self, step))
+            elif isinstance(step, Workdir):
+                await self._with_line_hint(step, lambda: workdir_step(self, step))
+            else:
+                await self._with_line_hint(step, lambda: self._apply_metadata(step))
 
     def _begin_record(self, step: Instruction) -> None:
         """Record an instruction's inputs, apart from its files, which are added when hashed."""

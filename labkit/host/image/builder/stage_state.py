@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping
+from contextlib import AsyncExitStack
 from typing import Any
 
+from labkit.base.dockerapi.digests import canonical_json
 from labkit.base.dockerapi.ids import short_id
 from labkit.base.errors import Conflict
 from labkit.host.image.builder import image_config
 from labkit.host.image.builder.build_record import StepRecord
-from labkit.host.image.builder.build_state import BuildState, Emit, in_thread
+from labkit.host.image.builder.build_state import BuildState, Emit, StepKey, in_thread
 from labkit.host.image.builder.dockerfile.expand import expand
 from labkit.host.image.builder.dockerfile.instructions import Stage
 from labkit.host.image.model import Image
@@ -52,6 +55,8 @@ class StageState:
         """The ID of the image that FROM names; "" for `scratch` or a stage."""
         self.record = StepRecord()
         """The inputs of the current instruction."""
+        self.step_lock = AsyncExitStack()
+        """The scope of one step. `use_cache` takes the step's lock until this scope ends."""
 
     async def emit_stream(self, text: str) -> None:
         await self.emit({"stream": text})
@@ -90,7 +95,25 @@ class StageState:
         return declared, proxies
 
     async def use_cache(self, created_by: str, config: Mapping[str, Any]) -> bool:
-        """Advance to the step's cached image, and return whether there was one."""
+        """Advance to the step's existing image, and return whether there was one.
+
+        A step runs only once for all stages and builds that reach it together. With two results,
+        the next build would find only one, and repeat all that was built on the other.
+        """
+        key = self._step_key(created_by, config)
+        # A build without the cache has no use for another build's result, so it does not wait.
+        lock_key = (*key, id(self.work)) if self.work.options.no_cache else key
+        lock = self.work.ports.step_locks.setdefault(lock_key, asyncio.Lock())
+        await self.step_lock.enter_async_context(lock)
+        if key in self.work.built_steps:
+            self._advance_to(self.work.built_steps[key], config)
+            if not self.work.options.no_cache:
+                await self.emit_stream(" ---> Using cache\n")
+            return True
+        return await self.use_earlier_build(created_by, config)
+
+    async def use_earlier_build(self, created_by: str, config: Mapping[str, Any]) -> bool:
+        """Advance to the image that another build made for the step, if there is one."""
         epoch = self.work.options.epoch_s
         query = (self.image, created_by, config, epoch, self.platform, tuple(self.waiting))
         if self.image is None or self.work.cache_images:
@@ -100,9 +123,16 @@ class StageState:
         if hit is None or not self.work.lease_image(hit.id):
             return False
         await self.emit_stream(" ---> Using cache\n")
-        self.image, self.config = hit, dict(config)
-        self.waiting.clear()
+        self._advance_to(hit, config)
         return True
+
+    def _step_key(self, created_by: str, config: Mapping[str, Any]) -> StepKey:
+        parent = self.image.id if self.image is not None else self.platform
+        return (parent, *self.waiting, created_by, canonical_json(config))
+
+    def _advance_to(self, image: Image, config: Mapping[str, Any]) -> None:
+        self.image, self.config = image, dict(config)
+        self.waiting.clear()
 
     def shared_layer(self, layer: LayerBlob, since_ns: int = 0) -> LayerBlob:
         """Return a step's new layer, or the same from another lesson. Runs in a thread."""
@@ -116,17 +146,18 @@ class StageState:
         self, layer: LayerBlob | None, created_by: str, config: Mapping[str, Any]
     ) -> None:
         """Create the next image from `config` and `layer` (None for no content)."""
-        self.image = await in_thread(self._add, layer, created_by, config)
+        image = await in_thread(self._add, layer, created_by, config)
+        self.work.built_steps[self._step_key(created_by, config)] = image
         self.record.was_built = True
-        self.config = dict(config)
-        self.waiting.clear()
+        self._advance_to(image, config)
 
     async def flush_pending_steps(self) -> None:
         """Create one image for the metadata steps that do not have one yet."""
         if self.waiting:
             created_by = self.waiting.pop()
-            if not await self.use_cache(created_by, self.config):
-                await self.commit(None, created_by, self.config)
+            async with self.step_lock:
+                if not await self.use_cache(created_by, self.config):
+                    await self.commit(None, created_by, self.config)
 
     def _add(self, layer: LayerBlob | None, created_by: str, config: Mapping[str, Any]) -> Image:
         store, base = self.work.store, self.image
