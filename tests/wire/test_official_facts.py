@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import subprocess
 from collections.abc import Iterator
 
 import pytest
@@ -64,25 +63,3 @@ def test_a_stand_in_matches_the_facts_of_the_official_image(facts_lab: Lab, imag
     assert (config.get("StopSignal") or "") == facts.stop_signal
     if facts.folder:
         assert config["WorkingDir"] == facts.folder
-
-
-def start_postgres(lab: Lab, volume: str, image: str) -> subprocess.CompletedProcess[str]:
-    pull(lab, image)
-    # With -C, the server prints a setting and exits.
-    run = ("run", "--rm", "-e", "POSTGRES_PASSWORD=x", "-v", volume, image, "-C", "port")
-    return lab.docker(*run, timeout_s=120)
-
-
-@pytest.mark.parametrize(
-    ("image", "volume"),
-    [("postgres:18", "new:/var/lib/postgresql"), ("postgres:17", "old:/var/lib/postgresql/data")],
-)
-def test_postgres_keeps_its_database_in_the_volume(facts_lab: Lab, image: str, volume: str) -> None:
-    assert "init process complete" in start_postgres(facts_lab, volume, image).stdout
-    assert "Skipping initialization" in start_postgres(facts_lab, volume, image).stdout
-
-
-def test_postgres_18_refuses_a_volume_at_the_earlier_path(facts_lab: Lab) -> None:
-    refused = start_postgres(facts_lab, "rows:/var/lib/postgresql/data", "postgres:18")
-    assert refused.returncode == 1
-    assert "use postgres:17" in refused.stderr

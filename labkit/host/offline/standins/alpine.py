@@ -75,8 +75,10 @@ def build_alpine(variant: str = "") -> StandIn:
     )
     root.text("etc/issue", "Welcome to labkit's stand-in for Alpine Linux\n")
     add_index_settings(root)
-    apk = files("labkit.host.offline.standins").joinpath("files", "apk.sh").read_text()
-    root.text("sbin/apk", apk, 0o755)
+    scripts = files("labkit.host.offline.standins") / "files"
+    root.text("sbin/apk", (scripts / "apk.sh").read_text(), 0o755)
+    root.text("etc/profile", (scripts / "alpine-profile.sh").read_text())
+    root.folder("etc/profile.d")
     stand_in.defaults = {"Env": [PATH], "Cmd": ["/bin/sh"], "WorkingDir": "/"}
     stand_in.steps = ('CMD ["/bin/sh"]',)
     return stand_in

@@ -77,7 +77,7 @@ def _find_applet_table(binary: bytes) -> tuple[int, int]:
 _RENAMED = {"busybox": "busyboX", "nc": "nd", "wget": "wgeT"}
 _SCRIPTS = {
     "accounts.sh": ("addgroup", "adduser", "delgroup", "deluser"),
-    "applets.sh": ("mountpoint", "nice", "nohup", "pgrep", "pkill", "printenv"),
+    "applets.sh": ("install", "mountpoint", "nice", "nohup", "pgrep", "pkill", "printenv"),
 }
 
 

@@ -14,6 +14,13 @@ from labkit.host.offline.standins.common import PATH, StandIn
 from labkit.host.offline.standins.recipe import Recipe, build_from_recipe, on_alpine, script
 
 _MAJORS = ("18", "17", "16", "15", "14", "13")
+_POSTGRES_CLIENTS = (
+    "clusterdb createdb createuser dropdb dropuser pg_basebackup pg_dump pg_dumpall pg_isready "
+    "pg_receivewal pg_recvlogical pg_restore pgbench psql reindexdb vacuumdb vacuumlo"
+)
+"""The programs that Debian also offers in /usr/bin."""
+_DECOMPRESSORS = {"xz-utils": r"/usr/bin/(xz|unxz|xzcat)\Z", "zstd": r"/usr/bin/(un)?zstd(cat)?\Z"}
+"""The packages and programs for compressed files in /docker-entrypoint-initdb.d."""
 
 
 def _postgres_major() -> str:
@@ -37,23 +44,39 @@ def _add_locale(root: RootBuilder) -> None:
             root.copy(path, str(path), 0o644)
 
 
+def _add_sample_settings(root: RootBuilder, major: str, share: str) -> None:
+    """Make every new database listen on all addresses, also one from a user's own initdb."""
+    sample = f"usr/share/postgresql/{major}/postgresql.conf.sample"
+    text = re.sub(
+        r"(?m)^#listen_addresses .*", "listen_addresses = '*'", root.read(sample).decode()
+    )
+    root.text(sample, text)
+    root.symlink(f"{share}/postgresql/postgresql.conf.sample", f"/{sample}")
+
+
 def build_postgres(variant: str = "") -> StandIn:
     """Build the postgres stand-in. Raises Unsupported if its packages are unavailable."""
     major = _postgres_major()
     programs = f"/usr/lib/postgresql/{major}/bin"
+    is_alpine = "alpine" in variant
+    uid = 70 if is_alpine else 999
     # From 18 on, the official image's volume has a directory for each major version.
     volume, data = "/var/lib/postgresql", f"/var/lib/postgresql/{major}/docker"
     if variant.startswith("17."):
         volume = data = "/var/lib/postgresql/data"
 
-    def finish(root: RootBuilder, _: Sequence[DebianPackage]) -> None:
+    def finish(root: RootBuilder, _packages: Sequence[DebianPackage]) -> None:
         root.text("usr/local/bin/docker-entrypoint.sh", script("postgres-entrypoint.sh"), 0o755)
         root.folder("docker-entrypoint-initdb.d")
-        root.folder("var/lib/postgresql", uid=999, gid=999)
-        root.folder(volume[1:], 0o1777, uid=999, gid=999)
-        root.folder("run/postgresql", 0o3777, uid=999, gid=999)
-        sample = "usr/share/postgresql"
-        assert any(name.startswith(sample) for name in root.paths())
+        for directory in ("var/lib/postgresql", volume):
+            root.folder(directory, 0o1777, uid=uid, gid=uid)
+        root.folder("run/postgresql", 0o3777, uid=uid, gid=uid)
+        # A login shell resets PATH. Alpine's image has every program in one usual directory.
+        for path in sorted(root.paths()):
+            directory, _, name = f"/{path}".rpartition("/")
+            if directory == programs and (is_alpine or name in _POSTGRES_CLIENTS.split()):
+                root.symlink(f"{'usr/local/bin' if is_alpine else 'usr/bin'}/{name}", f"/{path}")
+        _add_sample_settings(root, major, "usr/local/share" if is_alpine else "usr/share")
         _add_locale(root)
 
     recipe = Recipe(
@@ -81,17 +104,20 @@ def build_postgres(variant: str = "") -> StandIn:
             'CMD ["postgres"]',
         ),
         versions={"PG_VERSION": f"postgresql-{major}"},
-        accounts=(("postgres", 999, "/var/lib/postgresql", "/bin/bash"),),
+        accounts=(("postgres", uid, "/var/lib/postgresql", "/bin/bash"),),
         # The JIT compiler would pull in 100 MB of LLVM.
         left_out=r".*/llvmjit|.*/bitcode/|.*/postmaster\Z|/usr/share/zoneinfo/(right|posix)/",
         main=f"{programs}/postgres",
+        # The wrapper lets initdb run under a user ID without an account.
+        extras=("libnss-wrapper", *_DECOMPRESSORS),
+        only=_DECOMPRESSORS,
         installed=("adduser", "less"),
         finish=finish,
     )
-    if "alpine" in variant:
+    if is_alpine:
         # The scripts need bash, which the official image includes for the same reason.
         recipe = replace(recipe, packages=(*recipe.packages, "bash"))
-        recipe = on_alpine(recipe, ("postgres", 70, "/var/lib/postgresql", "/bin/sh"))
+        recipe = on_alpine(recipe, ("postgres", uid, "/var/lib/postgresql", "/bin/sh"))
     return build_from_recipe(recipe)
 
 
@@ -102,7 +128,7 @@ def _mariadb(image: str, command: str) -> StandIn:
             health = script("mariadb-healthcheck.sh")
             root.text("usr/local/bin/healthcheck.sh", health, 0o755)
         root.folder("docker-entrypoint-initdb.d")
-        root.folder("var/lib/mysql", uid=999, gid=999)
+        root.folder("var/lib/mysql", 0o1777 if image == "mysql" else 0o755, uid=999, gid=999)
         root.folder("run/mysqld", 0o1777, uid=999, gid=999)
         for old, new in (("mysqld", "mariadbd"), ("mysql", "mariadb")):
             path = f"usr/{'sbin' if old == 'mysqld' else 'bin'}/{old}"
@@ -134,7 +160,8 @@ def _mariadb(image: str, command: str) -> StandIn:
             # Each client program is 5 MB.
             left_out=_MARIADB_LEFT_OUT,
             main="/usr/sbin/mariadbd",
-            extras=("mariadb-client",),
+            extras=("mariadb-client", *_DECOMPRESSORS),
+            only=_DECOMPRESSORS,
             installed=("adduser", "iproute2", "procps") if image == "mariadb" else (),
             finish=finish,
         )
@@ -142,8 +169,8 @@ def _mariadb(image: str, command: str) -> StandIn:
 
 
 _MARIADB_LEFT_OUT = (
-    r"/usr/bin/(?!(resolveip|my_print_defaults"
-    r"|(mariadb|mysql)([-_]?(admin|check|dump|install[-_]db|upgrade))?)$)"
+    r"/usr/bin/(?!(resolveip|my_print_defaults|(un)?(xz|zstd)(cat)?"
+    r"|(mariadb|mysql)([-_]?(admin|check|dump|install[-_]db|tzinfo[-_]to[-_]sql|upgrade))?)$)"
 )
 _MY_CNF = """# Part of labkit's stand-in for MariaDB.
 [mariadbd]

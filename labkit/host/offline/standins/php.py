@@ -74,6 +74,9 @@ def _enable_apache(root: RootBuilder, version: str) -> None:
     for kind in ("conf", "mod", "site"):
         for command in ("a2en", "a2dis"):
             root.text(f"usr/sbin/{command}{kind}", script("apache-enable.sh"), 0o755)
+    # As in the official image, the container's APACHE_RUN_USER and the like override Debian's.
+    defaults = root.read("etc/apache2/envvars").decode()
+    root.text("etc/apache2/envvars", re.sub(r"(?m)^(export (\w+))=(.*)", r"\1=${\2:-\3}", defaults))
     root.text("etc/mime.types", script("mime.types"))
     root.text("usr/local/bin/apache2-foreground", script("apache2-foreground.sh"), 0o755)
     for name in ("access", "error", "other_vhosts_access"):
@@ -164,6 +167,9 @@ def build_wordpress() -> StandIn:
         root.text("usr/local/bin/docker-entrypoint.sh", script("wordpress-entrypoint.sh"), 0o755)
         root.text("usr/share/wordpress/wp-config-docker.php", script("wordpress-config.php"))
         root.symlink("usr/src/wordpress", "/usr/share/wordpress")
+        root.text(f"{_SETTINGS}/error-logging.ini", "display_errors = Off\nlog_errors = On\n")
+        for name in ("expires", "remoteip", "rewrite"):
+            root.symlink(f"etc/apache2/mods-enabled/{name}.load", f"../mods-available/{name}.load")
 
     return build_from_recipe(
         replace(
@@ -178,7 +184,6 @@ def build_wordpress() -> StandIn:
             },
             steps=("VOLUME [/var/www/html]", 'ENTRYPOINT ["docker-entrypoint.sh"]',
                    'CMD ["apache2-foreground"]'),
-            versions={**recipe.versions, "WORDPRESS_VERSION": "wordpress"},
             left_out=rf"{recipe.left_out}|/usr/share/wordpress/wp-config\.php",
             finish=finish,
         )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Sequence
 
 from labkit.host.offline.host_files.apt_packages import DebianPackage
@@ -15,10 +16,15 @@ def _nginx(root: RootBuilder, _: Sequence[DebianPackage]) -> None:
     for name, file in (
         ("15-local-resolvers.envsh", "nginx-resolvers.sh"),
         ("20-envsubst-on-templates.sh", "nginx-templates.sh"),
+        ("30-tune-worker-processes.sh", "nginx-workers.sh"),
     ):
         root.text(f"docker-entrypoint.d/{name}", script(file), 0o755)
     root.text("etc/nginx/nginx.conf", script("nginx.conf"))
-    root.text("etc/nginx/conf.d/default.conf", script("nginx-default.conf"))
+    site = script("nginx-default.conf")
+    root.text("etc/nginx/conf.d/default.conf", site)
+    checksum = hashlib.md5(site.encode(), usedforsecurity=False).hexdigest()
+    ipv6 = script("nginx-ipv6.sh").replace("@MD5@", checksum)
+    root.text("docker-entrypoint.d/10-listen-on-ipv6-by-default.sh", ipv6, 0o755)
     root.text("usr/share/nginx/html/index.html", script("nginx-index.html"))
     root.text("usr/share/nginx/html/50x.html", script("nginx-50x.html"))
     root.folder("usr/lib/nginx/modules")
@@ -136,6 +142,7 @@ def build_httpd(variant: str = "") -> StandIn:
 
 def _redis(root: RootBuilder, _: Sequence[DebianPackage]) -> None:
     root.text("usr/local/bin/docker-entrypoint.sh", script("redis-entrypoint.sh"), 0o755)
+    root.text("usr/local/bin/redis-server", script("redis-server.sh"), 0o755)
     root.symlink("usr/bin/redis-sentinel", "redis-server")  # the program checks argv[0]
     root.folder("data", uid=999, gid=999)
 

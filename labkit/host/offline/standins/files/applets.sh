@@ -2,6 +2,60 @@
 # Part of labkit's stand-in images: small commands that this machine's busybox was built without.
 name=${0##*/}
 
+install() {
+    mode=755 owner= group= directories= parents= target= times= verbose=
+    options=$(getopt -n install -o cdDpvg:m:o:t: \
+        -l directory,preserve-timestamps,verbose,group:,mode:,owner:,target-directory: -- "$@") || exit 1
+    eval "set -- $options"
+    while [ "$1" != -- ]; do
+        case "$1" in
+        -d | --directory) directories=yes ;;
+        -D) parents=yes ;;
+        -p | --preserve-timestamps) times=yes ;;
+        -v | --verbose) verbose=-v ;;
+        -g | --group) group=$2; shift ;;
+        -m | --mode) mode=$2; shift ;;
+        -o | --owner) owner=$2; shift ;;
+        -t | --target-directory) target=$2/; shift ;;
+        esac
+        shift
+    done
+    shift
+    sources=$#
+    if [ -z "$directories$target" ]; then
+        sources=$(($# - 1))
+        for target; do :; done
+        [ ! -d "$target" ] || target=$target/
+    fi
+    [ $sources -gt 0 ] || { echo "Usage: install [-cdDpv] [-o USER] [-g GROUP] [-m MODE] [-t DIR] [SOURCE]... DEST" >&2; exit 1; }
+    status=0
+    while [ $sources -gt 0 ]; do
+        install_one "$1" || status=1
+        sources=$((sources - 1))
+        shift
+    done
+    return $status
+}
+
+install_one() {
+    if [ -n "$directories" ]; then
+        path=$1
+        mkdir -p $verbose -- "$path" || return
+    else
+        case "$target" in */) path=$target${1##*/} ;; *) path=$target ;; esac
+        [ -z "$parents" ] || mkdir -p -- "$(dirname -- "$path")" || return
+        [ ! -d "$1" ] || { echo "install: omitting directory '$1'" >&2; return 1; }
+        [ -e "$1" ] || { echo "install: can't stat '$1': No such file or directory" >&2; return 1; }
+        [ ! "$1" -ef "$path" ] || { echo "install: '$1' and '$path' are the same file" >&2; return 1; }
+        # A new file, because the old one may be a running program. cat also reads /dev/null.
+        rm -f -- "$path" && (umask 077 && cat -- "$1" >"$path") || return
+        [ -z "$times" ] || touch -r "$1" -- "$path"
+        [ -z "$verbose" ] || echo "'$1' -> '$path'"
+    fi
+    [ -z "$owner$group" ] || chown -- "$owner${group:+:$group}" "$path" || return
+    chmod -- "$mode" "$path"
+}
+
 printenv() {
     [ $# = 0 ] && exec env
     status=0

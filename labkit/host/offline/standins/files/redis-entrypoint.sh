@@ -9,11 +9,6 @@ if [ "$1" = redis-server ]; then
         find . \! -user redis -exec chown redis '{}' +
         exec /usr/bin/setpriv --reuid=redis --regid=redis --clear-groups "$0" "$@"
     fi
-    umask 0077
-    # As in the image of that name, other containers may connect; a configuration file decides itself.
-    case "$2" in
-    *.conf) ;;
-    *) set -- "$@" --protected-mode no ;;
-    esac
+    [ "$(umask)" != 0022 ] || umask 0077
 fi
 exec "$@"

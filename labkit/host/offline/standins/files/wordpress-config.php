@@ -14,18 +14,22 @@ define('DB_HOST', labkit_setting('DB_HOST', 'mysql'));
 define('DB_USER', labkit_setting('DB_USER', 'example username'));
 define('DB_PASSWORD', labkit_setting('DB_PASSWORD', 'example password'));
 define('DB_NAME', labkit_setting('DB_NAME', 'wordpress'));
-define('DB_CHARSET', labkit_setting('DB_CHARSET', 'utf8'));
+define('DB_CHARSET', labkit_setting('DB_CHARSET', 'utf8mb4'));
 define('DB_COLLATE', labkit_setting('DB_COLLATE', ''));
 foreach (['AUTH', 'SECURE_AUTH', 'LOGGED_IN', 'NONCE'] as $kind) {
     foreach (['KEY', 'SALT'] as $part) {
-        // The same for every process and every start: from what only this installation knows.
-        $own = hash('sha256', "$kind $part " . DB_PASSWORD . DB_NAME);
+        // The entry point fills in a random secret when it copies this file.
+        $own = hash('sha256', "$kind $part @SECRET@");
         define("{$kind}_$part", labkit_setting("{$kind}_$part", $own));
     }
 }
 $table_prefix = labkit_setting('TABLE_PREFIX', 'wp_');
 define('WP_DEBUG', (bool) labkit_setting('DEBUG', ''));
-define('WP_HTTP_BLOCK_EXTERNAL', true);
+if (strstr($_SERVER['HTTP_X_FORWARDED_PROTO'] ?? '', 'https')) {
+    $_SERVER['HTTPS'] = 'on';
+}
+eval(labkit_setting('CONFIG_EXTRA', ''));
+defined('WP_HTTP_BLOCK_EXTERNAL') || define('WP_HTTP_BLOCK_EXTERNAL', true);
 if (!defined('ABSPATH')) {
     define('ABSPATH', __DIR__ . '/');
 }
