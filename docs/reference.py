@@ -34,8 +34,8 @@ _CELLS = """
 
 | write | to |
 |---|---|
-| `%docker logs {name}` | insert a Python variable; `{…}` accepts names and indices |
-| `x = %docker ps` | keep the rows: a list of dictionaries with all fields, which pandas reads |
+| `%docker logs {name}` | insert a Python variable or expression, such as `{port + 1}` or `{n:03d}`. Text in single quotes stays as it is |
+| `x = %docker ps` | keep the rows: a list of dictionaries with all fields |
 | `%docker run … \\| sort > out.txt` | pass the rest of the line to sh |
 | `%docker run … &` | run in the background; `%lab jobs` lists it |
 | `%docker run -it …` | open a terminal in the cell |
@@ -53,7 +53,7 @@ If there is no swarm, the first command starts one with three managers, as does 
 """
 
 _NUMBERS = """
-## Numbers for pandas
+## Numbers in listings
 
 When you assign a listing to a variable, each row also has its sizes, times and percentages as numbers. The names of these fields include the unit:
 
@@ -79,7 +79,7 @@ and open the tour from the course panel. Or paste each block into a cell of any 
 """
 
 _MORE = """
-`%helm` runs Helm on the lab's cluster, and `python -m labkit.daemon.api.registry` starts a standalone registry. [Views](views.md) describes each view.
+`%helm` runs Helm on the lab's cluster (`x = %helm list` keeps its lines), and `python -m labkit.daemon.api.registry` starts a standalone registry. [Views](views.md) describes each view.
 """
 
 _RECEIVERS = {"box": "Box", "view": "View", "world": "World"}

@@ -7,7 +7,6 @@ they need when they run, and the daemon starts in a thread meanwhile.
 from __future__ import annotations
 
 import os
-import shlex
 import sys
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
@@ -114,6 +113,7 @@ def load_ipython_extension(ipython: InteractiveShell) -> None:
     if has_extension(ipython):
         return
     from labkit.jupyter.magics import completion
+    from labkit.jupyter.magics.helm import HelmAlias
     from labkit.lessons.cells.unattended import is_unattended
 
     if is_nbgrader_running():
@@ -124,10 +124,7 @@ def load_ipython_extension(ipython: InteractiveShell) -> None:
     for magic in MAGICS:
         ipython.register_magic_function(_function(magic, loaded.notebook), magic.kind, magic.name)
     if ipython.find_line_magic("helm") is None:
-        # An alias, because a notebook may redefine it with `%alias`.
-        helm = shlex.join([sys.executable, "-m", "labkit.client.ownership.helm"])
-        ipython.alias_manager.define_alias("helm", helm.replace("%", "%%"))  # type: ignore[union-attr]
-        ipython.find_line_magic("helm").__doc__ = "Helm, on the lab's cluster. See `%helm --help`."
+        ipython.register_magic_function(HelmAlias(ipython, loaded.notebook), "line", "helm")
     for stage in (loaded.exam_cells, loaded.bare_lines, loaded.shell_escapes, CellAdvice()):
         pipeline_of(ipython).add(stage)
     loaded.exam_cells.start_cell(CellRun.of(ipython))  # the cell that loads labkit counts too

@@ -5,15 +5,20 @@ from __future__ import annotations
 import ast
 import builtins
 import re
+import warnings
 from collections.abc import Mapping
-from types import CodeType
 
 from labkit.jupyter.magics.quotes import GrammarError
 from labkit.jupyter.magics.results import Lines
 
 _LONGEST = 300
-# Only these expressions are expanded. Shell braces such as {a,b} and {"json": 1} are kept.
-_KINDS = (ast.Name, ast.Attribute, ast.Subscript, ast.Call, ast.BinOp)
+# Shell braces such as {a,b}, and JSON such as {"a": b}, are these in Python, and are kept.
+_NOT_PYTHON = (ast.Tuple, ast.Dict, ast.Set)
+# A bare width is left out, because {a:1} is more often JavaScript or jq.
+_FORMAT = re.compile(
+    r"(![rsa])?(:(?![1-9]\d*\Z|0\Z)(?!\Z)(.?[<>^])?[+#]?\d*[,_]?(\.\d+)?[bdefgosxX%]?)?\Z"
+)
+_ATTRIBUTE = re.compile(r"\.([^\W\d]\w*)")
 
 
 def fill(
@@ -24,12 +29,14 @@ def fill(
     Return None unless it is a Python expression whose names the notebook defines. Raises
     GrammarError if the evaluation fails.
     """
-    compiled = _code(text, start, namespace)
-    if compiled is None:
+    field = _find_field(text, start, namespace)
+    if field is None:
         return None
-    code, end = compiled
+    tree, form, end = field
     try:
-        return as_words(eval(code, {}, dict(namespace))), end  # noqa: S307 - it stands in the cell
+        # As globals, because a comprehension does not see the locals of eval.
+        value = eval(compile(tree, "<line>", "eval"), dict(namespace))  # noqa: S307 - it stands in the cell
+        return f"{{{form}}}".format(value) if form else as_words(value), end
     except Exception as error:  # noqa: BLE001 - whatever the notebook's own code raises
         expression = text[start:end]
         raise GrammarError(
@@ -38,23 +45,57 @@ def fill(
         ) from None
 
 
-def _code(text: str, start: int, namespace: Mapping[str, object]) -> tuple[CodeType, int] | None:
+def first_expression(text: str, namespace: Mapping[str, object]) -> str:
+    """Return the first `{…}` that looks meant for the notebook's Python, or "". Evaluates none."""
+    if re.search(r"""\bf["']""", text):  # a program's own f-string
+        return ""
+    for brace in re.finditer(r"(?<![{$%])\{(?!\{)", text):
+        if field := _find_field(text, brace.start(), namespace):
+            expression = text[brace.start() : field[2]]
+            if not callable(namespace.get(expression.strip("{ }"))):  # awk's {exit}
+                return expression
+    return ""
+
+
+def follow_attributes(value: object, text: str, start: int) -> tuple[object, int]:
+    """Apply the `.name` after a `$variable`. One that is no data attribute is a file's suffix."""
+    while (match := _ATTRIBUTE.match(text, start)) and hasattr(value, match[1]):
+        attribute = getattr(value, match[1])
+        if callable(attribute):
+            break
+        value, start = attribute, match.end()
+    return value, start
+
+
+def _find_field(
+    text: str, start: int, namespace: Mapping[str, object]
+) -> tuple[ast.Expression, str, int] | None:
+    """Return the expression at `start`, its conversion and format, and its end."""
     end = start
     while (end := text.find("}", end + 1, start + _LONGEST)) >= 0:
         source = text[start + 1 : end]
-        if not re.match(r"[^\W\d]", source):
-            return None
+        form = _FORMAT.search(source)
+        assert form is not None  # it may be empty
         try:
-            tree = ast.parse(source, mode="eval")
+            with warnings.catch_warnings(action="ignore"):  # the text may be another language
+                tree = ast.parse(source[: form.start()].strip(), mode="eval")
         except (SyntaxError, ValueError):
             continue  # the brace may belong to something inside
-        names = {node.id for node in ast.walk(tree) if isinstance(node, ast.Name)}
-        defined = {name for name in names if name in namespace}
-        is_ours = defined and all(hasattr(builtins, name) for name in names - defined)
-        if not is_ours or not isinstance(tree.body, _KINDS):
-            return None
-        return compile(tree, "<line>", "eval"), end + 1
+        return (tree, form[0], end + 1) if _is_for_notebook(tree.body, namespace) else None
     return None
+
+
+def _is_for_notebook(expression: ast.expr, namespace: Mapping[str, object]) -> bool:
+    nodes = list(ast.walk(expression))
+    variables = [node for node in nodes if isinstance(node, ast.Name)]
+    if not variables:  # arithmetic such as {60 * 60}, but not a range such as {0-9}
+        return isinstance(expression, ast.BinOp) and not isinstance(expression.op, ast.Sub)
+    bound = {node.id for node in variables if isinstance(node.ctx, ast.Store)}
+    bound |= {node.arg for node in nodes if isinstance(node, ast.arg)}
+    names = {node.id for node in variables} - bound
+    defined = {name for name in names if name in namespace}
+    is_known = all(hasattr(builtins, name) for name in names - defined)
+    return bool(defined or bound) and is_known and not isinstance(expression, _NOT_PYTHON)
 
 
 def as_words(value: object) -> str | list[str]:

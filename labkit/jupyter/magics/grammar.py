@@ -3,7 +3,7 @@
     %docker run -d --name web busybox sleep 1d   # words, quotes, a comment
     %docker rm -f $(docker ps -aq)               command substitution, split at blanks
     %docker logs {name}                          a Python variable of the notebook, also $name
-    %docker run {images[0]} {box.name}           or an expression that begins with one
+    %docker run {images[0]} {box.name}           or an expression, also with a format: {n:03d}
     %docker inspect -f '{{json .State}}' web     Go templates arrive whole
     %docker ps -a | grep Exited                  from the first | < > && ; on, sh takes over
     %docker logs -f web &                        in the background
@@ -23,9 +23,9 @@ import os
 import re
 import shlex
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
-from labkit.jupyter.magics.expressions import as_words, fill
+from labkit.jupyter.magics.expressions import as_words, fill, first_expression, follow_attributes
 from labkit.jupyter.magics.quotes import GrammarError, closing_parenthesis, open_quote
 
 _BLANKS = " \t\r"
@@ -53,6 +53,8 @@ class MagicLine:
     words: tuple[str, ...]
     tail: str = ""
     background: bool = False
+    unfilled: str = field(default="", compare=False)
+    """A `{…}` that single quotes have kept from being replaced, as they do not after `!`."""
 
     def script(self, program: Iterable[str] = ()) -> str:
         """Return the whole line as shell text, with `program` before the first argument."""
@@ -73,7 +75,8 @@ def parse(
     `$(…)`, `environ` defaults to the process environment. Raises GrammarError.
     """
     reader = _Reader(text, namespace or {}, run, os.environ if environ is None else environ)
-    return reader.line()
+    line = reader.line()
+    return replace(line, unfilled=reader.unfilled)
 
 
 def substitute_text(text: str, namespace: Mapping[str, object]) -> str:
@@ -111,6 +114,7 @@ class _Reader:
         self.words: list[str] = []
         self.word: str | None = None  # None: between words; "": an empty word ('')
         self.quoted = False  # a quoted word of digits before `>` is not a descriptor
+        self.unfilled = ""
 
     # -- the first command: words --------------------------------------------------------------
 
@@ -208,6 +212,7 @@ class _Reader:
         if end < 0:
             raise open_quote("'")
         piece = self.text[self.at + 1 : end]
+        self.unfilled = self.unfilled or first_expression(piece, self.namespace)
         self.at = end + 1
         return piece
 
@@ -267,8 +272,8 @@ class _Reader:
             self.at = match.end()
             self._put(self.environ[name], split=split)
         elif match and match[2] and name in self.namespace and name not in own:
-            self.at = match.end()
-            self._fill(as_words(self.namespace[name]), split=split)
+            value, self.at = follow_attributes(self.namespace[name], self.text, match.end())
+            self._fill(as_words(value), split=split)
         else:
             end = match.end() if match else self.at + 1
             self._append(self.text[self.at : end])

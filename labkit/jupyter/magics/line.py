@@ -76,6 +76,7 @@ class NotebookKernel:
         self.session = session
         self.words: tuple[str, ...] = ()  # the arguments of the last parsed line
         self.exit_code = 0  # of the last command
+        self._unfilled = ""
 
     @property
     def namespace(self) -> Mapping[str, object]:
@@ -100,7 +101,7 @@ class NotebookKernel:
         with contextlib.suppress(FileNotFoundError):
             os.environ["PWD"] = os.getcwd()  # as a shell does after `cd`
         line = parse(text, namespace=self.namespace, run=self.substitute)
-        self.words = line.words
+        self.words, self._unfilled = line.words, line.unfilled
         return line
 
     def substitute(self, command: str) -> str:
@@ -154,6 +155,12 @@ class NotebookKernel:
             self._stop(surface)  # already handled; skip the rest of the cell
         if code:
             self._advise(surface, advisor)
+        if unfilled := self._unfilled:
+            self._unfilled = ""
+            surface.hint(
+                f"in single quotes, `{unfilled}` stays text. For Python's value, use double quotes"
+            )
+        if code:
             show(f"exit code {code}", note_html(f"exit code <b>{code}</b>", bad=True))
         return surface.result(code) if keep else None
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import shlex
 import subprocess
+from pathlib import PurePath
 
 import pytest
 from hypothesis import example, given, settings
@@ -119,11 +120,66 @@ def test_an_expression_is_filled_in_as_by_other_magics() -> None:
         "2",
         "2",
     ]
-    assert parse_args("run -p {8000 + n}:80 {n * 10}", **names)[2:] == ["{8000", "+", "n}:80", "20"]
+    assert parse_args("run -p {8000 + n}:80 {n * 10}", **names)[2:] == ["8002:80", "20"]
     assert parse_args("x '{images[0]}' {{images}}", **names)[1:] == ["{images[0]}", "{{images}}"]
     assert substitute_text("ps | grep {images[0]}", names) == "ps | grep busybox"
     with pytest.raises(GrammarError, match=r"images\[7\]} cannot be filled in: IndexError"):
         parse_args("run {images[7]}", **names)
+
+
+NAMES = {"n": 7, "share": 0.256, "tags": ["a", "b"], "name": "web", "path": PurePath("/a/b.txt")}
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "{2*n}", "{-n}", "{(n + 1) // 2}", "{ name }", "{60 * 60}", "{n > 3}", "{not n}",
+        "{name if n else 0}", "{None or name}", '{",".join(tags)}', '{f"{name}-1"}',
+        '{",".join(name + tag for tag in tags)}', "{sum(i for i in range(3))}", "{name[1:]}",
+        "{n:03d}", "{share:.1f}", "{share:.0%}", "{n:x>3}", "{n:02}", "{name!r}", "$path.name",
+    ],
+)  # fmt: skip
+def test_an_expression_has_the_value_that_it_has_after_an_exclamation_mark(text: str) -> None:
+    expected = eval(f"f'''{text}'''", dict(NAMES)) if text[0] == "{" else "b.txt"
+    assert parse_args(text, **NAMES) == [expected]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "{n,name}",
+        "{0-9}",
+        "{3}",
+        "{1..5}",
+        "{n:1}",
+        "{n: 1}",
+        "{name: web}",
+        "{n:}",
+        "{.name}",
+        "{}",
+    ],
+)
+def test_the_braces_of_other_languages_stay(text: str) -> None:
+    assert parse_args(f'"{text}"', **NAMES) == [text]
+
+
+def test_a_suffix_after_a_variable_is_no_attribute() -> None:
+    assert parse_args("$name.txt $name.title $path.parent.name.d", **NAMES) == [
+        "web.txt", "web.title", "a.d",
+    ]  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("text", "unfilled"),
+    [
+        ("sh -c 'sleep {n + 1}'", "{n + 1}"),
+        ("ps | grep '{name}'", "{name}"),
+        ("sh -c 'echo ${name} {{name}} {other} {exit}'", ""),
+        ("python -c 'print(f\"{n}\")'", ""),
+    ],
+)
+def test_an_expression_in_single_quotes_is_noticed(text: str, unfilled: str) -> None:
+    assert parse(text, namespace={**NAMES, "exit": print}).unfilled == unfilled
 
 
 def test_a_value_is_split_like_a_shell_variable_and_never_read_again() -> None:
