@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from labkit.client.diagnosis.findings import shortened
 
@@ -13,13 +13,20 @@ _GAP = "…"
 _LINES_SHOWN = 8
 _BEFORE_ERROR, _AFTER_ERROR, _AT_END = 2, 2, 4
 _ERROR = re.compile(r"(?i)error|fatal|emerg|panic|exception|fail|denied|forbidden|cannot|can't")
+_WRONG_USAGE = re.compile(
+    r"(?i)\b(unrecogni[sz]ed|unknown|invalid|illegal|bad|no such) (option|flag|argument)"
+    r"|flag provided but not defined|(needs|requires) an argument"
+)
+_USAGE = re.compile(r"(?i)usage(:| of )")
+_USAGE_DETAIL = re.compile(r"[\s-]|[A-Z][\w ]*:$")
+"""An option, an indented line or a heading of a usage page."""
 _WARNING = re.compile(r"\bWARN(ING)?\b|\[warn\]")
 _FRAME = re.compile(r"\s+at \S|#\d+ ")
 """A line of a stack trace that begins with the innermost call, as in Node.js, Java and PHP."""
 
 
 def _is_error(line: str) -> bool:
-    error = _ERROR.search(line)
+    error = _ERROR.search(line) or _WRONG_USAGE.search(line)
     return bool(error and not line[0].isspace() and not _WARNING.search(line, 0, error.start()))
 
 
@@ -39,7 +46,7 @@ def log_excerpt(log: str) -> tuple[str, ...]:
 
     An error comes with the lines around it, which often have its place and its reason.
     """
-    lines = _without_repeats(list(_readable_lines(log)))
+    lines = _without_repeats(list(_without_usage_details(_readable_lines(log))))
     errors = [number for number, line in enumerate(lines) if _is_error(line)]
     end = len(lines)
     start = max(0, end - _LINES_SHOWN)
@@ -67,6 +74,17 @@ def _readable_lines(log: str) -> Iterator[str]:
         if re.search(r"\w", line) and not (is_frame and is_in_trace):
             yield line
         is_in_trace = is_frame
+
+
+def _without_usage_details(lines: Iterable[str]) -> Iterator[str]:
+    """Shorten each usage page, which would push the complaint above it out of an excerpt."""
+    is_in_page = False
+    for line in lines:
+        if is_in_page and _USAGE_DETAIL.match(line):
+            continue
+        has_failed = line.startswith("Traceback") or _is_error(line)
+        is_in_page = bool(_USAGE.match(line)) or (is_in_page and not has_failed)
+        yield line
 
 
 def _without_repeats(lines: Sequence[str]) -> list[str]:

@@ -44,6 +44,30 @@ def test_the_first_error_is_shown_however_much_follows_it():
     assert len(excerpt) < 15
 
 
+PAGE = "".join(f"  -{letter}\tdo not fail on {letter}\n" for letter in string.ascii_letters)
+PROSE = "".join(f"See also {letter}.\n" for letter in string.ascii_letters)
+
+
+@pytest.mark.parametrize("before", ["", NOISE])
+@pytest.mark.parametrize(
+    ("complaint", "page"),
+    [
+        ("httpd: invalid option -- 'z'", f"BusyBox v1.35\n\nUsage: httpd [-f]\n\n{PROSE}{PAGE}"),
+        ("flag provided but not defined: -z", f"Usage of app:\n{PAGE}"),
+        ("Give a port, not 'z'", f"usage: app PORT\nOptions:\n{PAGE}"),
+    ],
+)
+def test_the_complaint_above_a_usage_page_is_shown(before, complaint, page):
+    excerpt = log_excerpt(f"{before}{complaint}\n{page}")
+    assert complaint in excerpt
+    assert not any("do not fail" in line for line in excerpt)
+
+
+def test_what_fails_after_a_usage_page_is_shown():
+    lines = ("Traceback (most recent call last):", *MESSAGES["python"].splitlines())
+    assert log_excerpt(f"usage: app\n{PAGE}" + "\n".join(lines))[-4:] == lines
+
+
 def test_a_stack_trace_keeps_only_its_innermost_call():
     frames = "".join(f"    at {letter} (/app/a.js:1:2)\n" for letter in string.ascii_letters)
     assert log_excerpt(f"    ^\n\nError: no\n{frames}") == ("Error: no", "    at a (/app/a.js:1:2)")
