@@ -108,7 +108,8 @@ VARIANTS_ONLINE = f"{BEHIND_MOCK_HUB} {pytest('wire/test_incidents.py')}"
 VARIANT_MARKS = "notebooks/test_incident_levels.py"
 ANSWERS = "notebooks/test_exercise_answers.py notebooks/test_task_answers.py"
 LOST_WRITES = "wire/test_lost_write_matrix.py"
-NOT_WIRE = f"{DRILLS} {PROJECT} {OWN_KERNEL} {VARIANTS} {LOST_WRITES}"
+ENTRY_POINTS = "wire/test_entry_points.py"
+NOT_WIRE = f"{DRILLS} {PROJECT} {OWN_KERNEL} {VARIANTS} {LOST_WRITES} {ENTRY_POINTS}"
 NOT_NOTEBOOKS = f"{DOCUMENTED} {UPGRADE} {VARIANT_MARKS} {ANSWERS}"
 # The other comparisons with recorded answers need no lab, and are among the unit tests.
 RECORDED = (
@@ -129,6 +130,7 @@ RELEASE = [
     *map(lessons, SETTINGS),
     Part("readme", pytest("readme", workers=0), unread=MANUAL + OTHER_TESTS),
     Part("recorded", pytest(RECORDED)),
+    Part("entry-points", pytest(ENTRY_POINTS), unread=NOT_FOR_LABS),
     *shards(4, Part("upgrade", pytest(UPGRADE), unread=PROSE + OTHER_TESTS)),
     *shards(3, Part("variants", pytest(VARIANTS), unread=NOT_FOR_LABS)),
     *shards(2, Part("variants-online", VARIANTS_ONLINE, unread=NOT_FOR_LABS)),
