@@ -28,6 +28,13 @@ from labkit.host.network.dns.server import ADDRESS
 
 _ENTRIES_MAX, _BURST, _SNAP_BYTES = 128, 256, 1024
 _EXEC_S = 15
+_CLIENT_PORTS = {
+    "5432": {"pg_isready", "psql"},
+    "6379": {"redis-cli", "valkey-cli"},
+    "3306": {"healthcheck.sh", "mariadb", "mariadb-admin", "mysql", "mysqladmin"},
+    "27017": {"mongo", "mongosh"},
+}
+"""The usual programs of health checks, by the port that they use if their command names none."""
 _PAUSE_S = 0.2
 """The time between two reads. In a flood, the kernel drops what exceeds the socket's buffer."""
 _ETH_P_ALL, _SO_ATTACH_FILTER = 3, 26
@@ -140,7 +147,8 @@ class OutboundLog:
             name, _, value = entry.partition("=")
             if name in used:
                 texts.append(value[:2000])
-        self._execs.append((time.time(), set(re.findall(r"[\w.-]+", " ".join(texts).lower()))))
+        tokens = set(re.findall(r"[\w.-]+", " ".join(texts).lower()))
+        self._execs.append((time.time(), tokens | _implied_destination(tokens)))
 
     def _is_from_exec(self, host: str, port: int) -> bool:
         name = self._names.get(host, host)
@@ -224,6 +232,15 @@ class OutboundLog:
             {"host": host, "port": port, "name": self._names.get(host, ""), **asdict(entry)}
             for (host, port), entry in self._entries.items()
         ]
+
+
+def _implied_destination(tokens: set[str]) -> set[str]:
+    """Return the default port and the host of a database's client among a command's tokens."""
+    ports = {port for port, clients in _CLIENT_PORTS.items() if clients & tokens}
+    if not ports:
+        return set()
+    hosts = {token.removeprefix("-h") or token for token in tokens if re.match("-h|--host", token)}
+    return ports | (hosts or {"localhost"})
 
 
 def _split(packet: bytes, *, is_outgoing: bool) -> tuple[int, bytes, bytes]:

@@ -83,8 +83,8 @@ def test_a_urls_scheme_is_no_host(line):
     assert {to.host for to in in_output(line, ())}.isdisjoint({"tcp", "tc", "http", "htt"})
 
 
-def handshake(address, own_port, *, is_reply=False):
-    ends, ports = [bytes(4), socket.inet_aton(address)], [own_port, 80]
+def handshake(address, own_port, *, is_reply=False, port=80):
+    ends, ports = [bytes(4), socket.inet_aton(address)], [own_port, port]
     step, flags = (-1, 0x12) if is_reply else (1, 0x02)
     return struct.pack("!B8xB2x4s4sHH9xB", 0x45, 6, *ends[::step], *ports[::step], flags)
 
@@ -109,6 +109,24 @@ async def test_an_exec_may_name_its_destination_by_a_variable():
     for number in (1, 2):
         log.add_packet(handshake(f"10.0.0.{number}", number), is_outgoing=True)
     assert [item.is_from_exec for item in attempts_in(await log.read(0), ())] == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("command", "port", "is_from_exec"),
+    [
+        ("pg_isready -h 127.0.0.1", 5432, True),
+        ("mysqladmin ping -h127.0.0.1", 3306, True),
+        ("/usr/bin/redis-cli ping", 6379, True),
+        ("redis-cli -h cache ping", 6379, False),
+        ("pg_isready", 6379, False),
+        ("curl localhost", 6379, False),
+    ],
+)
+async def test_a_health_check_at_a_default_port_is_not_the_programs(command, port, is_from_exec):
+    log = OutboundLog()
+    log.add_exec(command)
+    log.add_packet(handshake("127.0.0.1", 1, port=port), is_outgoing=True)
+    assert [row["is_from_exec"] for row in await log.read(0)] == [is_from_exec]
 
 
 def test_a_view_does_not_take_a_probe_for_traffic():
