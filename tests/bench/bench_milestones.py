@@ -1,7 +1,7 @@
 """The check of ten milestones of the model solution, beside release 0.10.0.
 
 The two installations take turns, so that both meet the same load. Each has a home of its own, with
-the images already there. As for a learner, each milestone's files are written just before its check.
+the images already there. Each milestone's files are written just before its check.
 """
 
 import os
@@ -41,7 +41,7 @@ class Installation:
 def main():
     with tempfile.TemporaryDirectory() as temporary:
         root = Path(temporary)
-        before = Installation(install(clone_at(RELEASE, root / "source"), root / "venv"), root / "a")
+        before = Installation(install(clone_at(RELEASE, root / "source")), root / "a")
         now = Installation(sys.executable, root / "b")
         try:
             compare(before, now)

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable, Iterator
+from contextlib import suppress
+
+import yaml
 
 from labkit.base.errors import LabkitError
+from labkit.base.files.text_files import read_text
+from labkit.base.files.yaml_loader import load_documents
 from labkit.base.types import JsonDict
-from labkit.commands.kubectl.serialization import read_yaml
 from labkit.lessons.checks.checks import Verdict, eventually, expect
 from labkit.lessons.checks.state.commands import recording
 from labkit.practice.project.kubernetes import ChartTrial, helm
@@ -78,10 +82,8 @@ def _values(trial: ChartTrial) -> dict[str, object]:
     values: dict[str, object] = {}
     for name in (f"{trial.app.chart}/values.yaml", *trial.app.values):
         if (path := trial.directory / name).is_file():
-            try:
-                values |= dict(_leaves(next(iter(read_yaml(path.read_bytes(), name)), {})))
-            except LabkitError as error:
-                raise Unmet(error.message, "valid values") from None
+            with suppress(LabkitError, yaml.YAMLError):  # Helm has accepted it already
+                values |= dict(_leaves(next(iter(load_documents(read_text(path))), {})))
     return values
 
 

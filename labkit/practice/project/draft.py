@@ -1,4 +1,4 @@
-"""The first labkit.toml of an existing repository, from its Dockerfile, Compose file and manifests."""
+"""The first labkit.toml of a repository, from its Dockerfile, Compose file and manifests."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ def observe(directory: Path, notify: Callable[[str], None]) -> dict[str, Any]:
 
 
 def _add_from_objects(directory: Path, fields: dict[str, Any], *, knows_service: bool) -> None:
-    """Add what only the Kubernetes objects show. Their name for the image is the one that counts."""
+    """Add what only the Kubernetes objects show. Their name for the image counts."""
     places = {"manifests": (fields.get("manifests", "k8s"),), "chart": fields.get("chart", "chart")}
     provisional = replace(POLL, image=fields["image"], **places)
     objects = KubeTrial(directory, provisional).stated_objects()

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from pathlib import Path
 
+from labkit import __version__
 from labkit.base.errors import LabkitError, Unavailable
 from labkit.base.files.stored_file import replace_file
 from labkit.base.lab.paths import LabPaths
@@ -70,7 +71,7 @@ def _images(milestone: Milestone, directory: Path) -> tuple[str, ...]:
 
 def _prepare(exercise: Exercise, factory: BaseLabFactory, mark: Path, notify: _Notify) -> list[str]:
     """Fill the store, unless `mark` shows that it has these images, and this work was built."""
-    state = f"{own_images_version()} {_fingerprint(exercise.folder / 'project')}"
+    state = f"{__version__} {own_images_version()} {_fingerprint(exercise.folder / 'project')}"
     known: list[str] = []
     with suppress(OSError):
         known = mark.read_text("utf-8").split("\n")
