@@ -125,7 +125,7 @@ HOME = Layout(
         catalog/images/*%3A*.json catalog/images/.{_HEX * 12}*
         catalog/mirror/ catalog/npm/ catalog/packed/ catalog/pypi/ catalog/sets/ catalog/trees/
         bytecode/*/ damaged/{"[0-9]" * 8}-*/ docker-config:config.json drills/drill-*/
-        etc/daemon.json grading/images/ owners/*.jsonl owners/*.new project.lock
+        etc/daemon.json grading/images/ grading/project/ owners/*.jsonl owners/*.new project.lock
         lessons/.trash/ lessons/.names.flock last-used
         labkitd.start labkitd.log.[0-9] labkitd.log labkitd.lock lesson.json
         hint-counts/*.json incidents/*.json

@@ -71,6 +71,8 @@ def _images(milestone: Milestone, directory: Path) -> tuple[str, ...]:
 
 def _prepare(exercise: Exercise, factory: BaseLabFactory, mark: Path, notify: _Notify) -> list[str]:
     """Fill the store, unless `mark` shows that it has these images, and this work was built."""
+    if factory.in_own_kernel:  # its images are on its own disk, and go with that
+        return prepare_images(exercise, factory, notify)
     state = f"{__version__} {own_images_version()} {_fingerprint(exercise.folder / 'project')}"
     known: list[str] = []
     with suppress(OSError):

@@ -76,6 +76,23 @@ def test_load_reads_data_and_headers_from_files_as_curl_does(tmp_path):
     assert (body["data"], body["headers"]) == ("a=\udcff&b=2", ["A: 1", "B: 2"])
 
 
+@pytest.mark.parametrize(
+    ("line", "service", "path"),
+    [
+        ("", "proxy", "/ready"),
+        ("service/shop-proxy", "service/shop-proxy", "/ready"),
+        ("--path /other", "proxy", "/other"),
+        ("billing", "billing", "/"),
+    ],
+)
+def test_load_finds_its_requests_in_the_project(tmp_path, monkeypatch, line, service, path):
+    keys = 'image = "shop"\nservice = "api"\nentry = "proxy"\nport = 3000\nhealth = "/ready"'
+    (tmp_path / "labkit.toml").write_text(keys)
+    monkeypatch.chdir(tmp_path)
+    load.run(line.split(), lab := Lab(LOAD), BufferSurface())
+    assert (lab.asked[0][2]["service"], lab.asked[0][2]["path"]) == (service, path)
+
+
 def test_a_lower_rate_than_requested_is_reported():
     surface = BufferSurface()
     load.run(["web"], Lab({**LOAD, "actual_rate": 5}), surface)
