@@ -309,12 +309,12 @@ def hint(call: Call) -> None:
     chapter = chapter_title(milestone.chapter) or milestone.chapter
     application = read_application(_directory(call))
     names = ", ".join(f"`{name}`" for name in files.files_of(milestone.number))
-    solution = "One solution" if application.is_poll else "The poll's solution"
+    edits = f"One solution writes or changes only {names}. " if application.is_poll else ""
     goals = [item for item in milestone.goals if item.is_for(application)]
     say(
         call,
         f"Milestone {milestone.number} applies chapter {chapter}.",
-        f"{solution} writes or changes only {names}. The check looks for this:",
+        f"{edits}The check looks for this:",
         *(f"- {goal.check(application).title}" for goal in goals),
     )
 

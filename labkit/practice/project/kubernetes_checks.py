@@ -37,7 +37,7 @@ def has_manifests(trial: KubeTrial) -> bool:
     return True
 
 
-@requirement("The cluster accepts them, and the Service {entry} answers{on_port}", is_gate=True)
+@requirement("The cluster accepts them, and {entry_service} answers{on_port}", is_gate=True)
 def service_answers(trial: KubeTrial) -> Verdict:
     trial.deploy()
     hint = "Each Service must select only its own Pods, and each of those must answer."
