@@ -167,11 +167,15 @@ def _described(flags: Flags, operand: str, surface: Surface) -> tuple[str, JsonD
         return operand, {}
     application = read_application(directory)
     # A chart or a stack puts its own name in front. Any other service must get no writes.
-    if operand and not re.search(rf"(^|[/_-]){re.escape(application.entry)}$", operand):
+    names = "|".join(map(re.escape, (application.entry, application.image)))
+    if operand and not re.search(rf"(^|[/_-])({names})$", operand):
         return operand, {}
     if not has_request:
         surface.err(f"Using the requests of {for_terminal(str(directory / FILE))}\n")
-    return operand or application.entry, {} if has_request else application.load_options()
+    options = {} if has_request else application.load_options()
+    if application.namespace and not flags.given("namespace"):
+        options["namespace"] = application.namespace
+    return operand or application.entry, options
 
 
 def _body(flags: Flags, surface: Surface, described: JsonDict) -> JsonDict:
@@ -186,14 +190,14 @@ def _body(flags: Flags, surface: Surface, described: JsonDict) -> JsonDict:
     body = {name: flags[name] for name in ("seconds", "timeout", "port", "path", "namespace")}
     optional = ("rate", "host", "read", "read-timeout", "aim")
     body |= {name: flags[name] for name in optional if flags.given(name)}
-    body |= request_fields(flags, surface) | described
+    body |= request_fields(flags, surface)
     if body["namespace"]:
         body["project"] = body["namespace"]
     else:
         body["namespace"] = "default"
         with contextlib.suppress(CommandError):  # a Swarm service needs no valid kubeconfig
             body["namespace"] = current_namespace()
-    return {**body, "node": selected_engine().node}
+    return {**body, **described, "node": selected_engine().node}
 
 
 def _prove_read(load: RunningLoad) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+from collections import defaultdict
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
@@ -12,6 +13,8 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.files.text_files import read_text
+from labkit.base.types import JsonDict
 from labkit.host.image.builder.dockerfile import instructions
 from labkit.host.image.builder.dockerfile.parser import parse
 from labkit.load.application import EXAMPLES, POLL, parse_read_path, parse_write, repository_of
@@ -86,7 +89,7 @@ def observe(directory: Path, notify: Callable[[str], None]) -> dict[str, Any]:
     if built:
         fields |= _from_compose(fields["service"], services)
     fields |= _deployment_files(directory)
-    with suppress(LabkitError):  # most repositories have no manifests yet
+    with suppress(LabkitError, OSError):  # most repositories have no manifests yet
         _add_from_objects(directory, fields, knows_service=bool(built))
     return fields
 
@@ -96,10 +99,8 @@ def _add_from_objects(directory: Path, fields: dict[str, Any], *, knows_service:
     places = {"manifests": (fields.get("manifests", "k8s"),), "chart": fields.get("chart", "chart")}
     provisional = replace(POLL, image=fields["image"], **places)
     objects = KubeTrial(directory, provisional).stated_objects()
-    used = list(values_of(objects, "secretRef", "secretKeyRef"))
-    defined = set(map(name_of, of_kind(objects, "Secret")))
-    if (directory / ".env").is_file() and (names := set(values_of(used, "name")) - defined):
-        fields["secrets"] = dict.fromkeys(sorted(map(str, names)), ".env")
+    if secrets := _secret_files(directory, objects):
+        fields["secrets"] = secrets
     servers = [
         (workload, container)
         for workload in of_kind(objects, *WORKLOADS)
@@ -121,6 +122,21 @@ def _add_from_objects(directory: Path, fields: dict[str, Any], *, knows_service:
         fields |= {} if "port" in fields else _port(port)
     for path in values_of(container.get("readinessProbe"), "path"):
         fields.setdefault("health", path)
+
+
+def _secret_files(directory: Path, objects: list[JsonDict]) -> dict[str, str]:
+    """Return, for each Secret that the objects use but lack, an env file that has its keys."""
+    keys: defaultdict[str, set[str]] = defaultdict(set)
+    for reference in values_of(objects, "secretRef", "secretKeyRef"):
+        if isinstance(reference, dict):
+            keys[str(reference.get("name"))].update(map(str, values_of(reference, "key")))
+    files = {}
+    for name in sorted(keys.keys() - set(map(name_of, of_kind(objects, "Secret")))):
+        for path in filter(Path.is_file, sorted(directory.glob(".env*"))):
+            if keys[name] <= set(re.findall(r"(?m)^([\w.-]+)=", read_text(path))):
+                files[name] = path.name
+                break
+    return files
 
 
 def _repository(holder: dict[str, Any]) -> str:

@@ -49,11 +49,32 @@ def _subject(trial: Trial) -> list[str]:
     return [trial.load_subject, "-n", trial.namespace, "--aim", ",".join(workloads)]
 
 
+def _requests(trial: Trial) -> list[str]:
+    """Return the application's requests as arguments. The headers may hold a token."""
+    write, read = trial.app.write, trial.app.read
+    if not (write and read):
+        return ["--path", trial.app.health]
+    headers = trial.scratch / "headers"
+    headers.write_text("".join(f"{name}: {value}\n" for name, value in write.headers), "utf-8")
+    body = [] if write.body is None else ["-d", write.body]
+    return [
+        "-X",
+        write.method,
+        "--path",
+        write.path,
+        *body,
+        "-H",
+        f"@{headers}",
+        "--read",
+        read.path,
+    ]
+
+
 @requirement("It survives a crash and the replacement of each part, without losing {a_write}")
 def survives(trial: Trial) -> Iterator[Verdict]:
     arguments = [*_subject(trial), "--disturb", "crash,delete"]
     if not trial.app.is_poll:
-        yield expect_passed(disturb(trial, arguments))
+        yield expect_passed(disturb(trial, [*arguments, *_requests(trial)]))
         return
     votes = Votes(trial)
     before = votes.totals()

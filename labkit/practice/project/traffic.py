@@ -95,7 +95,7 @@ def record_requests(trial: Trial, url: str) -> Iterator[list[tuple[int, str]]]:
 
 
 def disturb(trial: Trial, arguments: Sequence[str]) -> JsonDict:
-    """Return the result of `labkit load ARGUMENTS`, which finds its requests in the project."""
+    """Return the result of `labkit load ARGUMENTS`."""
     line = shlex.join(["load", *arguments])
     with recording():
         result = trial.attempt(f"{line} --json", timeout_s=_DISTURB_S)

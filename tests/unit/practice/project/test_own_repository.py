@@ -88,12 +88,13 @@ def test_the_manifests_name_the_image_and_the_secrets(repository: Path) -> None:
     Work("orders", 7).write(repository)
     text = (repository / "kubernetes.yaml").read_text().replace("orders:1", "a.example/b/shop:2")
     secret = "valueFrom: {secretKeyRef: {name: api, key: TOKEN}}"
-    write(repository, {"k8s/all.yaml": text.replace("value: example-token", secret), ".env": ""})
+    write(repository, {"k8s/all.yaml": text.replace("value: example-token", secret)})
+    write(repository, {".env": "OTHER=1", ".env.k8s": "TOKEN=1"})
     assert draft.observe(repository, pytest.fail) == {
         "image": "shop",
         "service": "api",
         "health": "/ready",
-        "secrets": {"api": ".env"},
+        "secrets": {"api": ".env.k8s"},
     }
 
 
