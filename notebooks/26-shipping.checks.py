@@ -3,7 +3,10 @@
 import base64
 import json
 import re
+import uuid
 from collections.abc import Iterator
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 
 from labkit.checks import (
@@ -19,6 +22,7 @@ from labkit.checks import (
     expect_equal,
     expect_in,
     expect_output,
+    recording,
 )
 
 chapter = Chapter()
@@ -537,3 +541,417 @@ def serves_https(world: Attempt) -> Iterator[Verdict]:
     options = f"--fail-early --cacert tls.crt --noproxy shop.test --connect-to ::{address}"
     result = world.run(f"curl -fsS -m 5 {options} 'https://shop.test/ready?[1-{REQUESTS}]'")
     yield expect_output(result, "ready", hint="`kubectl describe httproutes` shows their status.")
+
+
+# -- Part 26.5 ------------------------------------------------------------------------------------
+
+
+@chapter.step("reverted password").outcome
+def _(world: Attempt) -> str | None:
+    is_readable = "+PGPASSWORD=only-for-development" in world.output
+    return "in the history, for everyone with a copy" if is_readable else None
+
+
+CREATE_SECRET = "%kubectl create secret generic db"
+STORE_PASSWORD = f"{CREATE_SECRET} --from-file password=db-password"
+step = chapter.step(
+    "Task 26.5a",
+    hint="`kubectl create secret generic --help` shows how to read a key from a file. Part 3 has "
+    "the file that lists what stays out of Git.",
+    right=[f"{STORE_PASSWORD}\n!echo '*password' >> .git/info/exclude"],
+)
+
+
+def stored_password(world: Attempt) -> bytes:
+    return base64.b64decode(dig(world.object("secrets", "db"), "data", "password", default=""))
+
+
+@step.check(
+    title="the Secret `db` has the password",
+    wrong=[
+        f"{CREATE_SECRET} --from-file db-password",
+        f"{CREATE_SECRET} --from-literal password=db-password",
+    ],
+)
+def has_password(world: Attempt) -> Iterator[Verdict]:
+    keys = list(dig(world.object("secrets", "db"), "data", default={}))
+    yield expect_in("password", keys, hint="`--from-file KEY=FILE` chooses the key.")
+    password, file = stored_password(world), Path("db-password")
+    yield expect(
+        password and (not file.is_file() or password == file.read_bytes().strip()),
+        expected="the content of `db-password`, without a line break",
+        found="another value",
+        hint="`--from-file` stores what is in a file, and `--from-literal` the text that you type.",
+    )
+
+
+@step.check(title="Git does not get the password", wrong=[STORE_PASSWORD])
+def keeps_password_out(world: Attempt) -> Iterator[Verdict]:
+    password = stored_password(world)
+    forms = (password, base64.b64encode(password))
+    names = world.read("git -c core.quotePath=false ls-files -co --exclude-standard").splitlines()
+    files = [path for path in map(Path, names) if path.is_file()]
+    exposed = [str(path) for path in files if any(form in path.read_bytes() for form in forms)]
+    yield expect(
+        not exposed,
+        expected="no file with the password that Git would commit",
+        found=", ".join(exposed),
+        hint="Add its name to `.gitignore`. If you have already added the file, also run "
+        "`git rm --cached FILE`.",
+    )
+    history = world.read("git log -p --all").encode()
+    yield expect(
+        not any(form in history for form in forms),
+        expected="no commit with the password",
+        found="it is in the history",
+        hint="That password has leaked. Write another into the file, and create the Secret again.",
+    )
+
+
+APPLY_JOB = 'sh apply.sh job.yaml "$1"'
+DELETE_JOB = "kubectl delete job migrate --ignore-not-found"
+WAIT_FOR_JOB = "kubectl wait --for=condition=Complete job/migrate --timeout=60s"
+step = chapter.step(
+    "Task 26.5b",
+    hint="A Job that is complete never runs again, so delete it first. `apply` returns at once, "
+    "so follow it with `kubectl wait`.",
+    right=[
+        (
+            f"kubectl delete job/migrate || true\n{APPLY_JOB}\n"
+            "kubectl wait job/migrate --for=jsonpath={.status.succeeded}=1 --timeout=1m"
+        )
+    ],
+)
+
+
+def expect_migration(world: Attempt) -> Iterator[Verdict]:
+    """Call the learner's script, and judge the Job as it is when the script ends."""
+    earlier = {job["metadata"]["uid"] for job in world.objects("jobs.batch")}
+    result = world.run("sh migrate.sh bookings:1")
+    hint = ""
+    if "not found" in result.output and "jobs" in result.output:
+        hint = "The first release finds no Job. `kubectl delete` has `--ignore-not-found`."
+    yield expect_output(result, hint=hint)
+    job = world.object("jobs.batch", "migrate")
+    yield expect(
+        job["metadata"]["uid"] not in earlier,
+        expected="a new Job",
+        found="the Job of the first call",
+        hint="A Job runs only once. Delete the old one before you apply the manifest.",
+    )
+    yield expect(
+        dig(job, "status", "succeeded"),
+        expected="a Job that has succeeded when the script ends",
+        found="it has not succeeded",
+        hint="The rollout must not begin yet. Wait for the Job's condition `Complete`.",
+        look="kubectl logs job/migrate",
+    )
+
+
+@step.check(
+    title="the first call waits for the migrations",
+    wrong=[f"{DELETE_JOB}\n{APPLY_JOB}", f"kubectl delete job migrate\n{APPLY_JOB}"],
+)
+def migrates(world: Attempt) -> Iterator[Verdict]:
+    world.read(DELETE_JOB)
+    yield from expect_migration(world)
+
+
+@step.check(title="the second call runs them again", wrong=[f"{APPLY_JOB}\n{WAIT_FOR_JOB}"])
+def migrates_again(world: Attempt) -> Iterator[Verdict]:
+    yield from expect_migration(world)
+
+
+FROM_SHOP = "kubectl exec deployment/shop -- wget -qO-"
+chapter.step(
+    "first release",
+    waits=[
+        Wait("the Service", f"{FROM_SHOP} bookings", until="is running").before_line("chess club")
+    ],
+)
+
+
+@chapter.step("rename under load").outcome
+def _(world: Attempt) -> str | None:
+    is_broken = "500" in world.output and re.search(r'"guest".* does not exist', world.output)
+    return "some fail, until the rollout ends" if is_broken else None
+
+
+OLD_PODS_GONE = Wait(
+    "the old Pods to go", "kubectl get pods -l app=bookings", until="^bookings", count=2
+)
+step = chapter.step("reverted rename", waits=[OLD_PODS_GONE.before_line("kubectl logs")])
+
+
+@step.outcome
+def _(world: Attempt) -> str | None:
+    return "no" if "500 Internal Server Error" in world.output else None
+
+
+def psql(world: Attempt, database: str, sql: str) -> ExecResult:
+    """Run statements in one transaction. Rows are printed without a heading."""
+    return world.pod_exec("db-0", ["psql", "-qAt", "-U", "bookings", "-d", database, "-c", sql])
+
+
+BY_HAND = "%kubectl exec db-0 -- psql -U bookings -c"
+step = chapter.step(
+    "Task 26.5",
+    hint="Write the opposite of the statement in `003-rename.sql`.",
+    right=[f"{BY_HAND} 'alter table bookings rename column name to guest;'"],
+)
+
+
+@step.undo
+def _(world: Attempt) -> str:
+    """Return to the renamed column, with the rows if the attempt has left them."""
+    for sql in (
+        "ALTER TABLE bookings RENAME guest TO name",
+        "ALTER TABLE bookings DROP IF EXISTS guest",
+    ):
+        psql(world, "bookings", sql)
+    if "chess club" in psql(world, "bookings", "SELECT name, seats FROM bookings").stdout:
+        return ""
+    psql(
+        world,
+        "bookings",
+        "DROP TABLE IF EXISTS bookings;"
+        "CREATE TABLE bookings"
+        " (id serial PRIMARY KEY, name text NOT NULL, seats integer NOT NULL DEFAULT 2);"
+        "INSERT INTO bookings (name) VALUES ('chess club')",
+    )
+    return "The bookings were lost, so the table is new, and has only the chess club."
+
+
+@step.check(
+    title="the server takes a booking",
+    wrong=[f"{BY_HAND} 'ALTER TABLE bookings ADD guest text'"],
+)
+def takes_booking(world: Attempt) -> Verdict:
+    hint = "The server writes only `guest`. `kubectl logs db-0` has the database's error."
+    result = world.run(f"{FROM_SHOP} --post-data choir bookings/bookings")
+    return expect_output(result, "booked", hint=hint)
+
+
+@step.check(
+    title="it still has the chess club",
+    wrong=[f"{BY_HAND} 'ALTER TABLE bookings DROP name, ADD guest text'"],
+)
+def keeps_bookings(world: Attempt) -> Iterator[Verdict]:
+    hint = "The earlier bookings are in the column `name`. Rename it."
+    yield expect_output(world.run(f"{FROM_SHOP} bookings/bookings"), "chess club", hint=hint)
+    yield expect(
+        psql(world, "bookings", "SELECT name FROM bookings").exit_code,
+        expected="the table as it was before the migration",
+        found="it still has a column `name`",
+        hint=hint,
+    )
+
+
+# -- Part 26.6 ------------------------------------------------------------------------------------
+
+
+COPY = "rehearsal"
+"""The database in which the checks try the learner's changes, so that a mistake destroys nothing."""
+
+
+def expect_rehearsal(world: Attempt) -> Iterator[Verdict]:
+    """Copy the database, and judge that the migrations which it has not recorded apply."""
+    script = (
+        f"export PGUSER=bookings; dropdb --if-exists --force {COPY} && createdb {COPY} && "
+        f"pg_dump bookings | psql -q -v ON_ERROR_STOP=1 {COPY}"
+    )
+    world.read(f"kubectl exec db-0 -- sh -c '{script}'")
+    applied = psql(world, COPY, "SELECT name FROM migrations").stdout.split()
+    for path in sorted(Path("bookings/migrations").glob("*.sql")):
+        if path.name not in applied:
+            result = psql(world, COPY, path.read_text(errors="replace"))
+            yield expect(
+                not result.exit_code,
+                expected=f"{path.name} runs without an error",
+                found=result.output.strip(),
+                hint="End each statement with `;`." if "syntax error" in result.output else "",
+            )
+
+
+def expect_sql(world: Attempt, sql: str, hint: str) -> Verdict:
+    result = psql(world, COPY, sql)
+    found = result.output.strip().partition("\n")[0]
+    return expect(not result.exit_code, expected=f"`{sql}` works", found=found, hint=hint)
+
+
+def expect_names(world: Attempt, hint: str) -> Verdict:
+    """Judge that the copy's column `name` has the guest of each real booking."""
+    guest = "coalesce(to_jsonb(b) ->> 'name', to_jsonb(b) ->> 'guest')"  # either may be absent
+    real = psql(world, "bookings", f"SELECT id, {guest} FROM bookings b").stdout.splitlines()
+    copied = psql(world, COPY, "SELECT id, name FROM bookings").stdout.splitlines()
+    missing = set(real) - set(copied)
+    return expect(
+        not missing,
+        expected="each booking's guest in `name`",
+        found=f"it is missing in {len(missing)} of {len(real)} rows",
+        hint=hint,
+    )
+
+
+ADD_NAME = "ALTER TABLE bookings ADD name text;"
+FILL_NAME = "UPDATE bookings SET name = guest;"
+ALLOW_NULL = "ALTER TABLE bookings ALTER guest DROP NOT NULL;"
+REQUIRE_NAME = "ALTER TABLE bookings ALTER name SET NOT NULL;"
+ONLY_NAME = "INSERT INTO bookings (name) VALUES ('band')"
+step = chapter.step(
+    "Task 26.6a",
+    hint="You need the first three statements above, with `bookings`, `name` and `guest`.",
+    right=[
+        (
+            "alter table bookings add column name varchar(100), alter column guest drop not null;\n"
+            "update bookings set name = guest where name is null"
+        )
+    ],
+)
+
+
+@step.check(
+    title="it copies the guests into `name`",
+    wrong=[f"{ADD_NAME[:-1]}\n{FILL_NAME}", ADD_NAME + ALLOW_NULL],
+)
+def expands(world: Attempt) -> Iterator[Verdict]:
+    yield from expect_rehearsal(world)
+    yield expect_names(world, "Add the column, and then fill it with `UPDATE`.")
+
+
+@step.check(
+    title="the running server can still book",
+    wrong=[
+        "ALTER TABLE bookings RENAME guest TO name;",
+        ADD_NAME + FILL_NAME + ALLOW_NULL + REQUIRE_NAME,
+        ADD_NAME.replace(";", " DEFAULT '';") + FILL_NAME + ALLOW_NULL,
+    ],
+)
+def suits_old_server(world: Attempt) -> Iterator[Verdict]:
+    hint = "The old Pods know only `guest`. Keep it, and let `name` be `NULL`."
+    yield expect_sql(world, "INSERT INTO bookings (guest) VALUES ('choir')", hint)
+    latest = "SELECT coalesce(name, guest) FROM bookings ORDER BY id DESC LIMIT 1"
+    hint = "A default for `name` would hide the guests that the old Pods write."
+    yield expect_output(psql(world, COPY, latest), "choir", hint=hint)
+
+
+@step.check(title="a booking with only `name` is accepted", wrong=[ADD_NAME + FILL_NAME])
+def suits_later_server(world: Attempt) -> Verdict:
+    return expect_sql(world, ONLY_NAME, "A later server leaves `guest` out, so allow `NULL` there.")
+
+
+@chapter.step("expand under load").outcome
+def _(world: Attempt) -> str | None:
+    count = int(world.search(r"(?m)^ *(\d+) \|")[1])
+    return "some from during the release" if count else "none"
+
+
+SERVER_SOURCE = "bookings/src/server.ts"
+
+
+def with_statements(insert: str, select: str) -> str:
+    """Return an answer that gives the server these columns to write and to read."""
+    values = ", ".join(["\\1"] * len(insert.split(",")))
+    return (
+        rf"!sed -i -E 's/bookings \(.*\) VALUES \(([^,)]*).*\)/bookings ({insert}) VALUES "
+        f"({values})/; s/SELECT .*, seats/SELECT {select}, seats/' {SERVER_SOURCE}"
+    )
+
+
+step = chapter.step(
+    "Task 26.6b",
+    hint="`INSERT` needs one column and one value. `SELECT` needs no `coalesce` any more.",
+    right=[with_statements("name", "bookings.name guest")],
+)
+
+
+def trial_pod(world: Attempt, name: str) -> dict[str, Any]:
+    """Return a Pod like the server's, with the image `bookings:trial` and the database's copy."""
+    spec = world.object("deployments.apps", "bookings")["spec"]["template"]["spec"]
+    container = spec["containers"][0]
+    variables = [*container["env"], {"name": "PGDATABASE", "value": COPY}]
+    container = container | {"image": "bookings:trial", "env": variables}
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": name},
+        "spec": spec | {"containers": [container]},
+    }
+
+
+def expect_booking(world: Attempt, pod: str) -> Iterator[Verdict]:
+    """Judge that a Pod of the server takes a booking, and lists it."""
+
+    def is_listening() -> Verdict:
+        log = world.run(f"kubectl logs {pod}").output.strip()
+        return expect(
+            "listening" in log, expected="the server starts", found=log, final="Error:" in log
+        )
+
+    yield eventually(is_listening, 45)
+    url = f"{world.pod(pod)['status']['podIP']}:3000/bookings"
+    for options, text in (("--post-data choir", "booked for choir"), ("", "choir: 2 seats")):
+        result = world.run(f"{FROM_SHOP} {options} {url}")
+        if result.exit_code:
+            error = world.read(f"kubectl logs {pod} --tail 1")
+            hint = f"The `{'INSERT' if options else 'SELECT'}` must use `name`, and only that."
+            yield expect(False, expected=text, found=error, hint=hint)
+        hint = "The code reads `row.guest`, so return `name` under that name."
+        yield expect_output(result, text, hint=hint)
+
+
+@step.check(
+    title="the server works without the column `guest`",
+    wrong=[with_statements("guest, name", "name AS guest"), with_statements("name", "name")],
+)
+def needs_only_name(world: Attempt) -> Iterator[Verdict]:
+    build = "docker build -q -t bookings:trial -f bookings/production/Dockerfile bookings"
+    yield expect_output(world.run(build), hint=f"`git diff {SERVER_SOURCE}` shows your edit.")
+    yield from expect_rehearsal(world)
+    psql(world, COPY, "ALTER TABLE bookings DROP IF EXISTS guest")
+    pod = f"labkit-check-{uuid.uuid4().hex[:8]}"
+    try:
+        with TemporaryDirectory() as directory:
+            manifest = Path(directory, "pod.json")
+            manifest.write_text(json.dumps(trial_pod(world, pod)))
+            world.read(f"kubectl create -f {manifest}")
+        for verdict in expect_booking(world, pod):
+            if not verdict.passed:
+                break
+    finally:
+        with recording():
+            world.run(f"kubectl delete pod {pod} --now --wait=false")
+    yield verdict
+
+
+DROP_GUEST = "ALTER TABLE bookings DROP guest;"
+step = chapter.step(
+    "Task 26.6",
+    hint="Use `SET NOT NULL` for one column, and `DROP` for the other.",
+    right=["alter table bookings alter column name set not null, drop column guest"],
+)
+
+
+@step.check(
+    title="every booking keeps its name",
+    wrong=["ALTER TABLE bookings DROP name;", FILL_NAME + DROP_GUEST],
+)
+def keeps_names(world: Attempt) -> Iterator[Verdict]:
+    yield from expect_rehearsal(world)
+    yield expect_names(world, "The latest bookings have only `name`, so leave its values alone.")
+    yield expect_sql(world, ONLY_NAME, "The running server writes `name`.")
+
+
+@step.check(title="`name` is required, and `guest` is gone", wrong=[DROP_GUEST, REQUIRE_NAME])
+def contracts(world: Attempt) -> Iterator[Verdict]:
+    yield expect(
+        psql(world, COPY, "INSERT INTO bookings (name) VALUES (NULL)").exit_code,
+        expected="a booking without a name is refused",
+        found="it is accepted",
+        hint="`SET NOT NULL` makes a column required.",
+    )
+    yield expect(
+        psql(world, COPY, "SELECT guest FROM bookings").exit_code,
+        expected="no column `guest`",
+        found="it is still there",
+    )

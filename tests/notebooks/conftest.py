@@ -124,7 +124,7 @@ def need_images(paths: LabPaths, notebook: Path) -> None:
             "23-packaging": ["python:slim"],
             "24-control-plane": ["python:slim"],
             "25-containerizing": ["node:slim", "postgres:17"],
-            "26-shipping": ["python:slim", "registry:3", "nginx"],
+            "26-shipping": ["python:slim", "registry:3", "nginx", "node:slim", "postgres:17"],
             "27-unknown-cluster": ["python:slim", "redis"],
         }.get(name, expected)
     for image in expected:

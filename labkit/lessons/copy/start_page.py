@@ -39,6 +39,14 @@ _EXPLORE = (
     "Then try anything in the [playground](playground.ipynb), with the "
     f"[cheat sheet](cheat-sheet.md) and the [glossary]({GLOSSARY})."
 )
+_KNOWS_DOCKER = (
+    "**Do you know Docker already?** Test that with "
+    "[exercise 25](exercises/25-containerizing/25-containerizing.ipynb), which asks for a "
+    "Dockerfile, a Compose file and a repair. In a cell, type `%docker` for `docker`. If **Check** "
+    "gives you all points, choose the route *Docker and Kubernetes*, and begin with "
+    "[chapter 15](notebooks/15-pods.ipynb). If not, begin that route with "
+    "[chapter 05](notebooks/05-building-images.ipynb)."
+)
 _TEACH = (
     "In a terminal, `labkit grade --sample` grades a sample class, and opens its report. "
     "`labkit course new DIRECTORY` begins a course of your own. Add `--workshop` to get the "
@@ -173,8 +181,11 @@ def start_page(course: Path, copy: Path | None = None, notice: str = "") -> str:
         lines += [read_text(config.page).strip(), ""]
     lines += ["### Learn", "", *_continue_lines(navigation, contents)]
     lines += _route_choice(navigation, contents)
+    is_builtin = course == builtin_course()  # any other course has its instructor already
+    if is_builtin:
+        lines += [_KNOWS_DOCKER, ""]
     lines += ["### Explore", "", _EXPLORE, ""]
-    if course == builtin_course():  # any other course has its instructor already
+    if is_builtin:
         lines += ["### Teach", "", _TEACH, ""]
     if course.name == SOURCE:  # nbgitpuller fetches a course without this warning
         lines += ["This course is code: its cells and checks run with your permissions.", ""]

@@ -33,7 +33,7 @@ class Week:
         return [step for step in navigation.milestones if step.chapter in self.chapters]
 
 
-# Where a week's chapters are too long for all their exercises, the last one comes a week later.
+# Where a week's chapters are too long for all their exercises, the last ones come a week later.
 TERM_PLAN = (
     Week(("00", "01", "02"), ("01", "02"), "run containers, and explain namespaces and cgroups"),
     Week(("03", "04"), ("03", "04"), "confine a container, and explain its layers"),
@@ -44,11 +44,11 @@ TERM_PLAN = (
     Week(("11", "12"), ("11", "12"), "explain Raft, and operate a swarm"),
     Week(("13", "14", "90"), ("13", "14"), "update a service without downtime"),
     Week(("15", "16"), ("15",), "deploy on Kubernetes"),
-    Week(("17",), ("16", "17"), "expose an application"),
-    Week(("18", "19"), ("18", "19"), "configure and troubleshoot it"),
-    Week(("20", "21"), ("20",), "meet a service level, and control access"),
-    Week(("22", "23", "24"), ("21", "22", "23"), "scale, package, and explain the control plane"),
-    Week(("26", "27"), ("24", "26", "27"), "ship a change, and repair a cluster unaided"),
+    Week(("17", "18"), ("16", "17"), "expose and configure an application"),
+    Week(("19", "20"), ("18", "19"), "troubleshoot it, and meet a service level"),
+    Week(("21", "22", "23"), ("20", "21"), "control access, scale and package"),
+    Week(("26",), ("22", "23"), "ship a change, with a database"),
+    Week(("24", "27"), ("24", "26", "27"), "explain the control plane, and repair a cluster"),
 )
 SHORT_TERM_PLAN = (
     Week(("00", "02", "05"), ("02", "05"), "run containers, and build images"),
@@ -59,7 +59,8 @@ SHORT_TERM_PLAN = (
     Week(("18", "19"), ("18", "19"), "configure and troubleshoot it"),
     Week(("20",), ("20",), "meet a service level"),
     Week(("21", "23"), ("21", "23"), "control access, and package an application"),
-    Week(("26", "27"), ("26", "27"), "ship a change, and repair a cluster unaided"),
+    Week(("25", "26"), (), "containerize an existing application, and ship a change"),
+    Week(("27",), ("25", "26", "27"), "repair a cluster unaided"),
 )
 
 

@@ -1,5 +1,7 @@
 """Where a route leads and how long it takes, with optional parts and exercises."""
 
+import re
+
 import nbformat
 import pytest
 from nbformat.v4 import new_code_cell, new_markdown_cell, new_notebook
@@ -65,6 +67,14 @@ def test_optional_parts_are_offered_but_hold_nothing_up(course):
     assert upcoming(course) == ["E (optional)"]  # its chapter has no other part
 
 
+def test_only_labkits_own_course_tells_someone_who_knows_docker_where_to_begin(course):
+    assert "know Docker" not in start_page(course)
+    [advice] = [line for line in start_page(builtin_course()).splitlines() if "know Docker" in line]
+    targets = re.findall(r"\]\((.+?)\)", advice)
+    assert [(builtin_course() / target).is_file() for target in targets] == [True] * 3
+    assert f"*{load_course(builtin_course()).routes['short'].title}*" in advice
+
+
 def test_a_route_counts_its_exercises_and_not_its_optional_parts(course):
     assert "about 55 minutes, including 25 minutes of exercises:" in start_page(course)
 
@@ -82,7 +92,14 @@ def test_a_part_is_finished_if_its_task_was_solved_before_it_was_split_off(cours
 
 @pytest.mark.parametrize(
     ("taken", "expected"),
-    [("09 10 25", "15"), ("09 25", "10"), ("25 18 26", "19"), ("23 25", "26"), ("00 15", "16")],
+    [
+        ("09 10 25", "15"),
+        ("09 25", "10"),
+        ("25 18 26", "19"),
+        ("23 25", "26"),
+        ("00 15", "16"),
+        ("15 16 17 18 19 20 21 23", "25"),  # someone who knew Docker
+    ],
 )
 def test_a_chapter_that_was_taken_early_leads_back(tmp_path, monkeypatch, taken, expected):
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path))

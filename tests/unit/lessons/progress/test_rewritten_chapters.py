@@ -1,4 +1,4 @@
-"""A learner who finished the capstone and chapter 26 under 0.9.0 has still finished them."""
+"""A learner who finished the capstone and chapter 26 under 0.9.0 keeps every finished part."""
 
 import json
 import subprocess
@@ -14,8 +14,10 @@ from labkit.records.course.files import chapter_path
 RELEASE_0_9 = "ea3029ca"
 
 
-@pytest.mark.parametrize("number", ["20", "26"])
-def test_every_part_stays_finished_and_every_question_keeps_its_key(number, tmp_path, monkeypatch):
+@pytest.mark.parametrize(("number", "added"), [("20", []), ("26", [5, 6])])
+def test_every_part_stays_finished_and_every_question_keeps_its_key(
+    number, added, tmp_path, monkeypatch
+):
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
     monkeypatch.delenv("LABKIT_ANSWERS", raising=False)
     path = chapter_path(number)
@@ -29,7 +31,8 @@ def test_every_part_stays_finished_and_every_question_keeps_its_key(number, tmp_
             record_step(number, step.id)
         for part in released.parts:
             record_part(number, part.id)
-        assert [p.title for p in lesson.parts if not finished(lesson, p, steps_done(number))] == []
+        done = steps_done(number)
+        assert [part.number for part in lesson.parts if not finished(lesson, part, done)] == added
     predictions = {(step.question_id, step.expected) for step in lesson.steps}
     assert {(step.question_id, step.expected) for step in released.steps} <= predictions
     assert all(lesson.whys[key].choices == why.choices for key, why in released.whys.items())

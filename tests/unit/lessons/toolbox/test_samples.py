@@ -59,12 +59,14 @@ def test_the_samples_run_the_images_that_released_exercises_list():
     """The grader has only the listed images, so another image needs a sample with another name."""
     images = set()
     for path in [*SAMPLES.rglob("Dockerfile"), *SAMPLES.rglob("*.yaml")]:
-        for image in re.findall(r"(?m)^(?:FROM| *image:) (\w\S+)", path.read_text()):
+        for image in re.findall(r"(?m)^(?:FROM| *image:) ([a-z]\S+)", path.read_text()):
             images.add(f"{path.relative_to(SAMPLES).parts[0]} {image}")
     assert images == {
         "airport shop:1",
         "company shop:1",
         "keystore redis:8",
+        "production node:26-slim",
+        "production postgres:17",
         "release registry:3",
         "shop busybox:1.38-musl",
         "shop python:3.15-slim",
