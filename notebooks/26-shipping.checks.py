@@ -690,13 +690,14 @@ def _(world: Attempt) -> str | None:
 
 def psql(world: Attempt, database: str, sql: str) -> ExecResult:
     """Run statements in one transaction. Rows are printed without a heading."""
-    return world.pod_exec("db-0", ["psql", "-qAt", "-U", "bookings", "-d", database, "-c", sql])
+    with recording():  # a verdict quotes what matters, and whole tables would bury that
+        return world.pod_exec("db-0", ["psql", "-qAt", "-U", "bookings", "-d", database, "-c", sql])
 
 
 BY_HAND = "%kubectl exec db-0 -- psql -U bookings -c"
 step = chapter.step(
     "Task 26.5",
-    hint="Write the opposite of the statement in `003-rename.sql`.",
+    hint="Write the opposite of the `ALTER TABLE` statement above.",
     right=[f"{BY_HAND} 'alter table bookings rename column name to guest;'"],
 )
 
@@ -737,7 +738,7 @@ def takes_booking(world: Attempt) -> Verdict:
     wrong=[f"{BY_HAND} 'ALTER TABLE bookings DROP name, ADD guest text'"],
 )
 def keeps_bookings(world: Attempt) -> Iterator[Verdict]:
-    hint = "The earlier bookings are in the column `name`. Rename it."
+    hint = "The migration only renamed the column, with its values. Do the opposite."
     yield expect_output(world.run(f"{FROM_SHOP} bookings/bookings"), "chess club", hint=hint)
     yield expect(
         psql(world, "bookings", "SELECT name FROM bookings").exit_code,
@@ -751,7 +752,7 @@ def keeps_bookings(world: Attempt) -> Iterator[Verdict]:
 
 
 COPY = "rehearsal"
-"""The database in which the checks try the learner's changes, so that a mistake destroys nothing."""
+"""The database in which the checks try a change, so that a mistake destroys nothing."""
 
 
 def expect_rehearsal(world: Attempt) -> Iterator[Verdict]:
