@@ -32,7 +32,7 @@ def show_causes(load: JsonDict, surface: Surface) -> None:
     """Show the known causes of a run that ended before it had a result."""
     for cause in as_shown(load)["causes"]:
         if cause["cause"] != "unknown":
-            surface.err(_explanation(f"{cause['failed']} lost", cause))
+            surface.err(_explanation(f"{cause['failed']} failed", cause))
 
 
 def _show_load(load: JsonDict, surface: Surface) -> None:
@@ -46,7 +46,7 @@ def _show_load(load: JsonDict, surface: Surface) -> None:
     surface.table(Table.aligned(columns, [row], [load]))
     if not surface.keep:
         for cause in load.get("causes", ()):
-            surface.err(_explanation(f"{cause['failed']} lost", cause))
+            surface.err(_explanation(f"{cause['failed']} failed", cause))
     notes = list(_notes(load))
     if load.get("stalled_s", 0) >= _NOTABLE_STALL_S:
         notes.append(

@@ -105,6 +105,11 @@ class _Attribution:
         self._outages = self._find_outages()
         self._others = [_Attribution(other, victims) for other in record.others.values()]
         self._failing_until: dict[float, float] = {}
+        self._first_errors: dict[tuple[str, int], float] = {}
+        """When each address first answered with each error status."""
+        for loss in sorted(record.losses):
+            if loss.stage == "status" and loss.address:
+                self._first_errors.setdefault((loss.address, loss.status), loss.ended_at)
 
     def cause_of(self, loss: Loss) -> Cause:
         history = self._receiver_of(loss)
@@ -218,6 +223,10 @@ class _Attribution:
             return None
         if loss.stage == "timeout" and history.gone_at > seen_by:
             return None
+        for address in history.addresses if loss.stage == "status" else ():
+            first_at = self._first_errors.get((address, loss.status), math.inf)
+            if history.ready_at <= first_at < history.stopping_at - SLACK_S:
+                return None  # it gave that answer before it was told to stop
         name = history.last.name
         grace_s = history.states(history.stopping_at, history.stopping_at)[0].grace_s
         # A Pod is often removed before a poll has seen its exit code.

@@ -34,6 +34,15 @@ def test_the_address_tells_a_starting_pod_from_a_stopping_one():
     assert kinds(record, refused(10.1, B), refused(14, NEW)) == ["unknown", "unknown"]
 
 
+@pytest.mark.parametrize(("first_at", "kind"), [(7, "error"), (10.1, "closed")])
+def test_an_error_that_began_before_the_stop_is_not_put_down_to_it(first_at, kind):
+    record = record_of({1: [A, B], 10: [stopping(A), B], 12: [B]})
+    record.losses += [
+        Loss(at, at, "status", "answered 500", A.address, status=500) for at in (first_at, 10.2)
+    ]
+    assert kinds(record, record.losses[-1]) == [kind]
+
+
 def test_without_addresses_only_an_unambiguous_cause_is_named():
     record = record_of({1: [A, B], 10: [stopping(A), B, NEW], 11: [B, NEW]})
     record.answers.clear()
