@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.files.text_files import read_settings
+from labkit.base.files.text_files import read_bytes, read_settings
 from labkit.client.node_contexts import (
     NODE_MARK,
     lesson_context,
@@ -120,7 +120,7 @@ def read_config() -> dict[str, Any]:
     """
     path = docker_config_dir() / "config.json"
     try:
-        return read_settings(path.read_bytes(), str(path))
+        return read_settings(read_bytes(path), str(path))
     except FileNotFoundError:
         return {}
     except (OSError, InvalidParameter) as error:

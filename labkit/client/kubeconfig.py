@@ -14,7 +14,7 @@ from urllib.parse import quote, urlsplit
 
 from labkit.base.errors import CommandError
 from labkit.base.files.shapes import shape_error
-from labkit.base.files.text_files import decode, describe_yaml_error, read_text
+from labkit.base.files.text_files import decode, describe_yaml_error, read_bytes, read_text
 from labkit.base.lab.paths import LabPaths
 
 if TYPE_CHECKING:
@@ -141,7 +141,7 @@ class MergedConfig:
         """
         path: Path = self.origins[section, name].parent / self.entry(section, name)[setting]
         try:
-            return path.read_bytes()
+            return read_bytes(path)
         except (OSError, ValueError) as error:
             # A key pasted into the setting for its file name must not be printed.
             is_pasted = "\n" in str(path) or len(path.name) > _FILE_NAME_MAX

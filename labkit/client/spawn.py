@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import socket
 import sys
 import threading
 import time
@@ -42,6 +43,20 @@ def is_daemon_running(paths: LabPaths, *, timeout_s: float = 2.0) -> bool:
     finally:
         client.close()
     return True
+
+
+def has_daemon_died(paths: LabPaths) -> bool:
+    """Return whether the daemon has ended without removing its socket, as after a kill.
+
+    A cluster's API server then still answers, but its kubelets are gone.
+    """
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.setblocking(False)
+        try:
+            connection.connect(str(paths.lab_socket))
+        except OSError as error:
+            return isinstance(error, ConnectionRefusedError)
+    return False
 
 
 def ensure_daemon(

@@ -5,13 +5,13 @@ Only the one commit is fetched, without history. Reference: docker build, "Git r
 
 from __future__ import annotations
 
-import os
 import re
 import subprocess
 from functools import partial
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.files.git_environment import git_environment
 
 _HTTP_GIT = re.compile(r"https?://.*\.git(?:#.+)?\Z", re.DOTALL)
 _PREFIXES = ("git://", "github.com/", "git@", "ssh://git@")
@@ -79,7 +79,7 @@ def _git(directory: Path, address: str, *args: str) -> None:
         process = subprocess.run(
             ["git", *safe_options, *args],
             cwd=directory,
-            env={**os.environ, **origin, "GIT_TERMINAL_PROMPT": "0"},
+            env={**git_environment(), **origin, "GIT_TERMINAL_PROMPT": "0"},
             stdin=subprocess.DEVNULL,
             capture_output=True,
             timeout=_TIMEOUT_S,

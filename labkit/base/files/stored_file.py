@@ -19,6 +19,8 @@ if TYPE_CHECKING:  # pathlib would add 5 ms to each command of `labkit-oci`
     from pathlib import Path
 
 _LOCK_POLL_S = 0.01
+UNFINISHED = ".writing-" + "[0-9a-f]" * 12
+"""The pattern of what `replacing` leaves if its process is killed."""
 
 
 def lock_file(
@@ -92,6 +94,26 @@ def _is_same_file(descriptor: int, path: Path) -> bool:
         return False
 
 
+def temporary_beside(path: Path | str) -> str:
+    """Return a free name beside `path`, with this process's ID for `remove_abandoned`."""
+    return os.path.join(os.path.dirname(path), f".writing-{os.getpid():06x}{os.urandom(3).hex()}")
+
+
+def remove_abandoned(directory: Path) -> None:
+    """Delete the temporary files that killed processes have left in a directory. Raises OSError."""
+    for path in directory.glob(UNFINISHED):
+        if not _is_running(int(path.name[-12:-6], 16)):
+            path.unlink(missing_ok=True)
+
+
+def _is_running(pid: int) -> bool:
+    try:
+        os.kill(pid, 0)
+    except OSError as error:
+        return isinstance(error, PermissionError)
+    return True
+
+
 @contextlib.contextmanager
 def replacing(
     path: Path | str, *, mode: int = 0o600, durable: bool = True, follow_symlinks: bool = True
@@ -115,7 +137,7 @@ def replacing(
                 yield file
             return
         path = os.path.realpath(path)
-    temporary = os.path.join(os.path.dirname(path), f".writing-{os.urandom(6).hex()}")
+    temporary = temporary_beside(path)
     descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     try:
         with open(descriptor, "wb") as file:

@@ -11,12 +11,40 @@ import json
 import re
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
 
 from labkit.base.errors import InvalidParameter
 
+FILE_BYTES_MAX = 16 << 20
+"""The size of an input that is read whole. The largest manifests of operators have about 5 MiB."""
+SETTINGS_BYTES_MAX = 4 << 20
+"""The size of a Compose file or an env file. The largest real ones have a few hundred kilobytes."""
+DOCKERFILE_BYTES_MAX = 1 << 20
+
 _UNUSUAL_WHITESPACE = "[\u00a0\u1680\u2000-\u200d\u202f\u205f\u2060\u3000\ufeff]"
 _FENCE = re.compile(r"\s*(```|~~~)")
+
+
+def read_stream(stream: IO[bytes], name: str, limit: int = FILE_BYTES_MAX) -> bytes:
+    """Read a user's input to its end. Raises OSError, and InvalidParameter beyond `limit` bytes."""
+    data = stream.read(limit + 1)
+    check_size(len(data), name, limit)
+    return data
+
+
+def read_bytes(path: Path, name: str = "", limit: int = FILE_BYTES_MAX) -> bytes:
+    """Read a user's file as `read_stream` does. It may be a pipe, or a device without an end."""
+    with path.open("rb") as file:
+        return read_stream(file, name or str(path), limit)
+
+
+def check_size(size: int, name: str, limit: int = FILE_BYTES_MAX) -> None:
+    """Raise InvalidParameter if an input has more than `limit` bytes, a whole number of MiB."""
+    if size > limit:
+        raise InvalidParameter(
+            f"cannot read {name}: it is larger than {limit >> 20} MiB",
+            hint="check that it is the right input; large data belongs in an image or a volume",
+        )
 
 
 def decode_exactly(data: bytes, name: str) -> str:
@@ -52,12 +80,12 @@ def describe_bom(data: bytes) -> str:
     return names.get(json.detect_encoding(data), "")
 
 
-def read_text(path: Path, name: str = "") -> str:
+def read_text(path: Path, name: str = "", limit: int = FILE_BYTES_MAX) -> str:
     """Read a user's text file; `name` is used in error messages.
 
-    Raises OSError, and InvalidParameter as `decode` does.
+    Raises OSError, and InvalidParameter as `read_bytes` and `decode` do.
     """
-    return decode(path.read_bytes(), name or str(path))
+    return decode(read_bytes(path, name, limit), name or str(path))
 
 
 def describe_yaml_error(error: Exception, text: str) -> str:

@@ -14,7 +14,7 @@ from functools import partial
 from itertools import count, filterfalse
 from pathlib import Path, PurePosixPath
 
-from labkit.base.files.stored_file import replace_file
+from labkit.base.files.stored_file import remove_abandoned, replace_file
 
 _COMPARED_DIGITS = 16  # the records of course copies and published courses hold no more
 _MAX_TEXT_BYTES = 64 << 20
@@ -63,6 +63,15 @@ class WrittenFiles:
                 ledger.write(os.fsencode(f"\n{digest} {name}"))
         self._versions.add((name, digest[:_COMPARED_DIGITS]))
 
+    def names(self) -> set[str]:
+        """Return the path of every recorded file."""
+        return {name for name, _ in self._versions if name}
+
+    def remove_abandoned(self) -> None:
+        """Delete the temporary files that a killed process has left beside the recorded files."""
+        for directory in {os.path.dirname(name) for name in self.names()} | {""}:
+            remove_abandoned(self.root / directory)
+
     def _is_recorded(self, name: str, digest: str) -> bool:
         return (name, digest[:_COMPARED_DIGITS]) in self._versions
 
@@ -106,9 +115,9 @@ class WrittenFiles:
             return False
         path = self.root / name
         path.parent.mkdir(parents=True, exist_ok=True)
-        replace_file(path, data, mode=mode)
-        if mode & 0o100:  # the earlier version may not have been executable
+        if mode & 0o100 and path.exists():  # the earlier version may not have been executable
             path.chmod(mode)
+        replace_file(path, data, mode=mode)
         return True
 
     def copy(self, name: str, source: Path) -> bool:

@@ -15,8 +15,10 @@ import yaml
 from yaml.composer import Composer, ComposerError
 from yaml.constructor import ConstructorError
 
-_MAX_DEPTH = 100
+DEPTH_MAX = 100
 _MAX_ALIASED_NODES = 100_000
+_MAX_VALUES = 1_000_000
+"""The keys and values of one text. Each takes about 500 bytes of memory while it is read."""
 _CHARS_PER_NODE = 100
 """A long string counts as several nodes."""
 _TAG = "tag:yaml.org,2002:"
@@ -31,7 +33,8 @@ _SURROGATE_ESCAPE = re.compile(
 )
 """A pair of escaped surrogates, or a lone one. An escaped backslash is matched to skip it."""
 _NOT_LITERAL_IN_YAML = re.compile(r"[\x7f-\x9f\u2028\u2029\ufffe\uffff]")
-_TOO_DEEP = f"exceeded max depth of {_MAX_DEPTH}"
+_TOO_MANY = f"the file has more than {_MAX_VALUES} keys and values: split it"
+_TOO_DEEP = f"exceeded max depth of {DEPTH_MAX}"
 
 # kubectl's parser is a port of libyaml; PyYAML's own differs from both, for example on tabs.
 _BaseLoader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
@@ -72,7 +75,7 @@ class Loader(*_BASES):  # type: ignore[misc]
         """Compose the next node. Raises ComposerError beyond the limits."""
         event: Any = self.peek_event()
         mark = event.start_mark
-        if self._depth >= _MAX_DEPTH:
+        if self._depth >= DEPTH_MAX:
             raise ComposerError(None, None, _TOO_DEEP, mark)
         self._depth += 1
         node: yaml.Node = super().compose_node(parent, index)
@@ -87,7 +90,7 @@ class Loader(*_BASES):  # type: ignore[misc]
         if self._aliased_nodes > _MAX_ALIASED_NODES:
             problem = f"document contains excessive aliasing (over {_MAX_ALIASED_NODES} values)"
             raise ComposerError(None, None, problem, mark)
-        if self._depth + height > _MAX_DEPTH:
+        if self._depth + height > DEPTH_MAX:
             raise ComposerError(None, None, _TOO_DEEP, mark)
         return node
 
@@ -187,10 +190,22 @@ def load_documents(text: str) -> list[Any]:
     """Return the documents of a YAML or JSON text, without empty ones. Raises yaml.YAMLError."""
     documents = _json_stream(text)
     if documents is None:
+        _check_count(text)
         return [document for document in yaml.load_all(text, Loader) if document is not None]
-    for document in documents:
-        _check_depth(document)
+    _check_extent(documents)
     return documents
+
+
+def load_json(text: str) -> Any:
+    """Return the value of a JSON text, within the limits of YAML. Raises ValueError."""
+    try:
+        value = json.loads(text)
+        _check_extent([value])
+    except RecursionError:
+        raise ValueError(_TOO_DEEP) from None
+    except ComposerError as error:
+        raise ValueError(error.problem) from None
+    return value
 
 
 def load_document(text: str) -> Any:
@@ -206,9 +221,27 @@ def load_only_document(text: str) -> Any:
     return next(iter(documents), None)
 
 
-def _check_depth(document: Any) -> None:
-    level = [document]
-    for _ in range(_MAX_DEPTH):
+def _check_count(text: str) -> None:
+    """Refuse too many values before any is built, which takes ten times as long as counting."""
+    if len(text) <= _MAX_VALUES:
+        return
+    count = depth = 0
+    for event in yaml.parse(text, _BaseLoader):
+        count += isinstance(event, yaml.NodeEvent)
+        depth += isinstance(event, yaml.CollectionStartEvent)
+        depth -= isinstance(event, yaml.CollectionEndEvent)
+        if count > _MAX_VALUES or depth > DEPTH_MAX:
+            problem = _TOO_MANY if count > _MAX_VALUES else _TOO_DEEP
+            raise ComposerError(None, None, problem, event.start_mark)
+
+
+def _check_extent(documents: list[Any]) -> None:
+    level, count = documents, len(documents)
+    for _ in range(DEPTH_MAX):
+        count += sum(2 * len(value) for value in level if isinstance(value, dict))
+        count += sum(len(value) for value in level if isinstance(value, list))
+        if count > _MAX_VALUES:
+            raise ComposerError(None, None, _TOO_MANY)
         level = [
             child
             for value in level

@@ -16,12 +16,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from labkit.base.errors import Conflict
-from labkit.base.files.stored_file import replace_file
+from labkit.base.files.stored_file import UNFINISHED, replace_file
 
 CLAIM = ".labkit-lab"
 """The file that marks a lab's directory. Each of its lines is a path that was there before."""
 _HEX = "[0-9a-f]"
-_UNFINISHED = f".writing-{_HEX * 12}"  # what `replacing` leaves if its process is killed
 
 
 @dataclass(frozen=True)
@@ -129,8 +128,8 @@ HOME = Layout(
         lessons/.trash/ lessons/.names.flock last-used
         labkitd.start labkitd.log.[0-9] labkitd.log labkitd.lock lesson.json
         hint-counts/*.json incidents/*.json
-        kube/{_UNFINISHED} managers/{_UNFINISHED} swarm/{_UNFINISHED} swarm-[0-9]*/{_UNFINISHED}
-        catalog/images/{_UNFINISHED} owners/{_UNFINISHED}
+        kube/{UNFINISHED} managers/{UNFINISHED} swarm/{UNFINISHED} swarm-[0-9]*/{UNFINISHED}
+        catalog/images/{UNFINISHED} owners/{UNFINISHED}
     """,
     unmistakable=f"""
         load-results.json volatile-cells.json passed-checks.json drills/built-*.json
@@ -138,7 +137,7 @@ HOME = Layout(
         labkit-reserve advice-paused-until client-errors.log commands*:command.lock drills.lock
         unsolved-drill supervised-exam set-aside-notice shell-variables.json
         docker-config:contexts/meta/*/lab-node grading/images:blobs/sha256 owners/lock
-        loads-{_HEX * 16}.json registry/docker/registry/v2/ {_UNFINISHED}
+        loads-{_HEX * 16}.json registry/docker/registry/v2/ {UNFINISHED}
         disturbances/{_HEX * 16}.json disturbances/{_HEX * 16}.lock
         typed-commands/{_HEX * 6}.json solution-files/{_HEX * 64}
         typed-commands/{_HEX * 16}.jsonl typed-commands/store.key last-check.json
@@ -155,12 +154,12 @@ RUN = Layout(
         nodes/*/ */.presence kube/*.sock kube/.*.raft managers/*.sock managers/.*.raft
         swarm*/*.sock swarm*/.*.raft */.*.sock.new */..presence.new
         start-options.json kernel/pid kernel/mconsole cable.sock docker.sock .*.sock.new
-        kubeconfig .kubeconfig.new features.json refusal.json copying {_UNFINISHED}
+        kubeconfig .kubeconfig.new features.json refusal.json copying {UNFINISHED}
         .lesson-{_HEX * 8}.flock demand.json demand.new kube/last-request
         records.key labkit.sock .labkitd.pid.new labkitd.pid starting.lock
     """,
     unmistakable=f"""
         bin/{_HEX * 8}/ compose/{_HEX * 16} open-exercise current-context typed-commands.key
-        kustomize-missing
+        kustomize-missing outbound-*.pipe
     """,
 )

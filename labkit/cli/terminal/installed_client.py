@@ -7,10 +7,12 @@ import signal
 import subprocess
 from collections.abc import Sequence
 
+from labkit.base.lab.paths import LabPaths
 from labkit.cli.terminal.advised import run_real_kubectl
 from labkit.client.endpoint import load_config
 from labkit.client.inherited import update_implicit_values
 from labkit.client.ownership.history import opened_exercise
+from labkit.client.spawn import ensure_daemon, has_daemon_died
 from labkit.commands.terminal import resume_lesson
 from labkit.lessons.recording.capture import run_program
 from labkit.lessons.recording.command_line import CommandLine
@@ -61,6 +63,8 @@ def run_client(program: str, argv: Sequence[str]) -> int:
     """Resume the lesson's lab, which the client cannot, and run the client. Raises LabkitError."""
     line = CommandLine(argv)
     resume_lesson()
+    if has_daemon_died(LabPaths.from_environment()) and line.is_for_lab:
+        ensure_daemon()
     if argv[0] in ("kubectl", "helm"):
         start_lessons_cluster(argv)
     else:

@@ -148,7 +148,7 @@ def remove_tree(path: Path) -> None:
             shutil.rmtree(path)
         else:
             path.unlink(missing_ok=True)
-    except OSError:
+    except (OSError, RecursionError):
         # Without root, what a container wrote through a bind mount belongs to a subordinate ID.
         subprocess.run([*AS_OWNER, "remove", path], capture_output=True, check=False)
         if path.exists():

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
 from labkit.base.errors import CommandError
+from labkit.base.files.text_files import SETTINGS_BYTES_MAX, read_stream
 from labkit.base.output.sanitize import for_terminal
 from labkit.base.types import JsonDict
 from labkit.commands.compose import labels
@@ -85,7 +86,9 @@ class ComposeCall(Call):
         files = list(options["file"])
         stdin = None
         if "-" in files and self.surface.stdin is not None:
-            stdin = self.surface.stdin.read().decode(errors="replace")
+            stdin = read_stream(self.surface.stdin, "stdin", SETTINGS_BYTES_MAX).decode(
+                errors="replace"
+            )
         request = ProjectOptions(
             cwd=self.cwd,
             environ=os.environ,

@@ -13,15 +13,11 @@ from typing import Any
 import yaml
 
 from labkit.base.files.text_files import describe_unusual_whitespace, describe_yaml_cause
-from labkit.base.files.yaml_loader import json_as_yaml
+from labkit.base.files.yaml_loader import DEPTH_MAX, json_as_yaml
 from labkit.commands.compose_file.nodes import ComposeFileError, Mark, Node, Source
-
-TEXT_LIMIT = 4 << 20
-"""The maximum size of a file in bytes. The largest real ones have a few hundred kilobytes."""
 
 _NODES_MAX = 100_000
 _TEXT_PER_NODE = 100  # this many characters count as one more node
-_DEPTH_MAX = 100
 
 _LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
@@ -126,8 +122,8 @@ class _Builder:
         elif isinstance(event, yaml.AliasEvent):
             self.put(*self.alias(event))
         elif isinstance(event, yaml.CollectionStartEvent):
-            if len(self.open) >= _DEPTH_MAX:
-                raise self.fail(event, f"exceeded max depth of {_DEPTH_MAX}")
+            if len(self.open) >= DEPTH_MAX:
+                raise self.fail(event, f"exceeded max depth of {DEPTH_MAX}")
             empty: Any = {} if isinstance(event, yaml.MappingStartEvent) else []
             node = Node(empty, self.mark(event), None, _tag(event.tag))
             if event.anchor:
@@ -160,7 +156,7 @@ class _Builder:
         frame.size += size
         if frame.size > _NODES_MAX:
             problem = "document contains excessive aliasing" if self.anchors else "too many values"
-            raise self.fail(node, problem)
+            raise self.fail(node, f"{problem} (over {_NODES_MAX})")
         collection = frame.node.value
         if isinstance(collection, list):
             collection.append(node)

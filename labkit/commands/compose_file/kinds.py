@@ -11,7 +11,7 @@ import math
 import os
 import re
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -35,6 +35,8 @@ class FileContext:
     raw: bool = False
     warn: Callable[[str], object] = str  # the default discards warnings
     is_first: bool = False
+    port_ranges: list[int] = field(default_factory=list)
+    """The length of each range of ports so far, in all files of the project."""
 
     def fail(self, node: Node, path: str, problem: str, advice: str = "") -> ComposeFileError:
         """Return Compose's validation error for a value that violates the specification."""

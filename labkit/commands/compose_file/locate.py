@@ -15,8 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.files.text_files import decode
-from labkit.commands.compose_file.document import TEXT_LIMIT
+from labkit.base.files.text_files import SETTINGS_BYTES_MAX, decode
 from labkit.commands.compose_file.dotenv import read_variables
 from labkit.commands.compose_file.model import ProjectOptions
 from labkit.commands.compose_file.nodes import ComposeFileError, Source
@@ -149,7 +148,7 @@ def add_variables(
 
 
 def read_source(path: str, shown: str | None = None) -> Source:
-    """Read a text file of at most TEXT_LIMIT bytes.
+    """Read a text file of at most SETTINGS_BYTES_MAX bytes.
 
     Devices and pipes are read without blocking, so that a path in a Compose file cannot hang the
     command. Raises ComposeFileError with the operating system's reason.
@@ -167,13 +166,13 @@ def read_source(path: str, shown: str | None = None) -> Source:
         with open(descriptor, "rb") as stream:
             if stat.S_ISDIR(os.fstat(descriptor).st_mode):
                 raise ComposeFileError(f"read {path}: is a directory")
-            content = stream.read(TEXT_LIMIT + 1) or b""
+            content = stream.read(SETTINGS_BYTES_MAX + 1) or b""
     except (OSError, ValueError) as error:
         reason = getattr(error, "strerror", None) or str(error)
         raise ComposeFileError(f"open {path}: {reason.lower()}") from None
-    if len(content) > TEXT_LIMIT:
+    if len(content) > SETTINGS_BYTES_MAX:
         raise ComposeFileError(
-            f"{path}: the file is larger than {TEXT_LIMIT >> 20} MiB",
+            f"{path}: the file is larger than {SETTINGS_BYTES_MAX >> 20} MiB",
             advice="is this a compose file?",
         )
     return Source(shown or path, _decoded(path, content))

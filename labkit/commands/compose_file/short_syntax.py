@@ -11,6 +11,7 @@ import re
 import shlex
 from typing import Any
 
+from labkit.base.dockerapi.port_limit import FEWER_PORTS, PUBLISHED_PORTS_MAX, TOO_MANY_PORTS
 from labkit.commands.compose_file.kinds import FileContext, child_path
 from labkit.commands.compose_file.nodes import Node, list_advice
 
@@ -155,6 +156,10 @@ def long_ports(node: Node, path: str, reader: FileContext) -> list[dict[str, Any
             advice = "the order is address:host:container"
             raise reader.fail(node, path, f"invalid IP address: {address}", advice) from None
     first, last = _range(node, path, reader, container, "containerPort")
+    if first != last:
+        reader.port_ranges.append(last - first + 1)
+        if sum(reader.port_ranges) > PUBLISHED_PORTS_MAX:
+            raise reader.fail(node, path, TOO_MANY_PORTS, FEWER_PORTS)
     common: dict[str, Any] = {"protocol": protocol}
     if address:
         common["host_ip"] = address

@@ -18,6 +18,7 @@ from labkit.client.kube import KubeClient
 from labkit.client.kube_api import DEFAULT_TIMEOUT_S
 from labkit.client.kubeconfig import read_context
 from labkit.client.obstacle import Obstacle, read_obstacle
+from labkit.client.spawn import ensure_daemon, has_daemon_died
 from labkit.commands.kubectl.discovery import Kind, ResourceRef, RestMapper
 from labkit.commands.kubectl.dry_run import DryRun
 
@@ -61,6 +62,8 @@ class Call:
         kube_context = read_context(
             self.paths, config=config, context=context, user=user, overrides=self._overrides()
         )
+        if has_daemon_died(self.paths) and self._is_lab_server(kube_context.server):
+            ensure_daemon(self.paths)
         timeout_s = _request_timeout_s(self.flags["request-timeout"])
         if self.flags["v"]:
             from labkit.commands.kubectl.request_log import URL_LEVEL, LoggingClient
@@ -84,12 +87,16 @@ class Call:
         if self._obstacle and self._obstacle.nothing_runs:
             raise CommandError(f"error: Pods cannot start in this lab. {self._obstacle.message}")
 
+    def _is_lab_server(self, server: str) -> bool:
+        from labkit.client.targets.selection import is_lab_server
+
+        return is_lab_server(self.paths, server)
+
     @cached_property
     def _obstacle(self) -> Obstacle | None:
         from labkit.client.engine_api import LabApi
-        from labkit.client.targets.selection import is_lab_server
 
-        if not is_lab_server(self.paths, self.client.context.server):
+        if not self._is_lab_server(self.client.context.server):
             return None
         with closing(LabApi(f"unix://{self.paths.lab_socket}")) as lab:
             return read_obstacle(partial(lab.json, "GET"))

@@ -8,6 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import CommandError
+from labkit.base.files.text_files import read_bytes, read_stream
+from labkit.base.files.trees import paths_below
 from labkit.base.types import JsonDict
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.discovery import Kind, ResourceRef, kind_without_discovery
@@ -87,7 +89,7 @@ def _read_sources(call: Call, name: str) -> Iterator[tuple[str, bytes]]:
             raise CommandError(
                 "error: stdin is not available", hint="%%kubectl apply -f - reads the cell"
             )
-        yield "STDIN", call.surface.stdin.read()
+        yield "STDIN", read_stream(call.surface.stdin, "stdin")
         return
     if name.startswith(("http://", "https://")):
         from urllib.error import URLError
@@ -96,19 +98,19 @@ def _read_sources(call: Call, name: str) -> Iterator[tuple[str, bytes]]:
 
         try:
             with open_url(name, timeout_s=30) as response:
-                yield name, response.read()
+                yield name, read_stream(response, name)
         except URLError as error:
             raise CommandError(f'error: unable to read URL "{name}": {error.reason}') from None
         return
     path = call.cwd / Path(name).expanduser()
     if path.is_dir():
-        entries = path.rglob("*") if call.flags.get("recursive") else path.iterdir()
+        entries = paths_below(path) if call.flags.get("recursive") else path.iterdir()
         for file in sorted(entries):
             if file.suffix in _EXTENSIONS and file.is_file():
-                yield str(file), file.read_bytes()
+                yield str(file), read_bytes(file)
         return
     try:
-        yield name, path.read_bytes()
+        yield name, read_bytes(path, name)
     except FileNotFoundError:
         raise CommandError(f'error: the path "{name}" does not exist') from None
     except OSError as error:

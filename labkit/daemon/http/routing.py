@@ -180,6 +180,13 @@ def _path_for_log(request: web.Request) -> str:
     return path if len(path) <= _LOGGED_CHARS else path[:_LOGGED_CHARS] + "…"
 
 
+def describe_disk_failure(error: Exception) -> str:
+    """Return the message for an error of a full or failed disk, or "" for any other."""
+    if getattr(error, "sqlite_errorname", "") == "SQLITE_FULL":
+        return _DISK_FAILURES[errno.ENOSPC]
+    return _DISK_FAILURES.get(error.errno or 0, "") if isinstance(error, OSError) else ""
+
+
 def _is_disconnected(request: web.Request) -> bool:
     return request.transport is None or request.transport.is_closing()
 
@@ -244,12 +251,9 @@ def build_app(
             _LOG.exception(
                 "request %d %s %s failed", number, request.method, _path_for_log(request)
             )
-            message = f"internal error in request {number}; the daemon's log has the details"
-            if isinstance(error, OSError) and error.errno in _DISK_FAILURES:
-                message = _DISK_FAILURES[error.errno]
-            elif getattr(error, "sqlite_errorname", "") == "SQLITE_FULL":
-                message = _DISK_FAILURES[errno.ENOSPC]
-            else:
+            message = describe_disk_failure(error)
+            if not message:
+                message = f"internal error in request {number}; the daemon's log has the details"
                 INTERNAL_ERRORS.append(number)
                 _LOG.error(INTERNAL_ERROR_LINE)
             return error_format.answer(500, message)

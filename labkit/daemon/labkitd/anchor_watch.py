@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import LabkitError
 from labkit.base.lab.paths import LabPaths
 from labkit.base.linux.syscalls import pidfd_open
+from labkit.host.isolation.outbound import open_exit_pipe
 
 if TYPE_CHECKING:
     from labkit.host.isolation.spec import HostNamespaces
@@ -36,6 +37,7 @@ class AnchorWatch:
         self._restarts: list[float] = []
         self._restarting: asyncio.Task[None] | None = None
         self._closed = False
+        self._exit_pipe = open_exit_pipe(paths, node)
         self._watch()
 
     def _watch(self) -> None:
@@ -90,3 +92,4 @@ class AnchorWatch:
         self._close_pidfd()
         if self._restarting is not None:
             await asyncio.gather(self._restarting, return_exceptions=True)
+        os.close(self._exit_pipe)

@@ -14,6 +14,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.files.trees import paths_below
 from labkit.base.lab.paths import LabPaths
 from labkit.client.lesson_variables import recorded_variables
 from labkit.grading.handin.packing import Work
@@ -103,7 +104,7 @@ def supplied_text(exercise: Exercise, directory: Path) -> str:
 
     `directory` is where the student has worked.
     """
-    paths = list(filter(os.path.isfile, exercise.folder.rglob("*")))
+    paths = list(filter(os.path.isfile, paths_below(exercise.folder)))
     if (directory / "checks.py").exists() and not (directory / HANDOUT).exists():
         # The original was lost, and the exercise was recovered with the student's files in it.
         paths = [exercise.notebook_path, exercise.folder / "checks.py"]

@@ -18,6 +18,7 @@ from pathlib import Path, PurePosixPath
 from typing import IO
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.files.trees import walk_tree
 from labkit.grading.submissions.file_kinds import (
     ARCHIVE_SUFFIX,
     CLOSED_ARCHIVES,
@@ -132,7 +133,7 @@ def list_folder(source: Path) -> Iterator[Upload]:
 
 
 def _walk(source: Path) -> Iterator[Path]:
-    for parent, directories, files in os.walk(source):
+    for parent, directories, files in walk_tree(source):
         directories[:] = sorted(name for name in directories if not is_litter([name]))
         names = directories + [name for name in files if not is_litter([name])]
         yield from (Path(parent, name) for name in sorted(names))

@@ -23,7 +23,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.linux.syscalls import pidfd_open, pidfd_send_signal
 from labkit.host.isolation import idmap
 from labkit.host.isolation.cgroups.processes import kill_all
-from labkit.host.isolation.outbound import stop_outbound
+from labkit.host.isolation.outbound import open_exit_pipe, stop_outbound
 from labkit.host.isolation.process_record import read_process_record, write_process_record
 from labkit.host.isolation.shim_file import shim_path
 from labkit.host.isolation.spec import HostNamespaces
@@ -74,6 +74,7 @@ def start_anchor(
     with parent_socket, child_socket, contextlib.ExitStack() as stack:
         ready_fd = child_socket.fileno()
         userns = [stack.enter_context(idmap.unmapped_user_namespace())] if rootless else []
+        exit_pipe = stack.enter_context(open(open_exit_pipe(paths, node), "rb"))
         kind = str(userns[0]) if userns else "machine"
         args = ["anchor", "hold", hostname or host_name(node), str(ready_fd), kind, *mount_args]
         process = subprocess.Popen(
@@ -83,7 +84,7 @@ def start_anchor(
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
             env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"},
-            pass_fds=[ready_fd, *userns],
+            pass_fds=[ready_fd, exit_pipe.fileno(), *userns],
             start_new_session=True,
         )
         child_socket.close()
@@ -107,7 +108,7 @@ def restart_anchor(paths: LabPaths, node: str, host: HostNamespaces) -> None:
     process. Raises SystemFailure, naming the step that the kernel refused.
     """
     parent_socket, child_socket = socket.socketpair()
-    with parent_socket, child_socket:
+    with parent_socket, child_socket, open(open_exit_pipe(paths, node), "rb") as exit_pipe:
         fds = [child_socket.fileno(), host.mnt, host.net]
         args = ["anchor", "rejoin", host_name(node), *map(str, fds)]
         process = subprocess.Popen(
@@ -117,7 +118,7 @@ def restart_anchor(paths: LabPaths, node: str, host: HostNamespaces) -> None:
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
             env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"},
-            pass_fds=fds,
+            pass_fds=[*fds, exit_pipe.fileno()],
             start_new_session=True,
         )
         child_socket.close()

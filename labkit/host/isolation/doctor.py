@@ -22,6 +22,7 @@ from labkit.host.isolation.cgroups.delegation import delegated_service, delegati
 from labkit.host.isolation.cgroups.layout import find_layout
 from labkit.host.isolation.findings import SETUP_FIX, Finding, Probe
 from labkit.host.isolation.idmap import mapping_problem, root_mapping, subordinate_ranges
+from labkit.host.isolation.outbound import TOOLS
 from labkit.host.isolation.probe import probe as run_probe
 
 _GIB = 1 << 30
@@ -226,11 +227,11 @@ def _check_subordinate_ids(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
 def _check_network(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
     del paths
     if probe.mode == "rootless":
-        tool = next((name for name in ("pasta", "slirp4netns") if shutil.which(name)), "")
+        tool = next((name for name in TOOLS if shutil.which(name)), "")
         yield Finding(
             "outbound network",
             bool(tool),
-            tool or "neither pasta nor slirp4netns",
+            tool or f"neither {' nor '.join(TOOLS)}",
             "" if tool else "containers can reach the lab but not external networks",
             "" if tool else SETUP_FIX,
         )

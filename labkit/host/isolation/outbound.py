@@ -38,10 +38,22 @@ def _record_path(paths: LabPaths, node: str) -> Path:
     return paths.host_data(node).parent / "outbound.json"
 
 
+def open_exit_pipe(paths: LabPaths, node: str, mode: int = os.O_RDWR) -> int:
+    """Open the named pipe that every process holds which keeps a lab host's namespaces alive.
+
+    slirp4netns would outlive the namespaces. It reads this pipe, and exits after the last holder.
+    """
+    path = paths.run / f"outbound-{node}.pipe"
+    with contextlib.suppress(FileExistsError):
+        os.mkfifo(path, 0o600)
+    return os.open(path, mode | os.O_NONBLOCK | os.O_NOFOLLOW)
+
+
 def _commands(
-    tool: str, program: str, anchor: int, user: int, net: int, subnet: IPv4Network
+    tool: str, program: str, anchor: int, fds: Sequence[int], subnet: IPv4Network
 ) -> list[list[str]]:
-    """Return the command lines to try, in order. `user` and `net` are namespace descriptors."""
+    """Return the command lines to try, in order."""
+    user, net, exit_pipe = fds
     if tool == "pasta":
         # Forward no ports, and do not map the gateway address to the machine's loopback.
         no_forwarding_flags = [arg for flag in ("-t", "-u", "-T", "-U") for arg in (flag, "none")]
@@ -67,7 +79,7 @@ def _commands(
     # A large MTU raises throughput (slirp4netns(1)). Without the last flag, containers could reach
     # the machine's loopback services at the gateway address.
     flags = ["--configure", f"--cidr={subnet}", "--mtu=65520", "--disable-host-loopback"]
-    return [[program, *flags, str(anchor), "tap0"]]
+    return [[program, *flags, f"--exit-fd={exit_pipe}", str(anchor), "tap0"]]
 
 
 def _has_route(anchor: int) -> bool:
@@ -99,6 +111,8 @@ def start_outbound(
                 stack.enter_context(open(f"/proc/{anchor}/ns/{kind}", "rb", buffering=0)).fileno()
                 for kind in ("user", "net")
             )
+            fds = user, net, open_exit_pipe(paths, node, os.O_RDONLY)
+            stack.callback(os.close, fds[-1])
         except OSError as error:
             return Finding(
                 name, False, f"the lab host is not running: {error.strerror}", meaning, ""
@@ -108,8 +122,8 @@ def start_outbound(
             if program is None:
                 continue
             error_message = ""
-            for argv in _commands(tool, program, anchor, user, net, userspace_subnet(routes)):
-                error_message = _start_tool(argv, paths, node, anchor, (user, net))
+            for argv in _commands(tool, program, anchor, fds, userspace_subnet(routes)):
+                error_message = _start_tool(argv, paths, node, anchor, fds)
                 if not error_message:
                     return Finding(name, True, f"through {tool}")
             failures.append(f"{tool}: {error_message}")

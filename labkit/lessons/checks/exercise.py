@@ -40,6 +40,7 @@ from typing import Any
 from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.files.text_files import check_keys
+from labkit.base.files.trees import paths_below
 from labkit.lessons.checks.checks import Check, load_checks
 from labkit.lessons.checks.fingerprint import graded_content, hint_texts, judged_by
 from labkit.lessons.checks.similarity import is_same_code
@@ -240,7 +241,7 @@ class Exercise:
         """Return all the exercise's files, except planted solutions and tools' caches."""
         return [
             path
-            for path in sorted(self.folder.rglob("*"))
+            for path in paths_below(self.folder)
             if path.is_file()
             and (parts := path.relative_to(self.folder).parts)[0] != PLANTED
             and _CACHES.isdisjoint(parts)

@@ -23,14 +23,18 @@ def write_page(folder: Path, name: str, text: str) -> None:
     with locked(original):
         prepare_for_git(folder)
         theirs, generated, notes = _read(page), _read(original), ""
-        if theirs is not None and generated:
-            notes = _notes(generated, theirs)
+        # After an interruption, the page is made from either text.
+        upcoming = original.with_suffix(".next")
+        versions = [version for version in (generated, _read(upcoming)) if version]
+        if theirs is not None and versions:
+            notes = min((_notes(version, theirs) for version in versions), key=len)
         elif page.exists() and theirs != text:
             _keep_earlier(page)
         content = f"{text}\n{_HEADING}\n\n{notes}\n" if notes else text
-        if text != generated:
+        if versions != [text]:
+            replace_file(upcoming, text, mode=0o644)
             replace_file(page, content, mode=0o644)
-            replace_file(original, text, mode=0o644)
+            upcoming.replace(original)
         elif not page.exists():
             replace_file(page, content, mode=0o644)
 

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from labkit.base.errors import CommandError, InvalidParameter
+from labkit.base.files.git_environment import git_environment
 from labkit.base.output.sanitize import for_terminal
 
 _FETCH_TIMEOUT_S = 120
@@ -58,13 +59,24 @@ def ignored_files(folder: Path, names: Iterable[str]) -> list[str]:
 
 
 def _git(folder: Path, *args: str, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
-    return subprocess.run(["git", *args], cwd=folder, input=stdin, capture_output=True, check=False)
+    return subprocess.run(
+        ["git", *args],
+        cwd=folder,
+        env=git_environment(),
+        input=stdin,
+        capture_output=True,
+        check=False,
+    )
 
 
 def _fetch(url: str, *args: str) -> str:
     try:
         process = subprocess.run(
-            ["git", *args], capture_output=True, check=True, timeout=_FETCH_TIMEOUT_S
+            ["git", *args],
+            env=git_environment(),
+            capture_output=True,
+            check=True,
+            timeout=_FETCH_TIMEOUT_S,
         )
     except FileNotFoundError:
         hint = "install git, or download the course and give its directory"

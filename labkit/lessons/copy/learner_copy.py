@@ -13,16 +13,18 @@ not on an earlier edition. Otherwise it stays as it is, and the new one becomes 
 from __future__ import annotations
 
 import contextlib
+import errno
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.base.files.private_directory import make_private
-from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.files.stored_file import locked, remove_abandoned, replace_file
 from labkit.base.files.text_files import read_text
 from labkit.base.files.written_files import WrittenFiles
 from labkit.base.output.listing import abbreviate
@@ -45,7 +47,13 @@ from labkit.lessons.copy.copy_seed import (
     was_given_unseeded,
 )
 from labkit.lessons.copy.generated_page import write_page
-from labkit.lessons.copy.manifest import Manifest, read_manifest, write_manifest
+from labkit.lessons.copy.manifest import (
+    Manifest,
+    finish_interrupted_update,
+    read_manifest,
+    replace_notebook,
+    write_manifest,
+)
 from labkit.lessons.copy.start_page import start_page
 from labkit.lessons.copy.upgrade import upgrade_hashes, upgrade_manifest
 from labkit.lessons.outline.lesson import learners_form
@@ -75,6 +83,9 @@ from labkit.records.course.notebook_file import document_text, parse_document, r
 from labkit.records.course.private_content import public_document
 from labkit.records.course.upgrade_clone import replacement_notices
 
+_BACKUPS = f"{STATE}/before-update"
+_LEDGER = f"{STATE}/files.log"
+"""The data files that an update has written, until the manifest has them."""
 _MACHINE_NOTICE = ".labkit-machine.md"
 _LEARN = re.compile(r"""(labkit\.learn\(["']\d\d\.\d+["'])\)""")
 _MAX_NAMED = 8
@@ -164,6 +175,7 @@ def copy_course(
             is_new = not (folder / MARK).exists()
             manifest = read_manifest(folder)
             result.trashed += upgrade_manifest(manifest, folder, course)
+            finish_interrupted_update(folder, manifest)
             seed = ensure_seed(folder, course) if has_learner else None
             if is_new:  # only a marked copy can inherit the answers, which decide its route
                 write_manifest(folder, manifest)
@@ -172,8 +184,10 @@ def copy_course(
                 if is_new:
                     _start_on_default_route(course)
                 navigation = Navigation(course, chosen_route())
-            _sync_files(course, manifest, result)
             notebooks = notebooks_of(course)
+            for directory in {STATE, _BACKUPS, *(Path(name).parent for name in notebooks)}:
+                remove_abandoned(folder / directory)
+            _sync_files(course, manifest, result)
             for name, path in notebooks.items():
                 document = _learners_edition(name, path, navigation)
                 if name.startswith("notebooks/") and name not in manifest.notebooks:
@@ -185,6 +199,7 @@ def copy_course(
             for name in sorted(manifest.notebooks.keys() - notebooks.keys()):
                 _remove_if_untouched(name, manifest, result)
             write_manifest(folder, manifest)
+            (folder / _LEDGER).unlink(missing_ok=True)
         write_page(folder, "cheat-sheet.md", cheat_sheet(source, navigation.numbers))
         _write_start_page(folder)
         for name in ("playground.ipynb", "tour.ipynb"):
@@ -193,7 +208,9 @@ def copy_course(
     except OSError as error:
         raise SystemFailure(
             f"cannot write the course to {folder}: {error.strerror}",
-            hint="choose a directory that you can write to: labkit course copy DIR",
+            hint="free some space, and run the command again"
+            if error.errno in (errno.ENOSPC, errno.EDQUOT)
+            else "choose a directory that you can write to: labkit course copy DIR",
         ) from error
     return result
 
@@ -379,7 +396,8 @@ def _remove_if_untouched(name: str, manifest: Manifest, result: CopyResult) -> N
 def _sync_files(course: Course, manifest: Manifest, result: CopyResult) -> None:
     """Create or update the data files, except those that the learner wrote or edited."""
     sources = supporting_files(course) | _exercise_files(course)
-    files = WrittenFiles(result.folder, manifest.files.items())
+    files = WrittenFiles(result.folder, manifest.files.items(), ledger=result.folder / _LEDGER)
+    files.remove_abandoned()
     for name, source in sources.items():
         content = source.read_bytes()
         if course.replaced and name.startswith("notebooks/") and name.endswith(".md"):
@@ -405,8 +423,9 @@ def _sync_notebook(
     given, revision = manifest.notebooks.get(name, {}), digest(text.encode())
     is_exercise = name.startswith("exercises/") and not name.endswith(".new.ipynb")
     beside = f"{name.removesuffix('.ipynb')}.new.ipynb"
+    write = partial(replace_notebook, result.folder, name, cells=hashes(ours), revision=revision)
     if not path.exists():
-        _write(path, text)
+        write(text)
         result.new.append(name)
     elif (theirs := _read_notebook(path)) is None:
         result.unreadable.append(name)
@@ -414,13 +433,6 @@ def _sync_notebook(
     elif manifest.files.get(name) == revision:
         return
     elif cells := _merged(name, theirs["cells"], ours, given, _is_superseded(path, original)):
-        if cells != theirs["cells"]:
-            if any(has_work(cell, given) for cell in theirs["cells"]):
-                # A cell that the course has changed or deleted loses its output.
-                backup = f"{path.stem}-{digest(path.read_bytes())}.ipynb"
-                copy_file(path, result.folder / STATE / "before-update" / backup)
-            _write(path, document_text({**theirs, "cells": cells}))
-            result.updated.append(name)
         # In a chapter, the correction replaces the cell, and the learner's version becomes a note.
         if is_exercise and (positions := unapplied_corrections(cells, ours, given)):
             _sync_notebook(beside, original, document, manifest, result)
@@ -428,6 +440,13 @@ def _sync_notebook(
                 f"{name} lacks a correction of what you had edited or deleted: "
                 f"see cell {', '.join(map(str, positions))} of {beside}"
             )
+        if cells != theirs["cells"]:
+            if any(has_work(cell, given) for cell in theirs["cells"]):
+                # A cell that the course has changed or deleted loses its output.
+                backup = f"{path.stem}-{digest(path.read_bytes())}.ipynb"
+                copy_file(path, result.folder / _BACKUPS / backup)
+            write(document_text({**theirs, "cells": cells}))
+            result.updated.append(name)
     elif is_exercise:
         _sync_notebook(beside, original, document, manifest, result)
         result.kept[name] = beside
@@ -435,7 +454,7 @@ def _sync_notebook(
         return
     else:
         earlier = _keep_earlier(path, theirs)
-        _write(path, text)
+        write(text)
         result.kept[earlier.relative_to(result.folder).as_posix()] = name
     manifest.notebooks[name], manifest.files[name] = hashes(ours), revision
 

@@ -14,6 +14,7 @@ from pathlib import Path
 from labkit.base.errors import CommandError, Conflict, InvalidParameter, LabkitError, SystemFailure
 from labkit.base.files.stored_file import locked, replace_file
 from labkit.base.files.text_files import read_text
+from labkit.base.files.trees import paths_below
 from labkit.base.files.written_files import WrittenFiles, content_hash
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
@@ -198,7 +199,7 @@ def _fetched(origin: str) -> Iterator[Course]:
 def files_in(root: Path) -> dict[str, Path]:
     """Return a published directory's files by relative path. Raises InvalidParameter."""
     files, size = {}, 0
-    for path in (root, *sorted(root.rglob("*"))):
+    for path in (root, *paths_below(root)):
         if path.is_symlink():  # it could bring a private file into what the student hands in
             raise InvalidParameter(f"cannot use the course: {path.name!r} is a symbolic link")
         if path.is_file() and "__pycache__" not in path.parts:
@@ -220,6 +221,7 @@ def install_source(source: Path, folder: Path) -> list[str]:
         files = WrittenFiles(folder, written_hashes(folder).items(), ledger=folder / SOURCE_LEDGER)
         for name, path in new.items():
             files.record(name, content_hash(path.read_bytes()))
+        files.remove_abandoned()
         old = [f"{SOURCE}/{name}" for name in files_in(folder / SOURCE)]
         trash = FileTrash(folder.absolute())
         trashed = trash_unrecorded(files, old, trash, "before a course update")

@@ -13,6 +13,7 @@ from contextlib import suppress
 from pathlib import Path, PurePath
 from typing import NamedTuple
 
+from labkit.base.files.trees import walk_tree
 from labkit.client.ownership.files import stamp
 from labkit.records.course.given_files import is_leftover
 
@@ -31,7 +32,7 @@ class FileVersion(NamedTuple):
 
 def work_files(root: Path, path: str = ".", skipped: Collection[str] = ()) -> Iterator[str]:
     """Yield the files below `path`, relative to `root`, without the directories named `skipped`."""
-    for parent, folders, names in os.walk(root / path):
+    for parent, folders, names in walk_tree(root / path):
         ignored = (".", "__", "node_modules")
         folders[:] = [f for f in sorted(folders) if not f.startswith(ignored) and f not in skipped]
         for name in sorted(names):

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, Forbidden, InvalidParameter, LabkitError, NotFound
+from labkit.base.files.trees import paths_below
 from labkit.client.diagnosis.practice import set_unsolved_drill
 from labkit.client.lab_selection import current_name
 from labkit.commands.grammar.dispatch import dispatch, whole_number
@@ -239,7 +240,7 @@ def _build_beside_own_files(runner: Runner, state: dict[str, Any]) -> None:
     """Build a drill from its original files, and keep the version that a student has handed in."""
     with files_set_aside(runner.directory):
         _build(runner, state)
-        originals = {p: p.read_bytes() for p in runner.directory.rglob("*") if p.is_file()}
+        originals = {p: p.read_bytes() for p in paths_below(runner.directory) if p.is_file()}
     if is_grading():
         replay_edits_once(originals)
 

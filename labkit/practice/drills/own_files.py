@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from labkit.base.errors import SystemFailure
+from labkit.base.files.trees import paths_below
 from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
 
 _EDIT_IN_PLACE = re.compile(r"\b(sed|perl)\b.*\s(-\w*i|--in-place)|>>|%%writefile.*\s--?a")
@@ -74,7 +75,7 @@ def files_set_aside(directory: Path) -> Iterator[None]:
 
 def _put_back(aside: Path, directory: Path) -> None:
     """Make `directory` equal to `aside`. It is changed in place, as containers may mount it."""
-    for path in list(directory.rglob("*")):
+    for path in paths_below(directory):
         # The student may have deleted a path, or replaced it with a link or another type of file.
         own = aside / path.relative_to(directory)
         if path.is_file() and (own.is_symlink() or not own.is_file()):

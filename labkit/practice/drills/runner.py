@@ -20,6 +20,7 @@ from labkit.base.errors import (
 )
 from labkit.base.files.disk_space import require_free_space
 from labkit.base.files.text_files import read_text
+from labkit.base.files.trees import paths_below
 from labkit.base.kubeapi.programs import find_program
 from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
@@ -429,7 +430,7 @@ class Runner:
     def has_edited_files(self) -> bool:
         """Return whether the learner has changed or added a file in the drill's directory."""
         given = self.contents(self.drill.given_files(broken=True))
-        for path in filter(Path.is_file, self.directory.rglob("*")):
+        for path in filter(Path.is_file, paths_below(self.directory)):
             name = str(path.relative_to(self.directory))
             if name not in given or path.read_bytes() != given[name]:
                 return True

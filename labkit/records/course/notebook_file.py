@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.files.text_files import read_bytes
 from labkit.base.output.sanitize import replace_surrogates
 from labkit.records.course.markup import source_of
 from labkit.records.course.pictures import pasted_pictures
@@ -152,7 +153,7 @@ def public_notebook(notebook: Notebook) -> Notebook:
 def read_document(path: Path) -> dict[str, Any]:
     """Return a notebook of the course without its author's outputs. Raises InvalidParameter."""
     try:
-        document = parse_document(path.read_bytes())
+        document = parse_document(read_bytes(path, path.name, MAX_NOTEBOOK_BYTES))
     except (OSError, InvalidParameter) as error:
         raise InvalidParameter(f"cannot read the notebook {path}: {error}") from None
     clear_outputs(document)

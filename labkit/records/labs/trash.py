@@ -22,6 +22,7 @@ from typing import NamedTuple
 
 from labkit.base.files.disk_space import shortage_bytes
 from labkit.base.files.stored_file import replace_file
+from labkit.base.files.trees import walk_tree
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.listing import abbreviate
 
@@ -50,7 +51,7 @@ def volume_trash_path(paths: LabPaths) -> Path:
 def files_in(directory: Path) -> dict[str, os.stat_result]:
     """Return the status of each file below `directory` by its relative path, following no link."""
     statuses = {}
-    for parent, _, names in os.walk(directory):
+    for parent, _, names in walk_tree(directory):
         prefix = parent[len(str(directory)) + 1 :]
         for name in names:
             with suppress(OSError):

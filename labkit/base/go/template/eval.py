@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from labkit.base.go.strconv import go_quote
@@ -15,11 +15,14 @@ from labkit.base.go.template.functions import (
     kind_of,
     type_name,
 )
-from labkit.base.go.template.nodes import Node, Template
+from labkit.base.go.template.nodes import NESTING_MAX, Node, Template
 from labkit.base.go.template.values import GO_NIL, NO_VALUE, GoMap, GoStruct, go_format
 
-# Go stops a template that includes itself at 100000 levels; Python's stack is not as deep.
-_DEPTH_MAX = 100
+_REPETITIONS_MAX = 1_000_000
+"""The rounds of `range NUMBER` and the inclusions, which the size of the data does not bound."""
+_OUTPUT_MAX = 64 << 20
+_TOO_DEEP = f"exceeded maximum template depth ({NESTING_MAX})"
+_TOO_LONG = f"the result is larger than {_OUTPUT_MAX >> 20} MiB"
 
 
 class TemplateError(Exception):
@@ -54,13 +57,18 @@ class Evaluator:
         self.parts: list[str] = []
         self.name = ""
         self.depth = 0
+        self.repetitions = self.size = 0
 
     def run(self, data: Any) -> str:
         """Execute the template on `data` and return the output. Raises TemplateError."""
         self.parts = []
         self.root = data
         self.variables = [("$", data)]
-        self.walk(self.template.body, data)
+        self.depth = self.repetitions = self.size = 0
+        try:
+            self.walk(self.template.body, data)
+        except RecursionError:  # inclusions, each in deeply nested actions
+            raise TemplateError(f"template: {_TOO_DEEP}") from None
         return "".join(self.parts)
 
     def fail(self, node: Node, message: str) -> TemplateError:
@@ -69,15 +77,26 @@ class Evaluator:
             f"template: {location}: executing {go_quote(self.name)} at <{node.source}>: {message}"
         )
 
+    def write(self, node: Node, text: str) -> None:
+        self.size += len(text)
+        if self.size > _OUTPUT_MAX:
+            raise self.fail(node, _TOO_LONG)
+        self.parts.append(text)
+
+    def count_repetition(self, node: Node) -> None:
+        self.repetitions += 1
+        if self.repetitions > _REPETITIONS_MAX:
+            raise self.fail(node, f"it repeats more than {_REPETITIONS_MAX} times")
+
     def walk(self, nodes: Sequence[Node], dot: Any) -> None:
         for node in nodes:
             if node.kind == "text":
-                self.parts.append(node.value)
+                self.write(node, node.value)
             elif node.kind == "action":
                 assert node.pipe is not None
                 value = self.pipe(node.pipe, dot)
                 if not node.pipe.names:
-                    self.parts.append(go_format(value))
+                    self.write(node, go_format(value))
             elif node.kind == "range":
                 self.range(node, dot)
             elif node.kind == "template":
@@ -94,8 +113,9 @@ class Evaluator:
         body = self.template.named.get(node.value)
         if body is None:
             raise self.fail(node, f"template {go_quote(node.value)} not defined")
-        if self.depth >= _DEPTH_MAX:
-            raise self.fail(node, "exceeded maximum template depth (100000)")
+        if self.depth >= NESTING_MAX:
+            raise self.fail(node, _TOO_DEEP)
+        self.count_repetition(node)
         argument = None if node.pipe is None else self.pipe(node.pipe, dot)
         saved_scope = self.variables, self.name
         self.variables, self.name, self.depth = [("$", argument)], node.value, self.depth + 1
@@ -117,13 +137,13 @@ class Evaluator:
         scope_start = len(self.variables)
         names, node_pipe = node.pipe.names, node.pipe
         value = self.pipe(node_pipe, dot, declare=False)
-        pairs: list[tuple[Any, Any]]
+        pairs: Iterable[tuple[Any, Any]]
         if isinstance(value, Mapping):
             pairs = [(key, value[key]) for key in sorted(value, key=str)]
         elif isinstance(value, list | tuple):
             pairs = list(enumerate(value))
         elif isinstance(value, int) and not isinstance(value, bool):
-            pairs = [(number, number) for number in range(value)]
+            pairs = enumerate(range(value)) if value > 0 else []
         elif value is None or value is NO_VALUE:
             pairs = []
         else:
@@ -131,6 +151,8 @@ class Evaluator:
         if not pairs:
             self.walk(node.other, dot)
         for key, item in pairs:
+            if isinstance(value, int):
+                self.count_repetition(node_pipe)
             if len(names) == 1:
                 self.variables.append((names[0], item))
             elif names:
@@ -148,6 +170,8 @@ class Evaluator:
         value: Any = NO_VALUE
         for number, command in enumerate(pipe.children):
             value = self.command(command, dot, (value,) if number else ())
+            if isinstance(value, str) and len(value) > _OUTPUT_MAX:
+                raise self.fail(command, _TOO_LONG)
         if declare:
             for name in pipe.names:
                 if pipe.assign:

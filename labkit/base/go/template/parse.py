@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from labkit.base.go.strconv import go_quote
 from labkit.base.go.template.lex import Lexer, TemplateSyntaxError, Token, unquote
-from labkit.base.go.template.nodes import Node, Template
+from labkit.base.go.template.nodes import NESTING_MAX, Node, Template
 
 FUNCTION_NAMES = frozenset(
     (
@@ -28,6 +29,7 @@ class _Parser:
         self.at = 0
         self.variables = ["$"]
         self.loops = 0
+        self.depth = 0
         self.named: dict[str, list[Node]] = {}
 
     # -- tokens ----------------------------------------------------------------------------
@@ -54,6 +56,14 @@ class _Parser:
             return self.fail(token, "unexpected EOF")
         description = f"<{token.text}>" if token.kind == "keyword" else go_quote(token.text)
         return self.fail(token, f"unexpected {description} in {context}")
+
+    @contextmanager
+    def nested(self) -> Iterator[None]:
+        self.depth += 1
+        if self.depth > NESTING_MAX:
+            raise self.fail(self.peek(), f"max expression depth exceeded ({NESTING_MAX})")
+        yield
+        self.depth -= 1
 
     def source(self, start: int, end: int) -> str:
         return self.text.encode()[start:end].decode(errors="replace").strip()
@@ -86,7 +96,8 @@ class _Parser:
                 if top and first.text == "define":
                     self.definition(self.next())
                     continue
-                node = self.control(self.next())
+                with self.nested():
+                    node = self.control(self.next())
                 if node is not None:
                     nodes.append(node)
                     continue
@@ -181,7 +192,8 @@ class _Parser:
                 and following.text == word.text
                 and word.text in ("if", "with")
             ):
-                other = [self.branch(self.next())]
+                with self.nested():
+                    other = [self.branch(self.next())]
                 self.loops -= word.text == "range"
                 del self.variables[depth:]
                 return Node(word.text, word.position, pipe=pipe, children=body, other=other)
@@ -317,7 +329,8 @@ class _Parser:
             node = Node("nil", token.position, "nil")
         elif kind == "open":
             self.next(keep_space=True)
-            pipe = self.pipeline("parenthesized pipeline", "close")
+            with self.nested():
+                pipe = self.pipeline("parenthesized pipeline", "close")
             pipe.source = f"({pipe.source})"
             return pipe
         elif kind in ("string", "raw", "char", "number") or kind == "word":

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 
 from labkit.base.dockerapi.image_reference import parse as parse_reference
+from labkit.base.dockerapi.port_limit import PUBLISHED_PORTS_MAX, TOO_MANY_PORTS
 from labkit.base.errors import InvalidParameter
 from labkit.base.types import Json
 from labkit.cluster.control import View
@@ -195,6 +196,8 @@ def _check_endpoint(endpoint: Json) -> None:
     if mode not in ("vip", "dnsrr"):
         raise invalid(f'invalid endpoint mode: "{mode}"')
     published: set[tuple[str, int]] = set()
+    if len(endpoint.get("Ports") or ()) > PUBLISHED_PORTS_MAX:
+        raise invalid(f"EndpointSpec: {TOO_MANY_PORTS}")
     for port in endpoint.get("Ports") or ():
         publish_mode, protocol = port.get("PublishMode") or "ingress", port.get("Protocol") or "tcp"
         if publish_mode not in ("ingress", "host") or protocol not in ("tcp", "udp", "sctp"):

@@ -10,6 +10,7 @@ from typing import Any
 from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import CommandError
 from labkit.base.files.text_files import read_text
+from labkit.base.files.yaml_loader import load_json
 from labkit.base.types import JsonDict
 
 _RESTART = {"none": "no", "any": "always"}
@@ -143,7 +144,7 @@ def _security_options(values: Any, working_dir: Path) -> tuple[list[str], JsonDi
             paths = {"MaskedPaths": [], "ReadonlyPaths": []}
         elif name == "seccomp" and value not in ("unconfined", "builtin"):
             try:
-                profile = json.loads(read_text(working_dir / value, value))
+                profile = load_json(read_text(working_dir / value, value))
             except (OSError, ValueError) as error:
                 raise CommandError(f"opening seccomp profile ({value}) failed: {error}") from None
             options.append("seccomp=" + json.dumps(profile, separators=(",", ":")))

@@ -7,7 +7,6 @@ file system, including writes by another host to a shared drive.
 from __future__ import annotations
 
 import io
-import os
 import re
 import stat
 import tarfile
@@ -19,7 +18,8 @@ from typing import TYPE_CHECKING
 
 from labkit.base.dockerapi.dockerignore import IgnoreRules
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.files.text_files import decode
+from labkit.base.files.text_files import read_text
+from labkit.base.files.trees import walk_tree
 from labkit.base.types import JsonDict
 from labkit.commands.compose.execution.convergence import UpOptions, converge
 from labkit.commands.compose.execution.hooks import run_hooks
@@ -113,7 +113,7 @@ def _build_ignores(build: JsonDict) -> list[tuple[Path, IgnoreRules]]:
     context = Path(build["context"])
     for name in (f"{build.get('dockerfile') or 'Dockerfile'}.dockerignore", ".dockerignore"):
         if (file := context / name).is_file():
-            return [(context, IgnoreRules(decode(file.read_bytes(), str(file))))]
+            return [(context, IgnoreRules(read_text(file)))]
     return []
 
 
@@ -319,7 +319,7 @@ def _files(root: Path, rules: Sequence[WatchRule]) -> Iterator[Path]:
     if not root.is_dir():
         yield root
         return
-    for dirpath, names, files in os.walk(root):
+    for dirpath, names, files in walk_tree(root):
         directory = Path(dirpath)
         names[:] = [
             name

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError
 from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.files.text_files import read_bytes
 from labkit.client.endpoint import (
     current_context,
     defaults_to_lab,
@@ -120,7 +121,7 @@ def _endpoint(
         if options.get(key):
             path = os.path.expanduser(options[key])
             try:
-                certificates[file] = (call.cwd / path).read_bytes()
+                certificates[file] = read_bytes(call.cwd / path)
             except OSError as error:
                 reason = (error.strerror or "").lower()
                 raise CommandError(f"{problem}open {options[key]}: {reason}") from None

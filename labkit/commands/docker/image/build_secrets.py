@@ -12,6 +12,7 @@ import os
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError
+from labkit.base.files.text_files import read_bytes
 
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
@@ -61,6 +62,6 @@ def _read_secret(call: Call, text: str) -> tuple[str, bytes]:
     if "env" in values or values.get("type") == "env":
         raise CommandError(f"secret {name}: environment variable {variable or name} is not set")
     try:
-        return name, (call.cwd / values.get("src", name)).read_bytes()
+        return name, read_bytes(call.cwd / values.get("src", name))
     except OSError as error:
         raise CommandError(f"secret {name}: {error.strerror}: {values.get('src', name)}") from None

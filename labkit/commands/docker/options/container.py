@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.files.text_files import decode, read_text
+from labkit.base.files.text_files import SETTINGS_BYTES_MAX, decode, read_bytes, read_text
 from labkit.commands.docker.options.networks import endpoints
 from labkit.commands.docker.options.ports import exposed, published
 from labkit.commands.grammar.flags import Flags
@@ -113,7 +113,7 @@ def _volumes(specifications: Sequence[str], cwd: Path) -> tuple[list[str] | None
 
 def _read_lines(path: Path, name: str, file_kind: str) -> list[str]:
     try:
-        data = path.read_bytes()
+        data = read_bytes(path, name, SETTINGS_BYTES_MAX)
     except OSError as error:
         reason = (error.strerror or str(error)).lower()
         raise CommandError(f"open {name}: {reason}") from None

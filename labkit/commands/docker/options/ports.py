@@ -7,6 +7,7 @@ import ipaddress
 from collections.abc import Sequence
 from typing import Any
 
+from labkit.base.dockerapi.port_limit import FEWER_PORTS, PUBLISHED_PORTS_MAX, TOO_MANY_PORTS
 from labkit.base.errors import CommandError
 from labkit.base.go.strconv import go_quote, parse_uint
 
@@ -106,8 +107,13 @@ def _parse(text: str) -> list[tuple[str, dict[str, str]]]:
 def published(values: Sequence[str]) -> tuple[dict[str, Any], list[str]]:
     """Return the PortBindings and container ports of all -p flags. Raises CommandError."""
     bindings: dict[str, Any] = {}
+    count = 0
     for value in values:
-        for port, binding in _parse(_to_short_syntax(value)):
+        parsed = _parse(_to_short_syntax(value))
+        count += len(parsed)
+        if count > PUBLISHED_PORTS_MAX:
+            raise CommandError(TOO_MANY_PORTS, hint=FEWER_PORTS)
+        for port, binding in parsed:
             bindings.setdefault(port, []).append(binding)
     return bindings, list(bindings)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, LabkitError
+from labkit.base.files.text_files import read_stream
 from labkit.commands.docker.registry import credentials
 from labkit.commands.docker.registry.credentials import INDEX_SERVER, Credentials, registry_key
 from labkit.records.exam_journal import note
@@ -69,7 +70,7 @@ def _credentials_from_flags(call: Call) -> tuple[str, str]:
             raise CommandError("the --password-stdin option requires --username to be set")
         if call.surface.stdin is None:
             raise CommandError("there is no stdin to read the password from")
-        password = call.surface.stdin.read().decode(errors="replace").rstrip("\r\n")
+        password = read_stream(call.surface.stdin, "stdin").decode(errors="replace").rstrip("\r\n")
         if not password:
             raise CommandError("password is empty")
     note("password", None, user=user, password=password)  # a replay cannot answer the prompts

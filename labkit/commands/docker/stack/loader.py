@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError
+from labkit.base.files.text_files import SETTINGS_BYTES_MAX, read_bytes, read_stream
 from labkit.base.types import JsonDict
 from labkit.commands.compose_file import load
 from labkit.commands.compose_file.document import parse
@@ -49,7 +50,9 @@ def request_of(call: Call) -> ProjectOptions:
         raise CommandError("Specify a Compose file (with --compose-file)")
     stdin = None
     if "-" in files and call.surface.stdin is not None:
-        stdin = call.surface.stdin.read().decode(errors="replace")
+        stdin = read_stream(call.surface.stdin, "stdin", SETTINGS_BYTES_MAX).decode(
+            errors="replace"
+        )
     missing = next((file for file in files if file != "-" and not (call.cwd / file).exists()), None)
     if missing is not None:
         raise CommandError(f"open {missing}: no such file or directory")
@@ -124,7 +127,7 @@ def content_of(section: str, key: str, entry: JsonDict) -> bytes:
             raise CommandError(f"{section}.{key}: variable {entry['environment']} is not set")
         return value.encode()
     try:
-        return Path(entry["file"]).read_bytes()
+        return read_bytes(Path(entry["file"]))
     except OSError as error:
         raise CommandError(f"open {entry['file']}: {(error.strerror or '').lower()}") from None
 

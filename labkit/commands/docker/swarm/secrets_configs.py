@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError
-from labkit.base.files.text_files import describe_bom
+from labkit.base.files.text_files import describe_bom, read_bytes, read_stream
 from labkit.commands.docker.formatter.rows import ago, join_labels, natural_sort_key
 from labkit.commands.docker.options.container import parse_key_values
 from labkit.commands.docker.swarm.lookup import for_each_operand
@@ -65,9 +65,9 @@ def _read(call: Call, kind: str, name: str) -> bytes:
     if name == "-":
         if call.surface.stdin is None:
             raise CommandError(f"stdin is not available here; give a file that contains the {kind}")
-        return call.surface.stdin.read()
+        return read_stream(call.surface.stdin, "stdin")
     try:
-        data = (call.cwd / name).read_bytes()
+        data = read_bytes(call.cwd / name, name)
     except OSError as error:
         reason = (error.strerror or str(error)).lower()
         message = f"error reading from {name}: open {name}: {reason}"

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from labkit.base.errors import CommandError
 from labkit.base.files.stored_file import locked, replace_file
-from labkit.base.files.text_files import read_text
+from labkit.base.files.text_files import read_bytes, read_text
 from labkit.base.go.strconv import parse_bool
 from labkit.base.types import JsonDict
 from labkit.client.kubeconfig import (
@@ -402,7 +402,7 @@ def _file_settings(call: Call, section: str, *names: str) -> JsonDict:
         path = Path(os.path.abspath(call.cwd / call.flags[name]))
         if call.flags["embed-certs"]:
             try:
-                settings |= {name: "", f"{name}-data": base64.b64encode(path.read_bytes()).decode()}
+                settings |= {name: "", f"{name}-data": base64.b64encode(read_bytes(path)).decode()}
             except OSError as error:
                 raise CommandError(f"error: could not read {path}: {error.strerror}") from None
         else:

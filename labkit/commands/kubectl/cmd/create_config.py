@@ -10,7 +10,13 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from labkit.base.errors import CommandError
-from labkit.base.files.text_files import describe_unusual_whitespace, read_text
+from labkit.base.files.text_files import (
+    SETTINGS_BYTES_MAX,
+    check_size,
+    describe_unusual_whitespace,
+    read_bytes,
+    read_text,
+)
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
@@ -89,15 +95,15 @@ def _data_sources(call: Call) -> Iterator[tuple[str, bytes]]:
             if path.is_dir() and not equals:
                 for file in sorted(path.iterdir()):
                     if file.is_file():
-                        yield file.name, file.read_bytes()
+                        yield file.name, read_bytes(file)
             else:
-                yield (key if equals else path.name), path.read_bytes()
+                yield (key if equals else path.name), read_bytes(path)
         except OSError as error:
             raise CommandError(
                 f"error: error reading {name or text}: {(error.strerror or '').lower()}"
             ) from None
     for text in call.flags["from-env-file"]:
-        for line in read_text(call.cwd / text, text).split("\n"):
+        for line in read_text(call.cwd / text, text, SETTINGS_BYTES_MAX).split("\n"):
             line = line.lstrip().removesuffix("\r")
             if line and not line.startswith("#"):
                 yield _parse_env_line(line, text)
@@ -125,7 +131,10 @@ def _parse_env_line(line: str, name: str) -> tuple[str, bytes]:
 
 def _collect_data(call: Call) -> dict[str, bytes]:
     data: dict[str, bytes] = {}
+    size = 0
     for key, value in _data_sources(call):
+        size += len(value)
+        check_size(size, f"the data for {call.args[0]}")
         if key in data:
             raise CommandError(
                 f'error: cannot add key "{key}", another key by that name already exists'
@@ -169,7 +178,7 @@ def create_tls_secret(call: Call) -> int:
     data = {}
     for key, flag in (("tls.crt", "cert"), ("tls.key", "key")):
         try:
-            data[key] = (call.cwd / required_flag(call, flag)).read_bytes()
+            data[key] = read_bytes(call.cwd / required_flag(call, flag))
         except OSError as error:
             name, reason = call.flags[flag], (error.strerror or "").lower()
             raise CommandError(f"error: Cannot read file {name}, open {name}: {reason}") from None
@@ -182,7 +191,7 @@ def create_registry_secret(call: Call) -> int:
     if flags["from-file"]:
         key, equals, name = flags["from-file"][0].partition("=")
         path = call.cwd / (name if equals else key)
-        text = path.read_bytes()
+        text = read_bytes(path)
     else:
         user, password = (
             required_flag(call, "docker-username"),

@@ -56,7 +56,9 @@ def patch(call: Call) -> int:
         body = load_only_document(text)
     except yaml.YAMLError as error:
         problem = describe_yaml_error(error, text)
-        raise CommandError(f'error: unable to parse "{text}": yaml: {problem}') from None
+        raise CommandError(
+            f'error: unable to parse "{flags["patch-file"] or text}": yaml: {problem}'
+        ) from None
     types = {"json": "application/json-patch+json", "merge": MERGE, "strategic": STRATEGIC}
     patch_type = flags["type"].lower()
     if patch_type not in types:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import json
 import re
 import time
 
 from labkit.base.errors import CommandError
+from labkit.base.files.yaml_loader import load_json
 from labkit.base.kubeapi.merge_patch import merge_patched
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.tree import Command
@@ -94,7 +94,7 @@ def run(call: Call) -> int:
     }
     if flags["overrides"]:
         try:
-            overrides = json.loads(flags["overrides"])
+            overrides = load_json(flags["overrides"])
         except ValueError as error:
             raise CommandError(f"error: invalid --overrides: {error}") from None
         if not isinstance(overrides, dict):

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from labkit.base.errors import CommandError
+from labkit.base.go.template.nodes import NESTING_MAX
 
 _FILTER = r"@?(?P<path>[^=!<>]*?)\s*(?:(?P<sign>==|!=|<=|>=|<|>)\s*(?P<value>.+))?\Z"
 
@@ -21,6 +22,11 @@ def relaxed(text: str) -> str:
 def evaluate(template: str, value: Any) -> str:
     """Render a JSONPath template for a value. Raises CommandError."""
     pieces = _split(template)
+    depth = 0
+    for is_action, piece in pieces:
+        depth += is_action * (piece.startswith("range") - (piece == "end"))
+        if depth > NESTING_MAX:
+            raise CommandError(f"error: error parsing jsonpath: over {NESTING_MAX} nested ranges")
     text, end = _render(pieces, 0, value, value)
     if end != len(pieces):
         raise CommandError("error: error parsing jsonpath: not in range, nothing to end")

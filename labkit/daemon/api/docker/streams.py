@@ -12,6 +12,7 @@ from typing import Any
 from aiohttp import web
 
 from labkit.base.errors import LabkitError
+from labkit.daemon.http.routing import describe_disk_failure
 
 _LOG = logging.getLogger("labkit.api")
 _BATCH_DELAY_S = 0.002
@@ -147,6 +148,9 @@ def _log_stream_error(request: web.Request, error: Exception) -> str:
     if isinstance(error, LabkitError):
         _LOG.warning("stream %s ended early: %s", request.path, error)
         return error.message
+    if message := describe_disk_failure(error):
+        _LOG.warning("stream %s ended early: %s", request.path, error)
+        return message
     _LOG.error("stream %s ended because of an internal error", request.path, exc_info=error)
     return "internal error; labkit logs has the details"
 

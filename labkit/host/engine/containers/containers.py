@@ -7,7 +7,14 @@ from collections.abc import Awaitable, Mapping
 from dataclasses import fields, replace
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.errors import Conflict, InvalidParameter, NotFound, NotModified
+from labkit.base.errors import (
+    Conflict,
+    InvalidParameter,
+    LabkitError,
+    NotFound,
+    NotModified,
+    SystemFailure,
+)
 from labkit.base.types import JsonDict
 from labkit.host.engine.containers import validation as validate
 from labkit.host.engine.containers.health import stop_health
@@ -102,18 +109,35 @@ class Containers:
         """Freeze a container's processes (POST /containers/X/pause)."""
         container = self._containers.find(reference)
         async with container.lock:
-            _require_running(container)
-            if container.state.status == "paused":
-                raise Conflict(f"Container {container.id} is already paused")
-            assert container.shim is not None
-            await stop_health(container)  # first: a frozen probe would never finish
+            await self._freeze(container)
+            event = self._events.make("container", "pause", container.id, container.attributes())
             try:
-                await container.shim.pause()
-            except BaseException:
+                await self._containers.transit(container, "pause", container.state, events=(event,))
+            except SystemFailure:
+                assert container.shim is not None
+                await container.shim.resume()
                 self._health.start(container)
                 raise
-            event = self._events.make("container", "pause", container.id, container.attributes())
-            await self._containers.transit(container, "pause", container.state, events=(event,))
+
+    async def pause_briefly(self, reference: str) -> None:
+        """Pause a container without storing that, so that a restart of the engine resumes it."""
+        container = self._containers.find(reference)
+        async with container.lock:
+            await self._freeze(container)
+            self._containers.transit_in_memory(container, "pause")
+            await self._events.container_event(container, "pause")
+
+    async def _freeze(self, container: Container) -> None:
+        _require_running(container)
+        if container.state.status == "paused":
+            raise Conflict(f"Container {container.id} is already paused")
+        assert container.shim is not None
+        await stop_health(container)  # first: a frozen probe would never finish
+        try:
+            await container.shim.pause()
+        except BaseException:
+            self._health.start(container)
+            raise
 
     async def unpause(self, reference: str) -> None:
         """Resume a paused container (POST /containers/X/unpause)."""
@@ -123,7 +147,9 @@ class Containers:
                 raise Conflict(f"Container {container.id} is not paused")
             await container.shim.resume()
             event = self._events.make("container", "unpause", container.id, container.attributes())
-            await self._containers.transit(container, "unpause", container.state, events=(event,))
+            await self._containers.transit(
+                container, "unpause", container.state, events=(event,), is_fact=True
+            )
             self._health.start(container)
 
     # -- rename, update, wait ----------------------------------------------------------------------
@@ -186,19 +212,16 @@ class Containers:
             validate.check_resources(host)
             _check_swap(container, update)
             warnings = unchanged(container.host, requested)
+            previous = container.definition
+            # The record comes first, because the kernel's limits cannot always be changed back.
+            await self._containers.save_definition(container, replace(previous, host=host))
             if container.shim is not None and container.state.is_live:
-                warnings += await container.shim.update(limits_of(host))
-            definition = replace(container.definition, host=host)
-            event = self._events.make("container", "update", container.id, container.attributes())
-            await self._records.write(
-                (
-                    "UPDATE containers SET definition = ? WHERE id = ?",
-                    (self._records.encode_definition(definition.to_json()), container.id),
-                ),
-                EventLog.insert_statement(event),
-            )
-            container.definition = definition
-            self._events.publish(event)
+                try:
+                    warnings += await container.shim.update(limits_of(host))
+                except (LabkitError, OSError):
+                    await self._containers.save_definition(container, previous)
+                    raise
+            await self._events.container_event(container, "update")
         return {"Warnings": warnings}
 
     async def record_event(self, reference: str, action: str, **attributes: str) -> None:

@@ -64,6 +64,7 @@ class ContainerDeleter:
                 container,
                 "remove-failed",
                 container.state.changed(error=f"removal failed: {reason}"),
+                is_fact=True,
             )
             container.removing = False
             container.notify_waiters("removed", error=container.state.error)

@@ -18,14 +18,15 @@ import time
 from typing import TYPE_CHECKING
 
 from labkit.base.dockerapi.container_states import Change
-from labkit.base.errors import LabkitError
+from labkit.base.errors import LabkitError, Unsupported
 from labkit.host.engine.containers import restart_policy
 from labkit.host.engine.containers.health import initial_health
 from labkit.host.engine.core.records import StoredContainer
 from labkit.host.engine.model.container import Container, Definition, State
 from labkit.host.engine.model.execs import EXEC_DIR_PREFIX, exec_dir_name
-from labkit.host.engine.model.ports import ExitLike
+from labkit.host.engine.model.ports import ExitLike, ShimPort
 from labkit.host.engine.process import specs
+from labkit.host.engine.process.limits import limits_of
 
 if TYPE_CHECKING:
     from labkit.host.engine.containers.deleter import ContainerDeleter
@@ -225,11 +226,13 @@ class ContainerRecovery:
                 health=initial_health(container),
             )
             event = self._events.make("container", "start", container.id, container.attributes())
-            await self._containers.transit(container, "start", state, events=(event,))
+            await self._containers.transit(container, "start", state, events=(event,), is_fact=True)
+        await _apply_record(container, recovered)
         container.watcher = self._tasks.spawn(
             self._starter.watch(container, recovered), f"watch {container.name}"
         )
-        self._health.start(container)
+        if container.state.status != "paused":
+            self._health.start(container)
         self._log_forwarder.start(container)
 
     async def _handle_missed_exit(self, container: Container, status: ExitLike) -> None:
@@ -262,6 +265,16 @@ class _LostExitStatus:
     @property
     def finished_at_ns(self) -> int:
         return time.time_ns()
+
+
+async def _apply_record(container: Container, shim: ShimPort) -> None:
+    """Undo or finish a pause, an unpause or an update during which the engine died."""
+    try:
+        with contextlib.suppress(Unsupported):  # there is no freezer
+            await (shim.pause() if container.state.status == "paused" else shim.resume())
+        await shim.update(limits_of(container.host))
+    except (LabkitError, OSError) as error:
+        _LOG.warning("cannot restore the cgroup of container %s: %s", container.name, error)
 
 
 def _should_start(container: Container) -> bool:

@@ -86,7 +86,7 @@ class ContainerStopper:
         if timer is not None:
             timer.cancel()
         state = container.state.changed(manually_stopped=True, backoff_ms=0)
-        await self._containers.transit(container, "give-up", state)
+        await self._containers.transit(container, "give-up", state, is_fact=True)
         container.notify_waiters("not-running", "next-exit")
 
     async def _send_signal(self, container: Container, signum: int) -> None:
@@ -99,7 +99,9 @@ class ContainerStopper:
         if container.state.status == "paused":
             await container.shim.resume()
             event = self._events.make("container", "unpause", container.id, container.attributes())
-            await self._containers.transit(container, "unpause", container.state, events=(event,))
+            await self._containers.transit(
+                container, "unpause", container.state, events=(event,), is_fact=True
+            )
         await self._events.container_event(container, "kill", signal=str(int(signum)))
 
     async def kill(self, reference: str, *, signal: str | None = None) -> None:

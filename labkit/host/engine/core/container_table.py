@@ -150,6 +150,14 @@ class ContainerTable:
             (identifier, change.state, change.at_ns, change.action),
         )
 
+    async def save_definition(self, container: Container, definition: Definition) -> None:
+        """Store a changed definition, then make it visible."""
+        encoded = self._records.encode_definition(definition.to_json())
+        await self._records.write(
+            ("UPDATE containers SET definition = ? WHERE id = ?", (encoded, container.id))
+        )
+        container.definition = definition
+
     async def save_state(self, container: Container, state: State) -> None:
         """Store values that change without a transition (counters, flags, health)."""
         container.state = state

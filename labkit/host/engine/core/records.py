@@ -44,6 +44,7 @@ EVENTS_KEPT = 10_000
 """The number of events kept across restarts; each new event drops the oldest."""
 
 _DEFERRED_WRITE_DELAY_S = 0.05
+_RETRY_DELAY_S = 1.0
 
 _WRITE_ERRORS = (sqlite3.Error, ValueError, OverflowError)
 """The errors of a failed write; sqlite3 raises the last two for values it cannot store. Only the
@@ -137,7 +138,7 @@ class Records:
     async def write_irreversible(self, *writes: Write) -> None:
         """Like `write`, for a change that cannot be undone, such as deleted files.
 
-        On a full disk the write succeeds and is stored with the next transaction that fits.
+        On a full disk the write succeeds and is stored once there is room.
         Otherwise a user could not free space by removing a container.
         """
         await self._write(writes, is_fact=True)
@@ -188,7 +189,7 @@ class Records:
         is_closing = False
         while not is_closing:
             jobs: list[_WriteJob] = []
-            batch = self._queue.get()
+            batch = self._next_batch()
             while True:
                 if batch is None:
                     is_closing = True
@@ -203,6 +204,16 @@ class Records:
         if self._unwritten:
             with contextlib.suppress(*_WRITE_ERRORS):  # recovery reconstructs these from the files
                 self._store(())
+
+    def _next_batch(self) -> list[_WriteJob] | None:
+        """Wait for writes. Meanwhile, store what did not fit as soon as the disk has room."""
+        while self._unwritten:
+            try:
+                return self._queue.get(timeout=_RETRY_DELAY_S)
+            except queue.Empty:
+                with contextlib.suppress(*_WRITE_ERRORS):
+                    self._store((), may_use_reserve=False)
+        return self._queue.get()
 
     def _commit(self, jobs: list[_WriteJob]) -> None:
         """Commit all jobs in one transaction. If that fails, retry each alone to isolate

@@ -118,7 +118,7 @@ class Commits:
         is_paused = pause and container.state.status == "running"
         if is_paused:
             try:
-                await self._service.pause(container.id)
+                await self._service.pause_briefly(container.id)
             except Unsupported:
                 is_paused = False  # without a freezer, commit it running, as with --pause=false
         try:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-import sqlite3
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -117,11 +116,7 @@ class Images:
         """Run a removal. It writes to the index, so on a full disk it needs the reserve."""
 
         def run() -> Any:
-            try:
-                return removal()
-            except sqlite3.OperationalError as error:
-                if error.sqlite_errorcode != sqlite3.SQLITE_FULL:
-                    raise
+            # Not only after a failure: a removal has several transactions, and cannot be repeated.
             self._release_reserve()
             return removal()
 

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from labkit.base.dockerapi.port_limit import FEWER_PORTS, PUBLISHED_PORTS_MAX, TOO_MANY_PORTS
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
 from labkit.base.types import JsonDict
 from labkit.host.engine.model.config import ContainerConfig
@@ -102,6 +103,8 @@ def port_requests(host: HostConfig, config: ContainerConfig) -> list[PortRequest
         for port, protocol in sorted(exposed_ports(config.exposed_ports)):
             if (port, protocol) not in bound:
                 requests.append(PortRequest(port, protocol))
+    if len(requests) > PUBLISHED_PORTS_MAX:
+        raise InvalidParameter(TOO_MANY_PORTS, hint=FEWER_PORTS)
     # Fixed host ports first, so that an automatic choice cannot take one of them.
     return sorted(
         requests, key=lambda item: (item.first == 0, item.port, item.protocol, item.first)

@@ -10,12 +10,12 @@ from pathlib import Path
 
 from labkit.base.dockerapi.git_context import checkout, is_git_url
 from labkit.base.errors import InvalidParameter
+from labkit.base.files.text_files import DOCKERFILE_BYTES_MAX
 from labkit.host.image.builder.ports import Fetcher
 from labkit.host.image.builder.source_trees import SpooledTree, tree_from_directory
 from labkit.host.image.confined_fs import discard_tree
 from labkit.host.image.tar.entry import TarEntry
 
-_MAX_DOCKERFILE = 1 << 20
 # The magic numbers of gzip, bzip2, xz and zstd. A plain tar file has its own at offset 257.
 _ARCHIVES = (b"\x1f\x8b", b"BZh", b"\xfd7zXZ\0", b"\x28\xb5\x2f\xfd")
 
@@ -37,8 +37,8 @@ def remote_tree(remote: str, fetch: Fetcher, scratch: Path) -> SpooledTree:
             file.seek(0)
             if head.startswith(_ARCHIVES) or head[257:262] == b"ustar":
                 return SpooledTree.from_tar(file, scratch)
-            text = file.read(_MAX_DOCKERFILE + 1)
-        if len(text) > _MAX_DOCKERFILE:
+            text = file.read(DOCKERFILE_BYTES_MAX + 1)
+        if len(text) > DOCKERFILE_BYTES_MAX:
             raise InvalidParameter(f"{remote} is neither an archive nor a Dockerfile")
         tree = SpooledTree(scratch)
         tree.add("Dockerfile", TarEntry("Dockerfile", size=len(text)), [(0, text)])

@@ -215,6 +215,9 @@ def collect_garbage(store: ImageStoreCore, blobs: set[str], layers: set[str]) ->
     index = store.index
     stacked = {diff_id for record in store.snapshot_records() for diff_id in record["diff_ids"]}
     freed = 0
+    for digest in blobs:  # first, because that needs no space
+        if not index.blob_users(digest) and not store.is_leased(digest):
+            store.blobs.remove(digest)
     for diff_id in layers:
         if (
             not index.layer_users(diff_id)
@@ -222,9 +225,6 @@ def collect_garbage(store: ImageStoreCore, blobs: set[str], layers: set[str]) ->
             and not store.is_leased(diff_id)
         ):
             freed += store.layers.remove(diff_id)
-    for digest in blobs:
-        if not index.blob_users(digest) and not store.is_leased(digest):
-            store.blobs.remove(digest)
     if freed:
         store.release_shared()
     return freed

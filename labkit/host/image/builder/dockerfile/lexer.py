@@ -12,13 +12,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.files.text_files import decode
+from labkit.base.files.text_files import DOCKERFILE_BYTES_MAX, decode
 
 _DIRECTIVE = re.compile(r"#\s*([A-Za-z][A-Za-z0-9]*)\s*=\s*(.+?)\s*\Z")
 _DIRECTIVES = frozenset({"syntax", "escape", "check"})
 _HEREDOC = re.compile(r"(?<![<\d])(\d*)<<(-?)\s*([^<]*)\Z")
 _HEREDOC_INSTRUCTIONS = frozenset({"ADD", "COPY", "RUN"})
-_MAX_BYTES = 1 << 20
 
 
 class DockerfileError(InvalidParameter):
@@ -86,8 +85,8 @@ class _Lines:
 def lex(source: bytes | str) -> Lexed:
     """Split a Dockerfile into logical lines. Raises DockerfileError, never anything else."""
     text = _decoded(source) if isinstance(source, bytes) else source
-    if len(text) > _MAX_BYTES:
-        raise DockerfileError(1, f"the Dockerfile is larger than {_MAX_BYTES} bytes")
+    if len(text) > DOCKERFILE_BYTES_MAX:
+        raise DockerfileError(1, f"the Dockerfile is larger than {DOCKERFILE_BYTES_MAX >> 20} MiB")
     # A `str` has not passed through `decode`, and may still have its byte-order mark.
     text = text.removeprefix("\ufeff").replace("\r\n", "\n")
     if "\0" in text:
