@@ -71,12 +71,13 @@ ALLOWED = {
         learner_copy.set_machine_notice origin.take_course
         origin.update_copy publish.publish_changes
         build.write run.keep_run
-        manifest.write_manifest upgrade_hint_counts.upgrade_hint_counts
+        manifest.write_manifest learner_copy.copy_course
+        upgrade_hint_counts.upgrade_hint_counts
     """,
     "it reads the file, and keeps what the user put there": """
         adoption.adopt edition_archive.pack editions.label_handouts new_edition.begin_edition
         editions.record_edition generated_page._keep_earlier generated_page.write_page
-        learner_copy._sync_notebook learner_copy._write released_ids._write
+        manifest.replace_notebook learner_copy._sync_notebook learner_copy._write released_ids._write
         scaffold._append_entry scaffold.take_over
     """,
     "it has checked that the path is free or labkit's, or moved it to the trash": """

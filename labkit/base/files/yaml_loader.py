@@ -15,7 +15,8 @@ import yaml
 from yaml.composer import Composer, ComposerError
 from yaml.constructor import ConstructorError
 
-DEPTH_MAX = 100
+from labkit.base.files.json_text import DEPTH_MAX, TOO_DEEP
+
 _MAX_ALIASED_NODES = 100_000
 _MAX_VALUES = 1_000_000
 """The keys and values of one text. Each takes about 500 bytes of memory while it is read."""
@@ -34,7 +35,6 @@ _SURROGATE_ESCAPE = re.compile(
 """A pair of escaped surrogates, or a lone one. An escaped backslash is matched to skip it."""
 _NOT_LITERAL_IN_YAML = re.compile(r"[\x7f-\x9f\u2028\u2029\ufffe\uffff]")
 _TOO_MANY = f"the file has more than {_MAX_VALUES} keys and values: split it"
-_TOO_DEEP = f"exceeded max depth of {DEPTH_MAX}"
 
 # kubectl's parser is a port of libyaml; PyYAML's own differs from both, for example on tabs.
 _BaseLoader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
@@ -76,7 +76,7 @@ class Loader(*_BASES):  # type: ignore[misc]
         event: Any = self.peek_event()
         mark = event.start_mark
         if self._depth >= DEPTH_MAX:
-            raise ComposerError(None, None, _TOO_DEEP, mark)
+            raise ComposerError(None, None, TOO_DEEP, mark)
         self._depth += 1
         node: yaml.Node = super().compose_node(parent, index)
         self._depth -= 1
@@ -91,7 +91,7 @@ class Loader(*_BASES):  # type: ignore[misc]
             problem = f"document contains excessive aliasing (over {_MAX_ALIASED_NODES} values)"
             raise ComposerError(None, None, problem, mark)
         if self._depth + height > DEPTH_MAX:
-            raise ComposerError(None, None, _TOO_DEEP, mark)
+            raise ComposerError(None, None, TOO_DEEP, mark)
         return node
 
     def _measure(self, node: yaml.Node) -> tuple[int, int]:
@@ -196,18 +196,6 @@ def load_documents(text: str) -> list[Any]:
     return documents
 
 
-def load_json(text: str) -> Any:
-    """Return the value of a JSON text, within the limits of YAML. Raises ValueError."""
-    try:
-        value = json.loads(text)
-        _check_extent([value])
-    except RecursionError:
-        raise ValueError(_TOO_DEEP) from None
-    except ComposerError as error:
-        raise ValueError(error.problem) from None
-    return value
-
-
 def load_document(text: str) -> Any:
     """Return the first document of a text, or None if it has none. Raises yaml.YAMLError."""
     return next(iter(load_documents(text)), None)
@@ -231,7 +219,7 @@ def _check_count(text: str) -> None:
         depth += isinstance(event, yaml.CollectionStartEvent)
         depth -= isinstance(event, yaml.CollectionEndEvent)
         if count > _MAX_VALUES or depth > DEPTH_MAX:
-            problem = _TOO_MANY if count > _MAX_VALUES else _TOO_DEEP
+            problem = _TOO_MANY if count > _MAX_VALUES else TOO_DEEP
             raise ComposerError(None, None, problem, event.start_mark)
 
 
@@ -249,4 +237,4 @@ def _check_extent(documents: list[Any]) -> None:
             for child in (value.values() if isinstance(value, dict) else value)
         ]
     if level:
-        raise ComposerError(None, None, _TOO_DEEP)
+        raise ComposerError(None, None, TOO_DEEP)

@@ -12,8 +12,9 @@ from typing import Any
 
 import yaml
 
+from labkit.base.files.json_text import DEPTH_MAX, TOO_DEEP
 from labkit.base.files.text_files import describe_unusual_whitespace, describe_yaml_cause
-from labkit.base.files.yaml_loader import DEPTH_MAX, json_as_yaml
+from labkit.base.files.yaml_loader import json_as_yaml
 from labkit.commands.compose_file.nodes import ComposeFileError, Mark, Node, Source
 
 _NODES_MAX = 100_000
@@ -123,7 +124,7 @@ class _Builder:
             self.put(*self.alias(event))
         elif isinstance(event, yaml.CollectionStartEvent):
             if len(self.open) >= DEPTH_MAX:
-                raise self.fail(event, f"exceeded max depth of {DEPTH_MAX}")
+                raise self.fail(event, TOO_DEEP)
             empty: Any = {} if isinstance(event, yaml.MappingStartEvent) else []
             node = Node(empty, self.mark(event), None, _tag(event.tag))
             if event.anchor:

@@ -17,6 +17,7 @@ from typing import Any, Generic, TypeVar
 from aiohttp import web
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.files.json_text import is_nested_beyond
 
 Filters = dict[str, list[str]]
 S_co = TypeVar("S_co", covariant=True)
@@ -32,8 +33,6 @@ _INT = re.compile(r"[+-]?[0-9]+\Z")
 _TIMESTAMP = re.compile(r"(-?[0-9]{1,12})(?:\.([0-9]{1,9})[0-9]*)?\Z")
 _INT_MAX = (1 << 63) - 1
 _DEPTH_MAX = 200
-# Strings are matched whole, so that brackets inside them are not counted.
-_BRACKETS = re.compile(r'"(?:[^"\\]|\\.)*"?|[\[\]{}]', re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True)
@@ -220,7 +219,8 @@ def parse_json(text: str) -> Any:
 
     Raises InvalidParameter for those, for invalid JSON and for excessive nesting.
     """
-    _check_depth(text)
+    if is_nested_beyond(text, _DEPTH_MAX):
+        raise InvalidParameter("invalid JSON: exceeded max depth")
     try:
         return _DECODER.decode(text)
     except UnicodeError:
@@ -231,22 +231,6 @@ def parse_json(text: str) -> Any:
         raise InvalidParameter(f"invalid JSON: {error.msg} (at byte {error.pos})") from None
     except ValueError as error:
         raise InvalidParameter(f"invalid JSON: {error}") from None
-
-
-def _check_depth(text: str) -> None:
-    """Reject deep nesting before parsing.
-
-    Hitting CPython's recursion limit inside its C code has been seen to corrupt the interpreter's
-    depth counter.
-    """
-    if text.count("[") + text.count("{") <= _DEPTH_MAX:
-        return
-    depth = 0
-    for match in _BRACKETS.finditer(text):
-        mark = match.group()
-        depth += (mark in "[{") - (mark in "]}")
-        if depth > _DEPTH_MAX:
-            raise InvalidParameter("invalid JSON: exceeded max depth")
 
 
 def _as_object(value: Any) -> dict[str, Any]:

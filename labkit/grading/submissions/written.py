@@ -21,8 +21,9 @@ from labkit.records.course.notebook_file import Attachment, Cell, Notebook, read
 from labkit.records.course.pictures import DATA_URL
 
 _MAX_TEXT = 20_000
-_MAX_PICTURE_CHARACTERS = 11 << 20
-"""The limit on one answer's pictures: about 8 MiB, in base64."""
+_MAX_PICTURE_BYTES = 8 << 20
+_MAX_PICTURE_CHARACTERS = _MAX_PICTURE_BYTES * 11 // 8
+"""The limit on one answer's pictures as data URLs, which are over a third longer."""
 _PICTURE = re.compile(
     r"""!\[[^\]]{0,500}\]\(<?([^)>"]{1,500})|<img\b[^>]{0,500}?src=["']([^"']{1,500})"""
 )

@@ -9,8 +9,8 @@ from typing import Any
 
 from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import CommandError
+from labkit.base.files.json_text import load_json
 from labkit.base.files.text_files import read_text
-from labkit.base.files.yaml_loader import load_json
 from labkit.base.types import JsonDict
 
 _RESTART = {"none": "no", "any": "always"}

@@ -6,7 +6,7 @@ import re
 import time
 
 from labkit.base.errors import CommandError
-from labkit.base.files.yaml_loader import load_json
+from labkit.base.files.json_text import load_json
 from labkit.base.kubeapi.merge_patch import merge_patched
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.tree import Command

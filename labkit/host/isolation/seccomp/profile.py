@@ -11,7 +11,6 @@ Format: docs.docker.com "Seccomp security profiles for Docker". Kernel side: sec
 from __future__ import annotations
 
 import functools
-import json
 import os
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -20,6 +19,7 @@ from importlib import resources
 from typing import Any
 
 from labkit.base.errors import InvalidParameter, Unsupported
+from labkit.base.files.json_text import load_json
 from labkit.host.isolation.seccomp.bpf import build_filter
 from labkit.host.isolation.seccomp.rules import (
     UINT64_MAX,
@@ -98,7 +98,7 @@ def _default_profile() -> Profile:
 def parse_profile(text: str) -> Profile:
     """Parse a profile from JSON. Results are cached, so equal text gives the same object."""
     try:
-        data = json.loads(text)
+        data = load_json(text)
     except ValueError as error:
         raise InvalidParameter(f"Decoding seccomp profile failed: {error}") from error
     if not isinstance(data, dict):

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import os
+import select
 import shutil
+import signal
 import subprocess
 from pathlib import Path
 
@@ -54,6 +57,25 @@ def test_an_ordinary_users_host_gets_a_route_or_a_reason(
             os.close(handle)
         stop_anchor(lab_paths)
     assert not (lab_paths.host_data("default").parent / "outbound.json").exists()
+
+
+@pytest.mark.namespaces
+def test_slirp4netns_exits_with_a_killed_anchor(lab_paths: LabPaths) -> None:
+    if os.geteuid() != 0 or shutil.which("slirp4netns") is None:
+        pytest.skip("needs root and slirp4netns")
+    host = start_anchor(lab_paths, "default", probe(lab_paths))
+    try:
+        assert start_outbound(lab_paths, "default", host.anchor_pid).found == "through slirp4netns"
+        record = lab_paths.host_data("default").parent / "outbound.json"
+        slirp = os.pidfd_open(json.loads(record.read_text())["pid"])
+        assert not select.select([slirp], [], [], 0.3)[0]
+        os.kill(host.anchor_pid, signal.SIGKILL)
+        assert select.select([slirp], [], [], 30)[0]
+        os.close(slirp)
+    finally:
+        for handle in (host.mnt, host.net):
+            os.close(handle)
+        stop_anchor(lab_paths)
 
 
 @pytest.mark.namespaces
