@@ -18,6 +18,7 @@ SERVICE = "services:\n  web:\n    image: busybox\n"
 CONFIG_MAP = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: x}\n"
 FILES = {
     "Dockerfile": "FROM busybox\n",
+    "copies.Dockerfile": "FROM busybox\nCOPY . /tree\n",
     "long.Dockerfile": "FROM busybox\n" + "# a comment\n" * 100_000,
     "deep.yaml": CONFIG_MAP + "rows: " + "[" * 100_000 + "]" * 100_000,
     "deep.json": '{"kind": "List", "items": ' + "[" * 100_000 + "]" * 100_000 + "}",
@@ -65,6 +66,7 @@ REFUSALS = {
     "docker build -f large empty": "1 MiB",
     "docker build -f - empty < /dev/zero": "1 MiB",
     "docker build -f long.Dockerfile empty": "1 MiB",
+    "docker build -f copies.Dockerfile tree": "200 levels",
     "docker build context": "1 MiB",
     "docker build -f Dockerfile ignoring": "4 MiB",
     "docker build -f Dockerfile --secret id=a,src=large empty": "MiB",
@@ -174,12 +176,10 @@ def test_inputs_as_large_as_real_ones_are_read(lab, tmp_path):
         ["export -o files.tar deep"],
         ["cp deep:/tree copied"],
         ["cp tree deep:/copied"],
-        ["build -t built -f copies.Dockerfile tree", "rmi built", "builder prune -af"],
     ],
     ids=lambda lines: "-".join(lines[0].split()[:2]),
 )
 def test_the_engine_handles_a_tree_of_any_depth(lab, inputs, lines):
-    (inputs / "copies.Dockerfile").write_text("FROM busybox\nCOPY . /tree\n")
     succeed(
         lab, inputs, f"docker run --name deep -v /data busybox mkdir -p /tree/{DEEP} /data/{DEEP}"
     )

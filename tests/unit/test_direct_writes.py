@@ -77,7 +77,8 @@ ALLOWED = {
     "it reads the file, and keeps what the user put there": """
         adoption.adopt edition_archive.pack editions.label_handouts new_edition.begin_edition
         editions.record_edition generated_page._keep_earlier generated_page.write_page
-        manifest.replace_notebook learner_copy._sync_notebook learner_copy._write released_ids._write
+        manifest.replace_notebook
+        learner_copy._sync_notebook learner_copy._write released_ids._write
         scaffold._append_entry scaffold.take_over
     """,
     "it has checked that the path is free or labkit's, or moved it to the trash": """

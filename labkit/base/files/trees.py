@@ -25,12 +25,12 @@ def walk_tree(root: Path) -> Iterator[tuple[str, list[str], list[str]]]:
         pending += [path for path in paths if not os.path.islink(path)]
 
 
-def check_depth(root: Path, directory: str) -> None:
-    """Raise InvalidParameter if `directory` is too far below `root`."""
-    parts = Path(directory).relative_to(root).parts
-    if len(parts) > TREE_DEPTH_MAX:
+def check_depth(path: str, root: Path = Path()) -> None:
+    """Raise InvalidParameter if a normalized path, relative to `root`, has too many levels."""
+    if path.count("/") >= TREE_DEPTH_MAX:
+        top = root / path.partition("/")[0]
         raise InvalidParameter(
-            f"cannot read {root / parts[0]}: it has over {TREE_DEPTH_MAX} levels of directories",
+            f"cannot read {top}: it has over {TREE_DEPTH_MAX} levels of directories",
             hint="a directory was probably copied into itself: delete the copies",
         )
 
@@ -39,6 +39,6 @@ def paths_below(root: Path) -> list[Path]:
     """Return all files and directories below `root`, sorted. Raises as `check_depth` does."""
     paths = []
     for parent, directories, files in walk_tree(root):
-        check_depth(root, parent)
+        check_depth(os.path.relpath(parent, root), root)
         paths += [Path(parent, name) for name in (*directories, *files)]
     return sorted(paths)

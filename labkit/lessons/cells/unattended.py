@@ -11,6 +11,7 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.files.trees import check_depth
 from labkit.client.lesson_labs import select, temporary_lab
 from labkit.client.ownership.files import is_in_workdir
 from labkit.lessons.cells.pipeline import request_part
@@ -96,6 +97,7 @@ def _copy_files(source: Path, destination: Path) -> None:
         return not path.is_file()
 
     def skipped(parent: str, names: list[str]) -> list[str]:
+        check_depth(os.path.relpath(parent, source), source)
         return [name for name in names if is_skipped(Path(parent, name))]
 
     shutil.copytree(source, destination, ignore=skipped)

@@ -17,6 +17,7 @@ from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.base.files.directories import open_directory
+from labkit.base.files.trees import check_depth
 from labkit.base.linux.syscalls import copy_file_range
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.isolation.spec import RootSpec
@@ -188,7 +189,8 @@ def _set_metadata(descriptor: int, source_stat: os.stat_result) -> None:
     os.utime(descriptor, ns=(source_stat.st_atime_ns, source_stat.st_mtime_ns))
 
 
-def _copy_children(union: UnionView, directory: UnionEntry, target_fd: int) -> None:
+def _copy_children(union: UnionView, directory: UnionEntry, target_fd: int, path: str = "") -> None:
+    check_depth(path)
     for name in union.names(directory):
         child = union.child(directory, name)
         if child is None:
@@ -198,7 +200,7 @@ def _copy_children(union: UnionView, directory: UnionEntry, target_fd: int) -> N
             os.mkdir(name, 0o700, dir_fd=target_fd)
             child_fd = open_directory(name, dir_fd=target_fd)
             try:
-                _copy_children(union, child, child_fd)
+                _copy_children(union, child, child_fd, os.path.join(path, name))
                 _set_metadata(child_fd, child.stat)
             finally:
                 os.close(child_fd)

@@ -207,19 +207,22 @@ def _link_layer(store: ImageStoreCore, source: ImageStoreCore, layer: LayerRow) 
 
 def _link_tree(source: Path, target: Path) -> None:
     """Recreate a directory tree, hard-linking its files, symbolic links and whiteouts."""
-    for entry in os.scandir(source):
-        path = target / entry.name
-        if entry.is_dir(follow_symlinks=False):
-            path.mkdir()
-            _link_tree(Path(entry.path), path)
-            shutil.copystat(entry.path, path)  # includes the opaque attribute
-            status = entry.stat(follow_symlinks=False)
-            with contextlib.suppress(OSError):  # an id outside a rootless lab's map
-                os.chown(path, status.st_uid, status.st_gid)
-            continue
-        try:
-            os.link(entry.path, path, follow_symlinks=False)
-        except OSError:
-            if not entry.is_file(follow_symlinks=False):
-                raise
-            shutil.copy2(entry.path, path)
+    directories = [(source, target)]
+    for original, copy in directories:  # the list grows
+        for entry in os.scandir(original):
+            path = copy / entry.name
+            if entry.is_dir(follow_symlinks=False):
+                path.mkdir()
+                directories.append((Path(entry.path), path))
+                continue
+            try:
+                os.link(entry.path, path, follow_symlinks=False)
+            except OSError:
+                if not entry.is_file(follow_symlinks=False):
+                    raise
+                shutil.copy2(entry.path, path)
+    for original, copy in reversed(directories[1:]):
+        shutil.copystat(original, copy)  # includes the opaque attribute
+        status = original.lstat()
+        with contextlib.suppress(OSError):  # an id outside a rootless lab's map
+            os.chown(copy, status.st_uid, status.st_gid)

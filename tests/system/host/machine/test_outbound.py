@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.syscalls import pidfd_open
 from labkit.host.isolation.anchor import run_on_host, start_anchor, stop_anchor
 from labkit.host.isolation.outbound import TOOLS, running_outbound, start_outbound, stop_outbound
 from labkit.host.isolation.probe import probe
@@ -67,7 +68,7 @@ def test_slirp4netns_exits_with_a_killed_anchor(lab_paths: LabPaths) -> None:
     try:
         assert start_outbound(lab_paths, "default", host.anchor_pid).found == "through slirp4netns"
         record = lab_paths.host_data("default").parent / "outbound.json"
-        slirp = os.pidfd_open(json.loads(record.read_text())["pid"])
+        slirp = pidfd_open(json.loads(record.read_text())["pid"])
         assert not select.select([slirp], [], [], 0.3)[0]
         os.kill(host.anchor_pid, signal.SIGKILL)
         assert select.select([slirp], [], [], 30)[0]
