@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import IO, Any
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.files.json_text import DEPTH_MAX
 
 FILE_BYTES_MAX = 16 << 20
 """The size of an input that is read whole. The largest manifests of operators have about 5 MiB."""
@@ -97,10 +98,12 @@ def describe_yaml_error(error: Exception, text: str) -> str:
 
 
 def describe_yaml_cause(error: Exception, text: str) -> str:
-    """Describe the Markdown fence, comment or tab that caused a PyYAML error, or return ""."""
+    """Describe the fence, comment, tab or nesting that caused a PyYAML error, or return ""."""
     mark = getattr(error, "problem_mark", None)
     if mark is None:
         return ""
+    if "maximum nesting depth" in str(error):  # libyaml has read ahead to its own, higher limit
+        return f"a file may have a depth of {DEPTH_MAX}"
     if cause := _describe_foreign_line(text, mark.line + 1):
         return cause
     lines = text.split("\n")
