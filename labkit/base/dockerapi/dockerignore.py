@@ -104,7 +104,9 @@ class IgnoreRules:
 
     def add(self, pattern: str, *, negated: bool) -> None:
         """Append a rule, which overrides the earlier ones."""
-        self._rules.append((pattern_to_regex(pattern), not negated))
+        # A match may end at a slash, so it also covers everything below a directory.
+        regex = pattern_to_regex(pattern).pattern.removesuffix(r"\Z") + r"(?:/|\Z)"
+        self._rules.append((re.compile(regex, re.DOTALL), not negated))
         if negated:
             self._exceptions.append(pattern)
 
@@ -120,14 +122,10 @@ class IgnoreRules:
         """Return whether the file or directory at `path` (relative, no leading slash) is
         excluded.
         """
-        parts = path.split("/")
-        excluded = False
-        for regex, is_exclusion in self._rules:
-            if excluded == is_exclusion:
-                continue
-            if any(regex.match("/".join(parts[:length])) for length in range(len(parts), 0, -1)):
-                excluded = is_exclusion
-        return excluded
+        for regex, is_exclusion in reversed(self._rules):
+            if regex.match(path):
+                return is_exclusion
+        return False
 
     def may_contain_exceptions(self, folder: str) -> bool:
         """Return whether a `!` rule may re-include something below an excluded directory.

@@ -128,14 +128,17 @@ def _components(name: str) -> list[str]:
 
 
 def _open_or_create(parent: int, name: str) -> int:
-    with suppress(FileExistsError):
-        os.mkdir(name, 0o755, dir_fd=parent)
     try:
+        with suppress(FileNotFoundError):
+            return open_directory(name, dir_fd=parent)
+        with suppress(FileExistsError):
+            os.mkdir(name, 0o755, dir_fd=parent)
         return open_directory(name, dir_fd=parent)
     except OSError:
         # Linux and macOS report a link with different errors.
-        if stat.S_ISLNK(os.lstat(name, dir_fd=parent).st_mode):
-            raise OSError(errno.ELOOP, f"{name!r} is a symbolic link") from None
+        with suppress(FileNotFoundError):
+            if stat.S_ISLNK(os.lstat(name, dir_fd=parent).st_mode):
+                raise OSError(errno.ELOOP, f"{name!r} is a symbolic link") from None
         raise
 
 

@@ -46,6 +46,21 @@ def parse_label_selector(text: str) -> list[dict[str, Any]]:
     return expressions
 
 
+def format_label_selector(selector: Json | None) -> str:
+    """Format a LabelSelector as `--selector` takes it, sorted by key: `a=b,c in (d,e)`."""
+    labels = (selector or {}).get("matchLabels") or {}
+    requirements = [(key, f"{key}={value}") for key, value in labels.items()]
+    for expression in (selector or {}).get("matchExpressions") or ():
+        key, values = expression.get("key", ""), ",".join(sorted(expression.get("values") or ()))
+        forms = {
+            "In": f"{key} in ({values})",
+            "NotIn": f"{key} notin ({values})",
+            "DoesNotExist": f"!{key}",
+        }
+        requirements.append((key, forms.get(expression.get("operator", ""), key)))
+    return ",".join(text for _, text in sorted(requirements))
+
+
 def matches(selector: Json | None, labels: Mapping[str, str] | None) -> bool:
     """Return whether a LabelSelector matches the labels. None matches nothing; {} matches all."""
     if selector is None:

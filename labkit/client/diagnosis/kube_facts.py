@@ -82,17 +82,23 @@ class Cluster:
         selector = selector_of(owner)
         if selector and "template" not in owner["spec"]:
             selector = {"matchLabels": selector}
-        pods = self.all("pods", namespace_of(owner)) if selector else []
+        pods = self._candidates(selector, namespace_of(owner)) if selector else []
         pods = [pod for pod in pods if matches(selector, labels_of(pod))]
         return sorted(pods, key=lambda pod: (is_terminating(pod), not is_ready(pod)))
 
+    def _candidates(self, selector: Json, namespace: str) -> list[Json]:
+        """Return the Pods that have the rarest of a selector's labels."""
+        labels = selector.get("matchLabels")
+        if not labels:
+            return self.all("pods", namespace)
+        self.view.index("pods", "label", lambda pod: _label_keys(namespace_of(pod), labels_of(pod)))
+        buckets = [self.view.by("pods", "label", key) for key in _label_keys(namespace, labels)]
+        return [pod.value for pod in min(buckets, key=len)]
+
     def owned(self, resource: str, owner: Json) -> list[Json]:
-        objects = []
-        for obj in self.all(resource, namespace_of(owner)):
-            references = obj["metadata"].get("ownerReferences") or ()
-            if any(reference["uid"] == owner["metadata"].get("uid") for reference in references):
-                objects.append(obj)
-        return objects
+        self.view.index(resource, "owner", _owner_uids)
+        owned = self.view.by(resource, "owner", owner["metadata"].get("uid"))
+        return [obj.value for obj in owned if namespace_of(owner) in ("", namespace_of(obj.value))]
 
     def owned_pods(self, workload: Json) -> list[Json]:
         """Return a workload's own Pods. Its selector may match others too."""
@@ -178,6 +184,14 @@ class Cluster:
     def server(self, pod: Json) -> Server:
         sockets = self.observe(node_of(pod), pod["metadata"].get("uid", ""))
         return Server(f"Pod {name_of(pod)}", f"{kubectl(pod)} exec {name_of(pod)} --", sockets)
+
+
+def _label_keys(namespace: str, labels: Mapping[str, str]) -> list[str]:
+    return [f"{namespace} {key}={value}" for key, value in labels.items()]
+
+
+def _owner_uids(obj: Json) -> list[str]:
+    return [reference["uid"] for reference in obj["metadata"].get("ownerReferences") or ()]
 
 
 def cluster_of(pods: Sequence[Json]) -> Cluster:

@@ -72,7 +72,8 @@ def changed_since_build(
 
 def _changed_sources(record: Json) -> dict[str, str]:
     """Return what has happened to the files that a build read from its context, by path."""
-    from labkit.commands.docker.image.build_context import local_context, walk
+    from labkit.commands.docker.image.build_context import local_context
+    from labkit.commands.docker.image.local_tar import walk
 
     directory, dockerfile = Path(record["directory"]), record["dockerfile"]
     contents = {}
@@ -85,7 +86,7 @@ def _changed_sources(record: Json) -> dict[str, str]:
     changes = {path: "was removed" for path in contents if not os.path.lexists(directory / path)}
     stdin = None if (directory / dockerfile).exists() else b""
     rules = local_context(directory, directory, dockerfile, stdin).rules
-    for path, entry in islice(walk(directory, "", rules), FILES_MAX):
+    for path, entry in islice(walk(directory, rules), FILES_MAX):
         info = entry.stat(follow_symlinks=False)
         after_start_ns = info.st_ctime_ns - record["started_ns"]
         is_readable = entry.is_file(follow_symlinks=False) and info.st_size <= _BYTES_MAX

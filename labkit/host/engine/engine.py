@@ -262,6 +262,7 @@ class Engine:
         self._directory_watcher.close()
         self._remapping.close()
         self.captures.close()
+        self.builds.contexts.close()
         await self.way_out.close()
         if self._publisher is not None:
             await self._publisher.close()

@@ -27,13 +27,14 @@ from labkit.records.course.seed_cell import DRAWN_SEEDS, seed_in
 
 def record_published(directory: Path) -> None:
     """Record that this user publishes to a directory, which is then no copy of theirs."""
-    record = _published_record(directory)
+    record = published_record(directory)
     record.parent.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     record.parent.mkdir(exist_ok=True)
     record.touch()
 
 
-def _published_record(directory: Path) -> Path:
+def published_record(directory: Path) -> Path:
+    """Return the file that exists once this user has published to a directory."""
     digest = hashlib.sha256(os.fsencode(directory.resolve())).hexdigest()
     return LabPaths.from_environment().own.home / "published-courses" / digest
 
@@ -46,7 +47,7 @@ def adopt(notebook: Path) -> int | None:
     folder = copy_around(notebook)
     if folder is None or not (folder / SOURCE).is_dir():
         return None
-    if _published_record(folder).exists() or is_beside_its_course(folder):
+    if published_record(folder).exists() or is_beside_its_course(folder):
         return None
     make_private(folder)
     name = notebook.absolute().relative_to(folder).as_posix()

@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 import base64
-import io
 import json
 import os
 import posixpath
 import stat
-import tarfile
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.dockerignore import IgnoreRules
 from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import CommandError
 from labkit.client.errors import ApiError
-from labkit.commands.docker.image.archive import CHUNK_BYTES, chunks_of, stdin_of
+from labkit.commands.docker.image import local_tar
+from labkit.commands.docker.image.archive import chunks_of, stdin_of
 from labkit.commands.docker.image.extraction import ONLY_CONTENT, extract_archive
 
 if TYPE_CHECKING:
@@ -142,7 +142,7 @@ def _copy_to(call: Call, source: str, container: str, path: str) -> None:
     counted = [0]
 
     def body() -> Iterator[bytes]:
-        for data in _tar_of(local, name):
+        for data in local_tar.batches(_tar_of(local, name)):
             counted[0] += len(data)
             yield data
 
@@ -200,37 +200,25 @@ def _put(call: Call, container: str, directory: str, body: Iterable[bytes]) -> N
 
 
 def _tar_of(local: Path, name: str) -> Iterator[bytes]:
-    """Yield a tar archive of a file or directory tree as it is read."""
-    with tarfile.open(fileobj=io.BytesIO(), mode="w", format=tarfile.PAX_FORMAT) as tar:
-        for path, member_name in _walk(local, name):
-            if path.is_socket():
-                continue  # tar has no form for sockets
-            info = tar.gettarinfo(str(path), arcname=member_name)
-            if info.islnk():
-                info = _as_file(info, path)  # the link's other name may be outside the copied tree
-            yield info.tobuf(tarfile.PAX_FORMAT)
-            if info.isreg():
-                yield from _content(path, info.size)
-    yield bytes(2 * tarfile.BLOCKSIZE)
+    """Yield a tar archive of a file or directory tree as it is read.
+
+    Hard links become separate files, because the other name may be outside the copied tree.
+    """
+    try:
+        info = local.lstat()
+        yield from _member(name, str(local), info)
+        if stat.S_ISDIR(info.st_mode):
+            for path, entry in local_tar.walk(local, IgnoreRules("")):
+                child_info = entry.stat(follow_symlinks=False)
+                yield from _member(posixpath.join(name, path), entry.path, child_info)
+    except OSError as error:
+        raise CommandError(f"open {error.filename}: {(error.strerror or '').lower()}") from None
+    yield local_tar.END
 
 
-def _as_file(info: tarfile.TarInfo, path: Path) -> tarfile.TarInfo:
-    info.type, info.linkname, info.size = tarfile.REGTYPE, "", path.stat().st_size
-    return info
-
-
-def _content(path: Path, size: int) -> Iterator[bytes]:
-    """Yield exactly `size` bytes plus block padding, even if the file changes meanwhile."""
-    remaining = size
-    with open(path, "rb") as file:
-        while remaining and (data := file.read(min(remaining, CHUNK_BYTES))):
-            remaining -= len(data)
-            yield data
-    yield bytes(remaining + -size % tarfile.BLOCKSIZE)
-
-
-def _walk(local: Path, name: str) -> Iterator[tuple[Path, str]]:
-    yield local, name
-    if local.is_dir() and not local.is_symlink():
-        for entry in sorted(local.iterdir()):
-            yield from _walk(entry, posixpath.join(name, entry.name))
+def _member(name: str, path: str, info: os.stat_result) -> Iterable[bytes]:
+    member = local_tar.member_of(name, path, info)
+    if member is None:
+        return ()
+    member.uid, member.gid = info.st_uid, info.st_gid
+    return local_tar.with_file(member, path)

@@ -24,6 +24,7 @@ from labkit.base.output.cell_phase import phase
 from labkit.base.output.sanitize import for_terminal
 from labkit.commands.docker.image import build_context
 from labkit.commands.docker.image.build_secrets import secret_header
+from labkit.commands.docker.image.local_tar import batches
 from labkit.commands.docker.registry import credentials
 from labkit.commands.progress import plain_line, show_progress
 
@@ -83,6 +84,8 @@ class _Upload:
 
     pieces: Iterator[bytes]
     dockerfile: str
+    offer: build_context.Offer | None = None
+    """For a directory, the files that the stream leaves out. It is filled in before the upload."""
 
 
 def build(call: Call) -> int:
@@ -170,11 +173,24 @@ def _send(
     if call.client.lab_node and os.path.isdir(directory) and directory.isprintable():
         query["labkit-directory"] = directory
 
+    def body() -> Iterator[bytes]:
+        yield from batches(chunks)
+        progress.end()
+
     def messages() -> Iterator[Mapping[str, Any]]:
-        body = _batch_chunks(chunks, progress)
-        yield from call.client.stream("POST", "/build", query=query, body=body, headers=headers)
+        if upload.offer is not None and "labkit-directory" in query:
+            offer = call.client.request("GET", "/build/context", query={"directory": directory})
+            query["labkit-offer"] = _accept(call, offer.json(), upload.offer)
+        yield from call.client.stream("POST", "/build", query=query, body=body(), headers=headers)
 
     return messages()
+
+
+def _accept(call: Call, response: Mapping[str, Any], offer: build_context.Offer) -> str:
+    """Fill in the engine's offer, and return its name. With --no-cache, every file is read."""
+    offer.name = response["name"]
+    offer.held = {} if call.flags["no-cache"] else response["stamps"]
+    return offer.name
 
 
 def _is_experimental(call: Call) -> bool:
@@ -241,7 +257,8 @@ def _from_directory(
     directory: Path, cwd: Path, dockerfile: str, dockerfile_data: bytes | None, count: Count
 ) -> _Upload:
     context = build_context.local_context(directory, cwd, dockerfile, dockerfile_data)
-    return _Upload(build_context.archive(context, count), context.dockerfile)
+    offer = build_context.Offer()
+    return _Upload(build_context.archive(context, count, offer), context.dockerfile, offer)
 
 
 def _stdin(call: Call) -> Any:
@@ -322,19 +339,6 @@ def _compressed(chunks: Iterator[bytes], count: Count) -> Iterator[bytes]:
 
 def _last(make: Callable[[], bytes]) -> Iterator[bytes]:
     yield make()
-
-
-def _batch_chunks(chunks: Iterator[bytes], progress: _TransferProgress) -> Iterator[bytes]:
-    """Yield the chunks merged into larger batches, then print the final progress line."""
-    batch = bytearray()
-    for chunk in chunks:
-        batch += chunk
-        if len(batch) >= _CHUNK:
-            yield bytes(batch)
-            batch.clear()
-    if batch:
-        yield bytes(batch)
-    progress.end()
 
 
 # -- query parameters ----------------------------------------------------------------------

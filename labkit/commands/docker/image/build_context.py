@@ -1,29 +1,36 @@
 """The build context as a tar stream. Excluded files are never opened and nothing is buffered.
 
-As in the Docker CLI, entries are sorted by name, owned by root and timed in whole seconds.
+Nor is a file opened that labkit's engine still holds (host/image/builder/context_cache.py).
 """
 
 from __future__ import annotations
 
-import errno
 import os
 import re
 import secrets
 import stat
-import sys
 import tarfile
-from collections.abc import Callable, Iterable, Iterator
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from labkit.base.dockerapi.dockerignore import IgnoreRules
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.files.text_files import decode
+from labkit.commands.docker.image.local_tar import (
+    BLOCK,
+    END,
+    member_of,
+    new_member,
+    walk,
+    with_content,
+    with_file,
+)
 
-_CHUNK = 1 << 18
-_BLOCK = 512
-_END = bytes(2 * _BLOCK)
+_TICK_NS = 3_000_000_000
+"""More than the coarsest resolution of file times, FAT's two seconds."""
 _IGNORE = ".dockerignore"
 
 
@@ -109,155 +116,114 @@ def _outside_name() -> str:
 
 def single_file(name: str, data: bytes, mtime_s: int) -> Iterator[bytes]:
     """Yield a tar archive of one file, for a Dockerfile without a context."""
-    yield from _with_content(_member(name, mtime_s, len(data), 0o644), [data])
-    yield _END
+    yield from with_content(new_member(name, mtime_s, len(data), 0o644), [data])
+    yield END
 
 
-def archive(context: LocalContext, count: Callable[[int], object]) -> Iterator[bytes]:
-    """Yield the context as a tar stream, passing `count` the sizes that the Docker CLI
-    would count.
+@dataclass(slots=True)
+class Offer:
+    """The files that the engine still holds from the previous build, and their stamps by path.
+
+    A stamp changes with every change of its file, because no program can set the inode's change
+    time. `name` is that of the archive's member that lists the new stamps.
     """
-    outside = context.outside
+
+    name: str = ""
+    held: Mapping[str, str] = field(default_factory=dict)
+    _settled_ns: int = field(default_factory=lambda: time.time_ns() - _TICK_NS)
+    _stamps: list[str] = field(default_factory=list)
+
+    def stamp(self, path: str, info: os.stat_result) -> bool:
+        """Record the stamp of a regular file, and return whether the engine holds it."""
+        if max(info.st_ctime_ns, info.st_mtime_ns) >= self._settled_ns:
+            return False  # another edit within the same tick would leave the same stamp
+        identity = f"{info.st_dev} {info.st_ino} {info.st_mode} {info.st_size}"
+        stamp = f"{identity} {info.st_mtime_ns} {info.st_ctime_ns}"
+        self._stamps.append(f"{path}\0{stamp}\0")
+        return self.held.get(path) == stamp
+
+    def listing(self) -> Iterator[bytes]:
+        """Yield the member that lists the recorded stamps, if an engine has made this offer."""
+        if self.name:
+            data = "".join(self._stamps).encode("utf-8", "surrogateescape")
+            yield from with_content(new_member(self.name, 0, len(data)), [data])
+
+
+def archive(
+    context: LocalContext, count: Callable[[int], object], offer: Offer | None = None
+) -> Iterator[bytes]:
+    """Yield the context as a tar stream, without the files that `offer` holds.
+
+    `count` gets the sizes that the Docker CLI would count, including those of such files.
+    """
+    outside, offer = context.outside, offer or Offer()
 
     def counted(chunks: Iterable[bytes]) -> Iterator[bytes]:
         for chunk in chunks:
             count(len(chunk))
             yield chunk
 
+    replaced = {}
+    if outside is not None:
+        ignore = context.ignore_text + b"\n" if context.ignore_text else f"{_IGNORE}\n".encode()
+        replaced[_IGNORE] = ignore + context.dockerfile.encode() + b"\n"
+    try:
+        yield from counted(_members(context, replaced, offer, count))
+    except OSError as error:
+        raise _read_error(error) from None
     if outside is None:
-        yield from counted(_members(context, {}))
-        yield from counted([_END])
-        return
-    ignore = context.ignore_text + b"\n" if context.ignore_text else f"{_IGNORE}\n".encode()
-    ignore += context.dockerfile.encode() + b"\n"
-    replaced = {_IGNORE: ignore}
-    yield from counted(_members(context, replaced))
-    now = int(os.stat(context.folder).st_mtime)
-    if _IGNORE in replaced:
-        yield from counted(_with_content(_member(_IGNORE, now, len(ignore)), [ignore]))
-    # The Docker CLI neither sends nor counts the padding, but tar readers need it.
-    count(_BLOCK + len(outside))
-    yield from _with_content(_member(context.dockerfile, now, len(outside)), [outside])
-    yield _END
+        count(len(END))
+    else:
+        now = int(os.stat(context.folder).st_mtime)
+        for name, data in replaced.items():
+            yield from counted(with_content(new_member(name, now, len(data)), [data]))
+        # The Docker CLI neither sends nor counts the padding, but tar readers need it.
+        count(BLOCK + len(outside))
+        yield from with_content(new_member(context.dockerfile, now, len(outside)), [outside])
+    yield from offer.listing()
+    yield END
 
 
-def _member(name: str, mtime_s: int, size: int, mode: int = 0o600) -> tarfile.TarInfo:
-    member = tarfile.TarInfo(name)
-    member.size, member.mtime, member.mode = size, mtime_s, mode
-    return member
+def _read_error(error: OSError) -> CommandError:
+    path = error.filename
+    if not isinstance(error, PermissionError):
+        return CommandError(f"error reading the context: {path}: {_reason(error)}")
+    if os.path.isfile(path):
+        return CommandError(f"error checking context: no permission to read from '{path}'")
+    return CommandError(f"error checking context: can't stat '{path}'")
 
 
-def _header(member: tarfile.TarInfo) -> bytes:
-    return member.tobuf(tarfile.PAX_FORMAT, "utf-8", "surrogateescape")
+def _members(
+    context: LocalContext, replaced: dict[str, bytes], offer: Offer, count: Callable[[int], object]
+) -> Iterator[bytes]:
+    """Yield the context's tar members, and pass `count` the sizes of those that `offer` holds.
 
-
-def _with_content(member: tarfile.TarInfo, chunks: Iterable[bytes]) -> Iterator[bytes]:
-    """Yield one tar member. Content that has grown is truncated; content that shrank is
-    zero-padded.
-    """
-    yield _header(member)
-    remaining = member.size
-    for chunk in chunks:
-        chunk = chunk[:remaining]
-        remaining -= len(chunk)
-        if chunk:
-            yield chunk
-    while remaining:
-        yield bytes(min(remaining, _CHUNK))
-        remaining -= min(remaining, _CHUNK)
-    if member.size % _BLOCK:
-        yield bytes(-member.size % _BLOCK)
-
-
-def _members(context: LocalContext, replaced: dict[str, bytes]) -> Iterator[bytes]:
-    """Yield the context's tar members. Paths in `replaced` get that content and are removed from
-    it.
+    Paths in `replaced` get that content and are removed from it.
     """
     inode_paths: dict[tuple[int, int], str] = {}
-    for path, entry in walk(context.folder, "", context.rules):
+    for path, entry in walk(context.folder, context.rules):
         info = entry.stat(follow_symlinks=False)
         if path in replaced:
             data = replaced.pop(path)
-            mode = stat.S_IMODE(info.st_mode)
-            edited = _member(path, int(info.st_mtime), len(data), mode)
-            yield from _with_content(edited, [data])
+            edited = new_member(path, int(info.st_mtime), len(data), stat.S_IMODE(info.st_mode))
+            yield from with_content(edited, [data])
             continue
-        member = _tar_info(path, entry.path, info)
+        first_path = path
+        if stat.S_ISREG(info.st_mode):
+            if info.st_nlink > 1:
+                first_path = inode_paths.setdefault((info.st_dev, info.st_ino), path)
+            if first_path == path and offer.stamp(path, info):
+                count(_member_size(path, info.st_size))
+                continue
+        member = member_of(path, entry.path, info)
         if member is None:
             continue
-        if info.st_nlink > 1 and stat.S_ISREG(info.st_mode):
-            first = inode_paths.setdefault((info.st_dev, info.st_ino), path)
-            if first != path:
-                member.type, member.linkname, member.size = tarfile.LNKTYPE, first, 0
-                yield _header(member)
-                continue
-        if stat.S_ISREG(info.st_mode):
-            yield from _with_content(member, _content(entry.path))
-        else:
-            yield _header(member)
+        if first_path != path:
+            member.type, member.linkname, member.size = tarfile.LNKTYPE, first_path, 0
+        yield from with_file(member, entry.path)
 
 
-def _content(path: str) -> Iterator[bytes]:
-    try:
-        fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW)
-    except PermissionError:
-        raise CommandError(f"error checking context: no permission to read from '{path}'") from None
-    except OSError as error:
-        raise CommandError(f"error reading the context: {path}: {_reason(error)}") from None
-    with open(fd, "rb", buffering=0) as file:
-        while data := file.read(_CHUNK):
-            yield data
-
-
-def walk(
-    directory: Path, prefix: str, rules: IgnoreRules
-) -> Iterator[tuple[str, os.DirEntry[str]]]:
-    """Yield the entries that are not excluded, sorted, each directory before its content."""
-    try:
-        with os.scandir(directory) as scan:
-            entries = sorted(scan, key=lambda entry: os.fsencode(entry.name))
-    except PermissionError:
-        raise CommandError(f"error checking context: can't stat '{directory}'") from None
-    for entry in entries:
-        path = f"{prefix}{entry.name}"
-        is_dir = entry.is_dir(follow_symlinks=False)
-        excluded = bool(rules) and rules.excludes(path)
-        if not excluded:
-            yield path, entry
-        if is_dir and (not excluded or rules.may_contain_exceptions(path)):
-            yield from walk(directory / entry.name, f"{path}/", rules)
-
-
-def _capability_headers(path: str) -> dict[str, str]:
-    """Return the PAX header that carries a file's capabilities, which exist only on Linux."""
-    if sys.platform != "linux":
-        return {}
-    try:
-        value = os.getxattr(path, "security.capability", follow_symlinks=False)
-    except OSError as error:
-        if error.errno not in (errno.ENODATA, errno.ENOTSUP, errno.EACCES, errno.EPERM):
-            raise CommandError(f"error checking context: {path}: {_reason(error)}") from None
-        return {}
-    return {"SCHILY.xattr.security.capability": value.decode("utf-8", "surrogateescape")}
-
-
-def _tar_info(path: str, full_path: str, info: os.stat_result) -> tarfile.TarInfo | None:
-    """Return the tar header of a directory entry, or None for a socket."""
-    member = _member(path, int(info.st_mtime), 0)
-    member.mode = stat.S_IMODE(info.st_mode)
-    kind = stat.S_IFMT(info.st_mode)
-    if kind == stat.S_IFREG:
-        member.size = info.st_size
-        member.pax_headers = _capability_headers(full_path)
-    elif kind == stat.S_IFDIR:
-        member.type, member.name = tarfile.DIRTYPE, f"{path}/"
-    elif kind == stat.S_IFLNK:
-        member.type, member.linkname = tarfile.SYMTYPE, os.readlink(full_path)
-    elif kind == stat.S_IFIFO:
-        member.type = tarfile.FIFOTYPE
-    elif kind in (stat.S_IFCHR, stat.S_IFBLK):
-        member.type = tarfile.CHRTYPE if kind == stat.S_IFCHR else tarfile.BLKTYPE
-        member.devmajor, member.devminor = os.major(info.st_rdev), os.minor(info.st_rdev)
-    else:
-        return None
-    return member
+def _member_size(path: str, size: int) -> int:
+    """Return the bytes that a regular file takes in the archive."""
+    needs_pax_header = len(path) > tarfile.LENGTH_NAME or not path.isascii()
+    return (3 if needs_pax_header else 1) * BLOCK + size + -size % BLOCK

@@ -31,6 +31,7 @@ COMMANDS = (
 def describe(call: Call) -> int:
     """Run `kubectl describe`."""
     from labkit.commands.kubectl.describe import describe as text_of
+    from labkit.commands.kubectl.listings import Listings
 
     described: list[tuple[Kind, JsonDict]] = []
     for kind, namespace, name in requested_paths(call):
@@ -41,10 +42,8 @@ def describe(call: Call) -> int:
         type_meta = {"apiVersion": kind.api_version, "kind": kind.kind}
         described += [(kind, {**type_meta, **value}) for value in objects]
     with_events = call.flags["show-events"]
-    texts = [
-        text_of(call.client.get, kind.full, value, with_events=with_events)
-        for kind, value in described
-    ]
+    ask = Listings(call.client.get)
+    texts = [text_of(ask, kind.full, value, with_events=with_events) for kind, value in described]
     if not texts:
         call.warn(f"No resources found in {call.namespace} namespace.")
     call.surface.out(escaped("\n\n".join(texts)))

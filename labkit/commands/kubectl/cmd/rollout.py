@@ -7,10 +7,12 @@ from datetime import datetime
 
 from labkit.base.errors import CommandError
 from labkit.base.kubeapi.conditions import condition
+from labkit.base.kubeapi.label_selector import format_label_selector
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.discovery import Kind
+from labkit.commands.kubectl.listings import Listings
 from labkit.commands.kubectl.manifests import target_objects
 from labkit.commands.kubectl.options import DRY_RUN, FILES, SELECTOR
 
@@ -184,17 +186,18 @@ def status(call: Call) -> int:
 # -- history --------------------------------------------------
 
 
-def _revisions(call: Call, value: JsonDict) -> dict[int, tuple[JsonDict, JsonDict]]:
+def _revisions(ask: Listings, value: JsonDict) -> dict[int, tuple[JsonDict, JsonDict]]:
     """Return the pod template and its ReplicaSet or ControllerRevision, by revision number."""
     metadata, revisions = value["metadata"], {}
     api = f"/apis/apps/v1/namespaces/{metadata['namespace']}"
+    selector = format_label_selector(value["spec"].get("selector"))
     if value["kind"] == "Deployment":
-        for revision in call.client.get(f"{api}/replicasets")["items"]:
+        for revision in ask(f"{api}/replicasets", labelSelector=selector)["items"]:
             if _is_owned_by(revision, metadata["uid"]):
                 number = int((revision["metadata"].get("annotations") or {}).get(_REVISION, 0))
                 revisions[number] = revision["spec"]["template"], revision
         return revisions
-    for revision in call.client.get(f"{api}/controllerrevisions")["items"]:
+    for revision in ask(f"{api}/controllerrevisions", labelSelector=selector)["items"]:
         if _is_owned_by(revision, metadata["uid"]):
             revisions[revision["revision"]] = revision["data"]["spec"]["template"], revision
     return revisions
@@ -206,8 +209,9 @@ def _is_owned_by(value: JsonDict, uid: str) -> bool:
 
 def history(call: Call) -> int:
     """Run `kubectl rollout history`."""
+    ask = Listings(call.client.get)
     for kind, value in _workloads(call):
-        name, revisions = kind.display_name(value["metadata"]["name"]), _revisions(call, value)
+        name, revisions = kind.display_name(value["metadata"]["name"]), _revisions(ask, value)
         requested = call.flags["revision"]
         if requested:
             if requested not in revisions:
@@ -229,6 +233,7 @@ def history(call: Call) -> int:
 
 def undo(call: Call) -> int:
     """Run `kubectl rollout undo`."""
+    ask = Listings(call.client.get)
     for kind, value in _workloads(call):
         name = kind.display_name(value["metadata"]["name"])
         if value["spec"].get("paused"):
@@ -236,7 +241,7 @@ def undo(call: Call) -> int:
                 "error: you cannot rollback a paused deployment; resume it first with 'kubectl "
                 "rollout resume' and try again"
             )
-        revisions = _revisions(call, value)
+        revisions = _revisions(ask, value)
         target = call.flags["to-revision"]
         if not target:
             if len(revisions) < 2:

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from labkit.base.kubeapi.duration import human_duration
+from labkit.base.kubeapi.label_selector import format_label_selector
 from labkit.base.types import Json
 from labkit.commands.kubectl.describe.events import ApiGetter, show_events
 from labkit.commands.kubectl.describe.pods import controller_name, show_template
@@ -18,24 +19,6 @@ from labkit.commands.kubectl.describe.writer import (
 
 _HASH = "pod-template-hash"
 _REPLICA_SETS_PATH = "/apis/apps/v1/namespaces/{}/replicasets"
-
-
-def _selector(selector: Json | None) -> str:
-    """Format a label selector, such as `a=b,c in (d,e)`."""
-    requirements = [
-        f"{key}={text}" for key, text in ((selector or {}).get("matchLabels") or {}).items()
-    ]
-    for item in (selector or {}).get("matchExpressions") or ():
-        values = ",".join(sorted(item.get("values") or ()))
-        requirements.append(
-            {
-                "In": f"{item['key']} in ({values})",
-                "NotIn": f"{item['key']} notin ({values})",
-                "Exists": item["key"],
-                "DoesNotExist": f"!{item['key']}",
-            }[item["operator"]]
-        )
-    return ",".join(sorted(requirements))
 
 
 def describe_deployment(ask: ApiGetter, value: Json) -> str:
@@ -52,7 +35,7 @@ def describe_deployment(ask: ApiGetter, value: Json) -> str:
     )
     text.labels(0, "Labels", metadata.get("labels"))
     text.annotations(metadata.get("annotations"))
-    text.field(0, "Selector", _selector(spec.get("selector")))
+    text.field(0, "Selector", format_label_selector(spec.get("selector")))
     counts = (
         (spec.get("replicas", 0), "desired"),
         (status.get("updatedReplicas", 0), "updated"),
@@ -88,9 +71,13 @@ def _without_template_hash(template: Json) -> Json:
 
 def _show_replica_sets(text: PrefixWriter, ask: ApiGetter, value: Json) -> None:
     metadata = value["metadata"]
+    selected = ask(
+        _REPLICA_SETS_PATH.format(metadata["namespace"]),
+        labelSelector=format_label_selector(value["spec"].get("selector")),
+    )
     replica_sets = [
         item
-        for item in ask(_REPLICA_SETS_PATH.format(metadata["namespace"])).get("items") or ()
+        for item in selected.get("items") or ()
         if controller_name(item) == f"Deployment/{metadata['name']}"
     ]
     replica_sets.sort(
@@ -121,7 +108,7 @@ def _phases(ask: ApiGetter, value: Json) -> str:
     metadata = value["metadata"]
     pods = ask(
         f"/api/v1/namespaces/{metadata['namespace']}/pods",
-        labelSelector=_selector(value["spec"].get("selector")),
+        labelSelector=format_label_selector(value["spec"].get("selector")),
     )
     counts = Counter(
         (pod.get("status") or {}).get("phase", "Pending")
@@ -145,7 +132,7 @@ def describe_replicaset(ask: ApiGetter, value: Json) -> str:
         [
             ("Name", metadata["name"]),
             ("Namespace", metadata["namespace"]),
-            ("Selector", _selector(spec.get("selector"))),
+            ("Selector", format_label_selector(spec.get("selector"))),
         ],
     )
     text.labels(0, "Labels", metadata.get("labels"))
@@ -165,9 +152,9 @@ def describe_daemonset(ask: ApiGetter, value: Json) -> str:
     metadata, spec, status = value["metadata"], value["spec"], value.get("status") or {}
     text = PrefixWriter()
     text.field(0, "Name", metadata["name"])
-    text.field(0, "Selector", _selector(spec.get("selector")))
+    text.field(0, "Selector", format_label_selector(spec.get("selector")))
     nodes = spec["template"]["spec"].get("nodeSelector")
-    text.field(0, "Node-Selector", _selector({"matchLabels": nodes}) or "<none>")
+    text.field(0, "Node-Selector", format_label_selector({"matchLabels": nodes}) or "<none>")
     text.labels(0, "Labels", metadata.get("labels"))
     text.annotations(metadata.get("annotations"))
     for title, field in (
@@ -190,7 +177,7 @@ def describe_job(ask: ApiGetter, value: Json) -> str:
     text = PrefixWriter()
     text.field(0, "Name", metadata["name"])
     text.field(0, "Namespace", metadata["namespace"])
-    text.field(0, "Selector", _selector(spec.get("selector")))
+    text.field(0, "Selector", format_label_selector(spec.get("selector")))
     text.labels(0, "Labels", metadata.get("labels"))
     text.annotations(metadata.get("annotations"))
     if owner := controller_name(value):
@@ -248,7 +235,7 @@ def describe_cronjob(ask: ApiGetter, value: Json) -> str:
         text.field(0, title, spec.get(field, "<unset>"))
     limit = spec.get("startingDeadlineSeconds")
     text.field(0, "Starting Deadline Seconds", "<unset>" if limit is None else f"{limit}s")
-    text.field(0, "Selector", _selector(job.get("selector")) or "<unset>")
+    text.field(0, "Selector", format_label_selector(job.get("selector")) or "<unset>")
     text.field(0, "Parallelism", job.get("parallelism", "<unset>"))
     text.field(0, "Completions", job.get("completions", "<unset>"))
     if job.get("activeDeadlineSeconds") is not None:

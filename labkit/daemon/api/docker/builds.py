@@ -1,7 +1,7 @@
 """Endpoints of `docker build` and `docker builder prune`.
 
-The parameters that begin with `labkit-`, `GET /build/files` and `GET /build/record` serve labkit's
-own client. They take the place of BuildKit's gRPC session.
+The parameters that begin with `labkit-`, and the GET requests below `/build/`, serve labkit's own
+client. They take the place of BuildKit's gRPC session.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from labkit.daemon.http.call import Call, Filters, json_response, parse_json, ru
 from labkit.daemon.http.routing import Route, get, post
 
 if TYPE_CHECKING:
+    from labkit.host.image.builder.context_cache import ContextCache
     from labkit.host.image.builder.ports import BuildOptions
     from labkit.host.image.tar.reader import ByteSource
 
@@ -41,6 +42,8 @@ _STRING_OPTIONS = {
 
 
 class _Builds(Protocol):
+    @property
+    def contexts(self) -> ContextCache: ...
     def build(
         self, options: BuildOptions, archive: ByteSource
     ) -> AsyncIterator[dict[str, Any]]: ...
@@ -180,6 +183,7 @@ def _options(call: Call[Host]) -> BuildOptions:
         contexts=_string_map(call, "labkit-contexts"),
         no_cache_stages=call.request.query.getall("labkit-nocache", []),
         directory=call.text("labkit-directory") or "",
+        offer=call.text("labkit-offer") or "",
     )
 
 
@@ -187,6 +191,11 @@ async def build(call: Call[Host]) -> web.StreamResponse:
     """POST /build: build an image from a tar of the build context and stream the progress."""
     lines = call.state.builds.build(_options(call), RequestBody(call.request))
     return await send_json_lines(call.request, lines, in_band_errors=True)
+
+
+async def context(call: Call[Host]) -> web.Response:
+    """GET /build/context?directory=: offer the files that the next build need not send."""
+    return json_response(call.state.builds.contexts.offer(call.text("directory") or ""))
 
 
 async def files(call: Call[Host]) -> web.StreamResponse:
@@ -221,6 +230,7 @@ async def prune(call: Call[Host]) -> web.Response:
 
 ROUTES: tuple[Route[Host], ...] = (
     post("/build", build),
+    get("/build/context", context),
     get("/build/files", files),
     get("/build/record", record),
     post("/build/prune", prune),

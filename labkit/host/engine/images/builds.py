@@ -33,6 +33,7 @@ from labkit.host.engine.networks.endpoints import check_endpoints, endpoint_rows
 from labkit.host.engine.process.limits import limits_of
 from labkit.host.image.builder.build_state import BuildPorts, download
 from labkit.host.image.builder.cache_mounts import CacheMounts
+from labkit.host.image.builder.context_cache import ContextCache
 from labkit.host.image.builder.ports import BuildOptions, Output, RunRequest
 from labkit.host.image.store import cached_steps
 from labkit.host.image.tar.reader import ByteSource
@@ -81,6 +82,7 @@ class Builds:
             caches=CacheMounts(store),
         )
         """The dependencies of the builder on this host."""
+        self.contexts = ContextCache()
 
     async def build(
         self, options: BuildOptions, archive: ByteSource
@@ -96,7 +98,7 @@ class Builds:
         has_failed = False
         for text in self._runner.check(options):
             yield {"stream": f" ---> [Warning] {text}\n"}
-        async with contextlib.aclosing(build(ports, options, archive)) as lines:
+        async with contextlib.aclosing(build(ports, options, archive, self.contexts)) as lines:
             async for line in lines:
                 has_failed = has_failed or "errorDetail" in line
                 yield line
@@ -147,6 +149,7 @@ class Builds:
         """
         from labkit.host.image.builder.cache_prune import PruneLimits, prune_records
 
+        self.contexts.clear()
         store, mounts = self.ports.store, self.ports.caches
         records = [row for row in await self.cache() if include_shared or not row["Shared"]]
 

@@ -169,7 +169,7 @@ class _Renderer:
     """A converter from log file lines to the client's stream, applying the request's options.
 
     The C core converts whole blocks without blocking the event loop. Lines are decoded in Python
-    only when they are filtered by time or carry details.
+    only when they carry details.
     """
 
     def __init__(self, options: _LogOptions, container: Container) -> None:
@@ -179,8 +179,7 @@ class _Renderer:
         }  # fmt: skip
         self._options = options
         self._tty = container.config.tty
-        self._timed = bool(options.since_ns or options.until_ns or options.timestamps)
-        self._per_line = bool(options.since_ns or options.until_ns or options.details)
+        self._since_ns = options.since_ns
         self.ended = False
         attributes = log_attributes(container.host.log_config, log_source(container))
         self._details = (
@@ -193,9 +192,10 @@ class _Renderer:
 
     def __call__(self, lines: bytes) -> bytes:
         """Return the frames for a block of lines, and set `ended` once `until` is passed."""
+        lines = self._in_period(lines)
         out: list[bytes] = []
         offset = 0
-        if not self._per_line:
+        if not self._options.details:
             frames, offset = log_frames(
                 lines,
                 stdout="stdout" in self._streams,
@@ -207,9 +207,23 @@ class _Renderer:
         # Decode the rest here: the C core stops at a line that the shim did not write.
         for line in lines[offset:].splitlines():
             self._add(line, out)
-            if self.ended:
-                break
         return b"".join(out)
+
+    def _in_period(self, lines: bytes) -> bytes:
+        """Return the part of a block that lies between `since` and `until`.
+
+        As in Docker, `since` applies only until the first line meets it, because the clock may have
+        been set back afterwards.
+        """
+        if self._since_ns:
+            lines = lines[_offset_of_time(lines, self._since_ns) :]
+            if lines:
+                self._since_ns = None
+        if self._options.until_ns:
+            end = _offset_of_time(lines, self._options.until_ns + 1)
+            self.ended = end < len(lines)
+            lines = lines[:end]
+        return lines
 
     def _add(self, line: bytes, out: list[bytes]) -> None:
         """Decode one line and append its output to `out`, unless the options exclude it."""
@@ -218,14 +232,9 @@ class _Renderer:
             record = json.loads(line)
             stream = record["stream"]
             text = record["log"].encode("utf-8", "surrogatepass")
-            at_ns = parse_time_ns(record["time"], 0) if self._timed else 0
+            at_ns = parse_time_ns(record["time"], 0) if options.timestamps else 0
         except (ValueError, KeyError, TypeError, AttributeError, InvalidParameter):
             return  # a line cut off by a crash of the machine
-        if options.since_ns and at_ns < options.since_ns:
-            return
-        if options.until_ns and at_ns > options.until_ns:
-            self.ended = True
-            return
         if stream not in self._streams:
             return
         if options.details:
@@ -235,6 +244,30 @@ class _Renderer:
         if not self._tty:
             out.append(_FRAME_HEADERS[stream] + len(text).to_bytes(4, "big"))
         out.append(text)
+
+
+def _time_ns(line: bytes) -> int | None:
+    """Return when a line was logged, or None if a crash of the machine has cut it off."""
+    try:
+        return parse_time_ns(json.loads(line)["time"], 0)
+    except (ValueError, KeyError, TypeError, AttributeError, InvalidParameter):
+        return None
+
+
+def _offset_of_time(lines: bytes, at_ns: int) -> int:
+    """Return the offset of the first line logged at or after `at_ns`, or the block's length.
+
+    Lines are in the order of their writing, so a block that begins and ends earlier is not decoded.
+    """
+    first, last = lines[: lines.find(b"\n")], lines[lines.rfind(b"\n", 0, -1) + 1 :]
+    if all((_time_ns(line) or at_ns) < at_ns for line in (first, last)):
+        return len(lines)
+    offset = 0
+    for line in lines.splitlines(keepends=True):
+        if (_time_ns(line) or 0) >= at_ns:
+            break
+        offset += len(line)
+    return offset
 
 
 def _next_chunk(reader: LogFiles, render: _Renderer) -> bytes | None:

@@ -31,6 +31,7 @@ from labkit.host.image.builder.build_state import (
 )
 from labkit.host.image.builder.buildkit_build import build_events, raise_for_findings, run_checks
 from labkit.host.image.builder.cache import BuildCache
+from labkit.host.image.builder.context_cache import ContextCache
 from labkit.host.image.builder.dockerfile.expand import expand
 from labkit.host.image.builder.dockerfile.instructions import Dockerfile, Stage
 from labkit.host.image.builder.dockerfile.lexer import DockerfileError
@@ -54,9 +55,14 @@ _PREDEFINED_ALWAYS = frozenset(
 
 
 async def build(
-    ports: BuildPorts, options: BuildOptions, context: ByteSource
+    ports: BuildPorts,
+    options: BuildOptions,
+    context: ByteSource,
+    contexts: ContextCache | None = None,
 ) -> AsyncGenerator[JsonDict, None]:
     """Build from `context` (a tar, maybe compressed) or `options.remote`, and yield the output.
+
+    `contexts` has the files that the client left out after `options.offer`.
 
     An error before the first step (no Dockerfile, a parse error, a bad name) is raised. A later one
     becomes the last line, `{"errorDetail": {"code", "message"}, "error"}`. Closing the iterator
@@ -68,6 +74,8 @@ async def build(
     try:
         if options.remote:
             tree = await in_thread(remote_tree, options.remote, ports.fetch, scratch)
+        elif contexts is not None and options.offer:
+            tree = await contexts.read(context, scratch, options.directory, options.offer)
         else:
             tree = await in_thread(SpooledTree.from_tar, context, scratch)
         output = _buildkit_output if options.buildkit else _classic_output

@@ -122,6 +122,10 @@ class LayerPlan:
     now_ns: int
     _members: dict[str, _Member] = field(default_factory=dict)
     _real: dict[str, str] = field(default_factory=dict)
+    _ensured: set[str] = field(default_factory=set)
+    """The directories that are members together with all their ancestors."""
+    _absent: set[str] = field(default_factory=set)
+    """The paths that the image lacks, so that nothing below them is looked up."""
     _opened: list[SpooledTree] = field(default_factory=list)
 
     def close(self) -> None:
@@ -141,14 +145,18 @@ class LayerPlan:
         member = self._members.get(path)
         if member is not None:
             return member.entry.link if member.entry.kind == "symlink" else None
-        return self.base.link_text(path)
+        return None if path.rpartition("/")[0] in self._absent else self.base.link_text(path)
 
     def _existing(self, path: str) -> TarEntry | None:
         member = self._members.get(path)
         if member is not None:
             return member.entry
-        node = self.base.find(path, follow=False)
-        return None if node is None else node.entry
+        is_below_absent = path.rpartition("/")[0] in self._absent
+        node = None if is_below_absent else self.base.find(path, follow=False)
+        if node is None:
+            self._absent.add(path)
+            return None
+        return node.entry
 
     def is_directory(self, path: str) -> bool:
         """Return whether `path` is an existing directory."""
@@ -160,6 +168,8 @@ class LayerPlan:
     def ensure_directory(self, path: str, uid: int = 0, gid: int = 0, mode: int = 0o755) -> str:
         """Create the directory `path` if it is missing, and return its resolved path."""
         real = self._resolved(path)
+        if real in self._ensured:
+            return real
         parts = real.split("/") if real else []
         for length in range(1, len(parts) + 1):
             ancestor = "/".join(parts[:length])
@@ -167,16 +177,13 @@ class LayerPlan:
                 if self._members[ancestor].entry.kind != "dir":
                     raise InvalidParameter(f"cannot copy to non-directory: /{ancestor}")
                 continue
-            node = self.base.find(ancestor, follow=False)
-            if node is not None and not node.is_dir:
+            existing = self._existing(ancestor)
+            if existing is not None and existing.kind != "dir":
                 raise InvalidParameter(f"cannot copy to non-directory: /{ancestor}")
             # A directory's metadata overrides the lower layers, so repeat the image's.
-            entry = (
-                node.entry
-                if node is not None
-                else TarEntry(ancestor, "dir", mode, uid, gid, mtime_ns=self.now_ns)
-            )
+            entry = existing or TarEntry(ancestor, "dir", mode, uid, gid, mtime_ns=self.now_ns)
             self._members[ancestor] = _Member(replace(entry, name=ancestor))
+        self._ensured.add(real)
         return real
 
     def _put(
@@ -267,7 +274,9 @@ class LayerPlan:
             is_dir = entry.kind == "dir"
             mode = changed_mode(options.mode, entry.mode, is_folder=is_dir)
             entry = replace(entry, mode=mode)
-        return entry if options.keep_owner else replace(entry, uid=options.uid, gid=options.gid)
+        if options.keep_owner or (entry.uid, entry.gid) == (options.uid, options.gid):
+            return entry
+        return replace(entry, uid=options.uid, gid=options.gid)
 
     # -- the result --------------------------------------------------------------------------
 
@@ -288,7 +297,7 @@ class LayerPlan:
                 continue
             content: Iterable[tuple[int, bytes]] = ()
             if entry.kind == "file" and member.tree is not None and member.node is not None:
-                entry = replace(entry, size=member.tree.size(member.node))
+                entry.size = member.tree.size(member.node)  # a hard link has none of its own
                 content = member.tree.content(member.node)
             writer.add(entry, content)
         writer.close()

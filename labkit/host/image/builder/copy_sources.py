@@ -78,9 +78,7 @@ def _matching(tree: SourceTree, pattern: str) -> Iterator[TreeNode]:
                 continue
             if index + 1 == len(parts):
                 # A link keeps its own name but has its target's content.
-                yield TreeNode(
-                    child.path, resolved.entry, resolved.offset, resolved.digest, resolved.found
-                )
+                yield replace(resolved, path=child.path)
             elif resolved.is_dir:
                 yield from match_below(resolved, index + 1)
 

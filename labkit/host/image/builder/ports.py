@@ -110,3 +110,5 @@ class BuildOptions:
     no_cache_stages: Sequence[str] = ()
     directory: str = ""
     """The context's path on the client's machine, if the client names it."""
+    offer: str = ""
+    """The name of the ContextCache's offer that completes the archive, if the client took one."""

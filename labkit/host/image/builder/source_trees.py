@@ -10,10 +10,12 @@ from __future__ import annotations
 import hashlib
 import os
 import tempfile
+import weakref
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Protocol
+from typing import IO, Protocol
 
 from labkit.base.dockerapi.dockerignore import IgnoreRules
 from labkit.base.errors import InvalidParameter
@@ -38,6 +40,7 @@ class TreeNode:
     offset: int = 0
     digest: str = ""
     found: UnionEntry | None = None
+    spool: Spool | None = None
 
     @property
     def is_dir(self) -> bool:
@@ -95,18 +98,55 @@ def resolve(parts: list[str], look: object) -> list[str]:
     return resolved
 
 
+class Spool:
+    """An unnamed file that holds the contents of many files, one after another."""
+
+    def __init__(self, folder: Path) -> None:
+        self._file = tempfile.TemporaryFile(dir=folder, buffering=_CHUNK)  # noqa: SIM115
+        self.close = weakref.finalize(self, _discard, self._file)
+        self.size = 0
+        self.is_shared = False
+        """True if other trees use it too. It is then closed when the last node is gone."""
+
+    def append(self, content: Iterable[tuple[int, bytes]], size: int) -> str:
+        """Append a file's content, and return its hexadecimal sha256."""
+        digest, position = hashlib.sha256(), 0
+        for offset, data in content:
+            if offset > position:
+                # Holes count as zeros, so that a sparse file has the same digest as a dense copy.
+                _hash_zeros(digest, offset - position)
+                self._file.seek(self.size + offset)
+            self._file.write(data)
+            digest.update(data)
+            position = offset + len(data)
+        self.size += size
+        if position < size:  # it ends in a hole, and would otherwise be read back short
+            _hash_zeros(digest, size - position)
+            self._file.seek(self._file.truncate(self.size))
+        return digest.hexdigest()
+
+    def read(self, offset: int, size: int) -> bytes:
+        self._file.flush()
+        return os.pread(self._file.fileno(), size, offset)
+
+
+def _discard(file: IO[bytes]) -> None:
+    with suppress(OSError):  # a full disk refuses the buffer, which nothing will read
+        file.close()
+
+
 class SpooledTree:
     """A tree read from a tar archive. Close it: it holds one unnamed file."""
 
     def __init__(self, folder: Path) -> None:
-        self._spool_file = tempfile.TemporaryFile(dir=folder, buffering=0)  # noqa: SIM115 - closed by close
-        self._end = 0
+        self._spool = Spool(folder)
         self._nodes: dict[str, TreeNode] = {"": TreeNode("", TarEntry("", "dir", 0o755))}
         self._children: dict[str, set[str]] = {}
         self.ignore_rules = IgnoreRules("")
 
     def close(self) -> None:
-        self._spool_file.close()
+        if not self._spool.is_shared:
+            self._spool.close()
 
     @classmethod
     def from_tar(cls, source: ByteSource, folder: Path) -> SpooledTree:
@@ -134,9 +174,17 @@ class SpooledTree:
         self, path: str, entry: TarEntry, content: Iterable[tuple[int, bytes]] = ()
     ) -> TreeNode:
         """Add an entry, creating its parents and replacing any entry at that path."""
-        node = TreeNode(path, replace(entry, name=path), self._end)
+        if entry.name != path:
+            entry = replace(entry, name=path)
+        node = TreeNode(path, entry)
         if entry.kind == "file":
-            node.digest = self._spool(content, entry.size)
+            node.spool, node.offset = self._spool, self._spool.size
+            node.digest = self._spool.append(content, entry.size)
+        return self.insert(node)
+
+    def insert(self, node: TreeNode) -> TreeNode:
+        """Add a node, which may be another tree's, as `add` does."""
+        path = node.path
         existing = self._nodes.get(path)
         if existing is not None and existing.is_dir and not node.is_dir:
             self._drop(path)
@@ -152,24 +200,6 @@ class SpooledTree:
         for name in self._children.pop(path, ()):
             self._drop(f"{path}/{name}")
             del self._nodes[f"{path}/{name}"]
-
-    def _spool(self, content: Iterable[tuple[int, bytes]], size: int) -> str:
-        digest, position = hashlib.sha256(), 0
-        fd = self._spool_file.fileno()
-        for offset, data in content:
-            # Holes count as zeros, so that a sparse file has the same digest as a dense copy.
-            _hash_zeros(digest, offset - position)
-            view, spool_offset = memoryview(data), self._end + offset
-            while view:
-                written = os.pwrite(fd, view, spool_offset)
-                view, spool_offset = view[written:], spool_offset + written
-            digest.update(data)
-            position = offset + len(data)
-        _hash_zeros(digest, size - position)
-        self._end += size
-        # A file that ends in a hole would otherwise be read back short.
-        os.ftruncate(fd, self._end)
-        return digest.hexdigest()
 
     def remove(self, path: str) -> None:
         """Remove an entry and everything below it."""
@@ -198,6 +228,10 @@ class SpooledTree:
     def paths(self) -> list[str]:
         """Return all paths, sorted."""
         return sorted(path for path in self._nodes if path)
+
+    def node_at(self, path: str) -> TreeNode | None:
+        """Return the node with exactly this path, without following any link."""
+        return self._nodes.get(path)
 
     def _link_text(self, path: str) -> str | None:
         node = self._nodes.get(path)
@@ -230,7 +264,8 @@ class SpooledTree:
         offset = 0
         while offset < node.entry.size:
             size = min(_CHUNK, node.entry.size - offset)
-            data = os.pread(self._spool_file.fileno(), size, node.offset + offset)
+            assert node.spool is not None
+            data = node.spool.read(node.offset + offset, size)
             if not data:
                 raise InvalidParameter(f"{node.path} was cut off")
             yield offset, data

@@ -7,14 +7,18 @@ GNU tar manual's "Basic Tar Format", and `SCHILY.xattr.*` as used by GNU tar and
 
 from __future__ import annotations
 
+import io
+import zlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import Final, Protocol
+from functools import lru_cache
+from typing import Any, Final, Protocol
 
 from labkit.base.errors import InvalidParameter
 from labkit.host.image.tar.entry import Kind, TarEntry
 
 BLOCK: Final = 512
+_BUFFER_BYTES: Final = 1 << 18
 _MAX_SECONDS: Final = 1 << 34  # what ext4 can store
 _KINDS: Mapping[bytes, Kind] = {
     b"0": "file",
@@ -51,11 +55,27 @@ class TarLimits:
     """The maximum padding after the end-of-archive blocks."""
 
 
+class _RawSource(io.RawIOBase):
+    """A byte source as the stream that BufferedReader needs."""
+
+    def __init__(self, source: ByteSource) -> None:
+        self._source = source
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        data = self._source.read(len(buffer))
+        buffer[: len(data)] = data
+        return len(data)
+
+
 class TarReader:
     """An iterator over the entries of a tar stream; `content()` yields the current one's data."""
 
     def __init__(self, source: ByteSource, limits: TarLimits | None = None) -> None:
-        self._source = source
+        # Each member takes three small reads, and a source may decompress and hash on each.
+        self._source = io.BufferedReader(_RawSource(source), _BUFFER_BYTES)
         self._limits = limits or TarLimits()
         self._unread = 0  # stored bytes of the current entry
         self._padding = 0
@@ -301,7 +321,7 @@ class TarReader:
             return None
         stated = _number_field(header[148:156], "a checksum")
         # The checksum counts its own field as eight spaces. Some old tools summed signed bytes.
-        unsigned = sum(header) - sum(header[148:156]) + 8 * 32
+        unsigned = byte_sum(header) - sum(header[148:156]) + 8 * 32
         if stated != unsigned:
             blanked = header[:148] + header[156:]
             signed = unsigned - 256 * sum(1 for byte in blanked if byte > 127)
@@ -317,24 +337,15 @@ class TarReader:
 
     def _read_block(self) -> bytes | None:
         data = self._source.read(BLOCK)
-        if not data:
-            return None
-        while len(data) < BLOCK:
-            more = self._source.read(BLOCK - len(data))
-            if not more:
-                raise _corrupt_archive_error("it ends in the middle of a header")
-            data += more
-        return data
+        if 0 < len(data) < BLOCK:
+            raise _corrupt_archive_error("it ends in the middle of a header")
+        return data or None
 
     def _read_exactly(self, size: int) -> bytes:
-        chunks: list[bytes] = []
-        while size:
-            chunk = self._source.read(min(size, 1 << 18))
-            if not chunk:
-                raise _corrupt_archive_error("it ends too early")
-            chunks.append(chunk)
-            size -= len(chunk)
-        return b"".join(chunks)
+        data = self._source.read(size)
+        if len(data) < size:
+            raise _corrupt_archive_error("it ends too early")
+        return data
 
     def _skip(self) -> None:
         """Skip to the next header.
@@ -365,6 +376,14 @@ class TarReader:
     _extents: list[tuple[int, int]] = []  # noqa: RUF012 - replaced per member, never changed
 
 
+def byte_sum(block: bytes) -> int:
+    """Return the sum of a block's bytes, in a tenth of the time of `sum`.
+
+    The low half of an Adler-32 is that sum modulo 65,521 (RFC 1950), which 256 bytes cannot reach.
+    """
+    return (zlib.adler32(block[:256], 0) & 0xFFFF) + (zlib.adler32(block[256:], 0) & 0xFFFF)
+
+
 def _corrupt_archive_error(reason: str) -> InvalidParameter:
     return InvalidParameter(f"cannot read the layer archive: {reason}")
 
@@ -373,6 +392,7 @@ def _text_field(field: bytes) -> str:
     return field.split(b"\0", 1)[0].decode("utf-8", "surrogateescape")
 
 
+@lru_cache(1024)  # modes, owners and times repeat
 def _number_field(field: bytes, what: str) -> int:
     """Parse an octal number, or GNU's base-256 form if the first bit is set."""
     if field[:1] >= b"\x80":

@@ -8,9 +8,10 @@ and no padding beyond the two end-of-archive blocks.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import lru_cache
 
 from labkit.host.image.tar.entry import TarEntry
-from labkit.host.image.tar.reader import BLOCK
+from labkit.host.image.tar.reader import BLOCK, byte_sum
 
 _FLAGS = {
     "file": b"0",
@@ -24,8 +25,10 @@ _FLAGS = {
 _ZEROS = bytes(1 << 16)
 
 
+@lru_cache(1024)  # modes, owners and times repeat
 def _octal(value: int, width: int) -> bytes:
-    return b"%0*o\0" % (width - 1, value)
+    """Return a number's field, with 0 for one that only a pax record can hold."""
+    return b"%0*o\0" % (width - 1, value if _fits(value, width) else 0)
 
 
 def _fits(value: int, width: int) -> bool:
@@ -55,32 +58,29 @@ def _pax_record(key: str, value: bytes) -> bytes:
 def _block(
     name: bytes, prefix: bytes, flag: bytes, entry: TarEntry, link: bytes, size: int
 ) -> bytes:
-    def number(value: int, width: int) -> bytes:
-        return _octal(value if _fits(value, width) else 0, width)
-
     seconds = entry.mtime_ns // 1_000_000_000
     # The ustar header. The checksum is eight spaces while it is computed; the 64 zeros are the user
     # and group names.
     parts = [
         name[:100].ljust(100, b"\0"),
-        number(entry.mode & 0o7777, 8),
-        number(entry.uid, 8),
-        number(entry.gid, 8),
-        number(size, 12),
-        number(seconds, 12),
+        _octal(entry.mode & 0o7777, 8),
+        _octal(entry.uid, 8),
+        _octal(entry.gid, 8),
+        _octal(size, 12),
+        _octal(seconds, 12),
         b" " * 8,
         flag,
         link[:100].ljust(100, b"\0"),
         b"ustar\x0000",
         bytes(64),
-        number(entry.major, 8),
-        number(entry.minor, 8),
+        _octal(entry.major, 8),
+        _octal(entry.minor, 8),
         prefix.ljust(155, b"\0"),
         bytes(12),
     ]
     block = b"".join(parts)
     assert len(block) == BLOCK
-    return block[:148] + b"%06o\0 " % sum(block) + block[156:]
+    return block[:148] + b"%06o\0 " % byte_sum(block) + block[156:]
 
 
 def header_bytes(entry: TarEntry) -> bytes:

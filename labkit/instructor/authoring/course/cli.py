@@ -17,6 +17,7 @@ from labkit.commands.subcommand_dispatch import run_subcommand
 from labkit.commands.surface import Surface
 from labkit.instructor.authoring.course import scaffold
 from labkit.instructor.authoring.course.check import CourseProblem, check_course
+from labkit.instructor.authoring.course.last_publication import LastPublication
 from labkit.instructor.authoring.course.publish import (
     PublishedChange,
     publish_changes,
@@ -350,8 +351,16 @@ def publish(call: Call) -> None:
     whole, out, dry_run = _own_course(), Path(call.args[0]), call.flags["dry-run"]
     # A correction must not take back a week that was released early.
     course = _released(call, whole, max([course_time(whole), *release_times(out)]))
+    last = LastPublication(whole, course, out)
+    problems = last.warnings_if_current()
+    is_current = problems is not None
+    if problems is None:
+        problems = _problems(whole, course)
+    _refuse_errors(call, problems)
     warnings = [validation_warning(Exercise.load(path)) for path in course.exercises.values()]
-    changes = publish_changes(course, out, dry_run=dry_run)
+    changes = [] if is_current else publish_changes(course, out, dry_run=dry_run)
+    if not (is_current or dry_run):
+        last.save(problems)
     count = _report_changes(call, changes)
     _report_weeks(call, whole, course)
     _say(call, *(f"warning: {warning}" for warning in warnings if warning))
@@ -376,6 +385,7 @@ def site(call: Call) -> int:
         raise InvalidParameter("--no-run cannot be combined with chapters to run")
     numbers = [] if call.flags["no-run"] else _chapter_numbers(whole, names)
     course = _released(call, whole, course_time(whole))
+    _refuse_errors(call, _problems(whole, course))
     hint = "to include later weeks, add --until all; a draft needs a date first"
     if not course.chapters:
         raise CommandError("cannot build a site: no chapter is released yet", hint=hint)
@@ -390,18 +400,24 @@ def site(call: Call) -> int:
 
 
 def _released(call: Call, whole: Course, now: datetime.datetime) -> Course:
-    """Return the weeks up to `--until`, or else `now`. Raises CommandError if one has an error."""
+    """Return the weeks up to `--until`, or else `now`."""
     until: datetime.date = now
     if call.flags["until"] == "all":
         until = datetime.date.max
     elif call.flags["until"]:
         until = _date(call, "until", "YYYY-MM-DD or all")
-    course = released_until(whole, until)
-    # A mistake in a later week must not hold up a correction.
-    withheld = _contents(whole) - _contents(course)
-    if _count_errors(call, [p for p in check_course(whole) if p.file not in withheld]):
+    return released_until(whole, until)
+
+
+def _problems(whole: Course, released: Course) -> list[CourseProblem]:
+    """Return the problems of the released weeks. A later one must not hold up a correction."""
+    withheld = _contents(whole) - _contents(released)
+    return [problem for problem in check_course(whole) if problem.file not in withheld]
+
+
+def _refuse_errors(call: Call, problems: list[CourseProblem]) -> None:
+    if _count_errors(call, problems):
         raise CommandError("nothing was published", hint="correct the errors above")
-    return course
 
 
 def _contents(course: Course) -> set[str]:

@@ -196,6 +196,27 @@ async def test_logs_support_since_until_timestamps_and_details(world: World) -> 
     assert await read(stream) == frame("2026-01-01T00:00:04.500000000Z B=2+3,a=1 4\n")
 
 
+@pytest.mark.parametrize(("since", "until"), [(0, 60), (7, 8), (13, 41), (59, 99), (60, 99)])
+async def test_a_period_is_found_in_a_long_log(world: World, since: int, until: int) -> None:
+    await world.create()
+    seconds = [second for second in range(60) for _ in range(300)]
+    lines = [log_line(f"{second}\n", second) for second in seconds]
+    log_path(world).write_text("".join(lines) + '{"log":"cut\n')
+    base = 1_767_225_600_000_000_000
+    stream = await world.engine.logs.open(
+        "c1", stdout=True, since_ns=base + since * 10**9, until_ns=base + until * 10**9
+    )
+    expected = [frame(f"{second}\n") for second in seconds if since <= second < until]
+    assert await read(stream) == b"".join(expected)
+
+
+async def test_since_keeps_the_lines_after_the_clock_was_set_back(world: World) -> None:
+    await world.create()
+    log_path(world).write_text("".join(log_line(f"{n}\n", n) for n in (8, 9, 1, 2)))
+    stream = await world.engine.logs.open("c1", stdout=True, since_ns=1_767_225_605 * 10**9)
+    assert await read(stream) == b"".join(frame(f"{n}\n") for n in (8, 9, 1, 2))
+
+
 async def test_a_line_cut_off_by_a_crash_is_left_out(world: World) -> None:
     await world.create()
     log_path(world).write_text(

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from labkit.base.kubeapi.duration import human_duration
+from labkit.base.kubeapi.label_selector import format_label_selector
 from labkit.base.kubeapi.metadata import annotations_of
 from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json
@@ -41,22 +42,7 @@ def labels(found: Mapping[str, str] | None) -> str:
 
 def selector(found: Json | None) -> str:
     """Format a LabelSelector in the syntax of `--selector`."""
-    if found is None:
-        return NONE
-    parts = [f"{name}={value}" for name, value in sorted((found.get("matchLabels") or {}).items())]
-    for expression in sorted(
-        found.get("matchExpressions") or (), key=lambda expression: str(expression.get("key"))
-    ):
-        name, values = expression.get("key", ""), ",".join(sorted(expression.get("values") or ()))
-        parts.append(
-            {
-                "In": f"{name} in ({values})",
-                "NotIn": f"{name} notin ({values})",
-                "Exists": name,
-                "DoesNotExist": f"!{name}",
-            }.get(expression.get("operator", ""), name)
-        )
-    return ",".join(parts) or NONE
+    return format_label_selector(found) or NONE
 
 
 def containers(template: Json | None) -> tuple[str, str]:
