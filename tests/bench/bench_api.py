@@ -1,14 +1,13 @@
-"""What clients wait for: labkit beside Docker Engine, by the real client and by the API.
+"""The engine's own share of a command: labkit beside Docker Engine, mostly without a client.
 
-    python -m tests.bench.bench_api [--only run,exec,many,stats,logs,ps,memory] [--containers 50]
+    python -m tests.bench.bench_api [--only exec,many,stats,ps,memory] [--containers 50]
 
-`run`: `docker run --rm busybox true` end to end. `exec`: `docker exec … true` as the client does
-it, but over the API: create, start with its stream, inspect; and what `run -d` asks for, without
-the 25 ms that the client itself takes. `many`: 50 × `run -d` and `rm -f` of all, and what the
-client takes for that when nothing at all is done. `stats`: `stats --no-stream` over them. `logs`:
-draining 100 MB of log. `ps`: a list of 500 containers, in the daemon. `memory`: the daemon idle
-and with 100 containers. Every container is on the default bridge, as it is for users. Contestants
-take turns where a round is short; the table prints ratios and asserts nothing.
+`exec`: `docker exec … true` as the client does it, but over the API: create, start with its stream,
+inspect; and what `run -d` asks for, without the 25 ms that the client itself takes. `many`: 50 ×
+`run -d` and `rm -f` of all, and what the client takes for that when nothing at all is done.
+`stats`: one sample of each. `ps`: a list of 500 containers, in the daemon. `memory`: the daemon
+idle and with 100 containers. Every container is on the default bridge, as it is for users.
+Contestants take turns where a round is short; the table prints ratios and asserts nothing.
 """
 
 from __future__ import annotations
@@ -31,9 +30,6 @@ from tests.bench.bench_run import Api, dockerd, labkit
 from tests.bench.nobody import nobody
 from tests.bench.plainhttp import Wire
 from tests.differential.engines import missing
-
-LOG_BYTES = 100_000_000
-LINE = "x" * 99
 
 
 @dataclass
@@ -71,18 +67,6 @@ def table(title: str, rows: dict[str, list[float]], unit: str = "ms") -> None:
         print(
             f"  labkit takes {first / second:.3f} of dockerd's, 1/{second / max(first, 1e-9):.1f}"
         )
-
-
-def bench_run(contestants: list[Contestant], rounds: int) -> None:
-    rows: dict[str, list[float]] = {contestant.name: [] for contestant in contestants}
-    for number in range(rounds + 1):
-        for contestant in contestants:
-            args = ("run", "--rm", "busybox", "true")
-            elapsed = timed(lambda peer=contestant, argv=args: peer.docker(*argv))  # type: ignore[misc]
-            if number:
-                rows[contestant.name].append(elapsed)
-            time.sleep(0.1)
-    table("docker run --rm busybox true", rows)
 
 
 def exec_true(wire: Wire, identifier: str) -> None:
@@ -154,18 +138,8 @@ def bench_many(contestants: list[Contestant], count: int) -> dict[str, list[str]
     return started
 
 
-def bench_stats(contestants: list[Contestant], rounds: int) -> None:
-    rows: dict[str, list[float]] = {contestant.name: [] for contestant in contestants}
-    for _ in range(rounds):
-        for contestant in contestants:
-            rows[contestant.name].append(
-                timed(lambda peer=contestant: peer.docker("stats", "--no-stream"))
-            )  # type: ignore[misc]
-    table("docker stats --no-stream (the client itself waits 500 ms)", rows)
-
-
 def bench_samples(contestants: list[Contestant], started: dict[str, list[str]]) -> None:
-    """The same without the client: one request for each container, all at once."""
+    """One request for each container, all at once."""
     from concurrent.futures import ThreadPoolExecutor
 
     rows: dict[str, list[float]] = {contestant.name: [] for contestant in contestants}
@@ -192,23 +166,6 @@ def bench_remove(contestants: list[Contestant], started: dict[str, list[str]]) -
         for contestant in contestants
     }
     table("docker rm -f of all", rows)
-
-
-def bench_logs(contestants: list[Contestant]) -> None:
-    rows: dict[str, list[float]] = {}
-    for contestant in contestants:
-        script = f"busybox yes {LINE} | busybox head -c {LOG_BYTES}"
-        contestant.docker("run", "--name", "printer", "busybox", "busybox", "sh", "-c", script)
-        env = {**os.environ, "DOCKER_HOST": f"unix://{contestant.socket}"}
-
-        def drain(env: dict[str, str] = env) -> None:
-            subprocess.run(
-                ["docker", "logs", "printer"], env=env, check=True, stdout=subprocess.DEVNULL
-            )
-
-        rows[contestant.name] = [LOG_BYTES / 1000 / timed(drain) for _ in range(3)]
-        contestant.docker("rm", "-f", "printer")
-    table("docker logs of 100 MB to /dev/null", rows, "MB/s")
 
 
 def bench_ps(contestant: Contestant, count: int) -> None:
@@ -245,7 +202,7 @@ def _process_of(path: Path) -> int:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
-    parser.add_argument("--only", default="run,exec,many,stats,logs,ps,memory")
+    parser.add_argument("--only", default="exec,many,stats,ps,memory")
     parser.add_argument("--rounds", type=int, default=10)
     parser.add_argument("--containers", type=int, default=50)
     parser.add_argument("--no-dockerd", action="store_true")
@@ -264,19 +221,14 @@ def main() -> None:
                 contestants.append(Contestant("dockerd", path, _process_of(path)))
             if "memory" in selected:
                 bench_memory(contestants[0], 100)
-            if "run" in selected:
-                bench_run(contestants, options.rounds)
             if "exec" in selected:
                 bench_exec(contestants, 3 * options.rounds)
                 bench_many_asked(contestants, options.rounds)
             if "many" in selected or "stats" in selected:
                 started = bench_many(contestants, options.containers)
                 if "stats" in selected:
-                    bench_stats(contestants, 3)
                     bench_samples(contestants, started)
                 bench_remove(contestants, started)
-            if "logs" in selected:
-                bench_logs(contestants)
             if "ps" in selected:
                 bench_ps(contestants[0], 500)
     finally:

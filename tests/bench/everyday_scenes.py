@@ -77,6 +77,8 @@ def files(stage: Stage) -> Iterator[Case]:
     (app / "Dockerfile").write_text(steps)
     build = "docker build -t app app"
     stage.everywhere(f"{build} && docker run -d --name box busybox sleep 1d")
+    time.sleep(3)  # labkit's client trusts the stamps of older files only
+    stage.in_lab(f"labkit {build}")
     yield Case("build-unchanged", build, has_floor=True)
     yield Case("build-edit-beside", build, "date +%N > app/main.js", has_floor=True)
     yield Case("build-edit-among", build, "date +%N > app/modules/index.js", has_floor=True)
@@ -210,7 +212,8 @@ def kube(stage: Stage) -> Iterator[Case]:
     (stage.directory / "apps.yaml").write_text(yaml.safe_dump_all(json.loads(json.dumps(objects))))
     namespace = f"apps-{os.urandom(3).hex()}"
     kubectl = f"kubectl -n {namespace}"
-    stage.everywhere(f"kubectl create namespace {namespace} && {kubectl} apply -f apps.yaml")
+    # kubectl limits its own rate of requests, and would take a minute.
+    stage.everywhere(f"kubectl create namespace {namespace} && labkit {kubectl} apply -f apps.yaml")
     pod_count = f"$({kubectl} get pods -o name | wc -l)"
     stage.everywhere(f"until [ {pod_count} -ge {stage.size} ]; do sleep 1; done")
     yield Case("apply-unchanged", f"{kubectl} apply -f apps.yaml")

@@ -17,6 +17,7 @@ TIMEOUT_S = 0.7
 _GREETING_S = 0.1
 """How long to wait for a greeting, or for a proxy to close because its backend has refused."""
 _TABLE_MAX = 1 << 20
+"""Characters read per table, about 7,000 sockets, so that one container cannot stall the daemon."""
 _LISTENING = {"tcp": "0A", "udp": "07"}  # include/net/tcp_states.h
 _SYN_SENT = "02"
 
@@ -83,9 +84,26 @@ def read_connecting(pid: int) -> list[tuple[int, str, int]]:
     return connections
 
 
-def _table(pid: int, name: str) -> list[list[str]]:
+def read_table(pid: int, name: str, *, needs_time_wait: bool = False) -> str:
+    """Return the start of a table such as /proc/PID/net/tcp6. Raises OSError.
+
+    The kernel walks the whole machine's hash table for it, which takes 10 ms or more. The
+    namespace's counters are quick to read, and often show that the table is empty.
+    """
+    counters = ""
+    for file_name in ("sockstat", "sockstat6"):
+        with contextlib.suppress(OSError), open(f"/proc/{pid}/net/{file_name}") as file:
+            counters += file.read()
+    # Sockets in TIME_WAIT are counted apart, for both families together.
+    has_time_wait = needs_time_wait and " tw 0 " not in counters
+    if not has_time_wait and re.search(rf"(?m)^{name.upper()}: inuse 0\b", counters):
+        return ""
     with open(f"/proc/{pid}/net/{name}", encoding="ascii") as file:
-        return [line.split() for line in file.read(_TABLE_MAX).splitlines()]
+        return file.read(_TABLE_MAX)
+
+
+def _table(pid: int, name: str) -> list[list[str]]:
+    return [line.split() for line in read_table(pid, name).splitlines()]
 
 
 def socket_kind(address: str, protocol: str) -> tuple[int, int]:

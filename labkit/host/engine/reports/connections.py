@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from labkit.base.network.socket_probe import parse_proc_address
+from labkit.base.network.socket_probe import parse_proc_address, read_table
 from labkit.base.types import JsonDict
 
 MACHINE_KEY = ("", 0)
@@ -23,8 +23,6 @@ _CONNECTED_STATES = frozenset({"01", "04", "05", "06", "08", "09", "0B"})
 """ESTABLISHED and the closing states (include/net/tcp_states.h). TIME_WAIT keeps a short connection
 visible for a minute.
 """
-_TABLE_MAX = 1 << 20
-"""Characters read per table, about 7,000 sockets, so that one container cannot stall the daemon."""
 _MIN_AGE_S, _MAX_AGE_S, _CPU_SHARE_DIVISOR = 2.0, 60.0, 30
 
 
@@ -72,8 +70,8 @@ class Connections:
 def _read(pid: int, probes: Collection[tuple[int, int]]) -> JsonDict:
     tables = []
     for name in ("tcp", "tcp6"):
-        with contextlib.suppress(OSError), open(f"/proc/{pid}/net/{name}") as file:
-            tables.append(file.read(_TABLE_MAX))
+        with contextlib.suppress(OSError):
+            tables.append(read_table(pid, name, needs_time_wait=True))
     return sockets(*tables, probes=probes)
 
 
