@@ -10,7 +10,9 @@ on the cluster of --kubeconfig. Without such a cluster, the real tool is kubectl
 Docker's client sending its build context to a server that discards it.
 
 The contestants take turns, and each time is the shortest of the rounds, because other work on the
-machine only adds to a time. Needs root.
+machine only adds to a time. On a busy machine use --cpu, which counts the CPU time of the client,
+the kernel, the daemon and their descendants instead. That leaves out the shims of both engines, the
+cluster of --kubeconfig, and all waiting. Needs root.
 """
 
 from __future__ import annotations
@@ -21,13 +23,14 @@ import math
 import os
 import random
 import re
+import resource
 import shutil
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
@@ -60,12 +63,27 @@ def run_shell(env: dict[str, str], directory: Path, line: str) -> None:
         raise RuntimeError(f"{line}: {result.stderr.decode()[-500:]}")
 
 
+def cpu_time_s(pids: Iterable[int]) -> float:
+    """Return the CPU time of these processes, their descendants, and this one's ended children."""
+    total, pending = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]), list(pids)
+    for pid in pending:
+        with contextlib.suppress(OSError):
+            total += time.clock_gettime(~pid << 3 | 2)  # as clock_getcpuclockid(3) names it
+            fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+            total += (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
+            for children in Path(f"/proc/{pid}/task").glob("*/children"):
+                pending += map(int, children.read_text().split())
+    return total
+
+
 @dataclass
 class Program:
     """A contestant that runs each command in a new process, with `prefix` in front."""
 
     env: dict[str, str]
     prefix: str = ""
+    servers: list[int] = field(default_factory=list)
+    """The processes that work for it."""
 
     def run(self, directory: Path, line: str) -> None:
         run_shell(self.env, directory, self.prefix + line)
@@ -77,6 +95,7 @@ class Magic:
 
     env: dict[str, str]
     kernel: BlockingKernelClient
+    servers: list[int]
 
     def run(self, directory: Path, line: str) -> None:
         magic = f"%lab {line}" if line.startswith("view") else f"%{line}"
@@ -87,7 +106,7 @@ class Magic:
 
 
 @contextlib.contextmanager
-def _magic(env: dict[str, str]) -> Iterator[Magic]:
+def _magic(env: dict[str, str], daemon: int) -> Iterator[Magic]:
     manager = KernelManager()
     python = shutil.which("python", path=env["PATH"])
     manager.kernel_spec.argv[0] = python
@@ -97,7 +116,7 @@ def _magic(env: dict[str, str]) -> Iterator[Magic]:
         kernel.start_channels()
         kernel.wait_for_ready(_TIMEOUT_S)
         kernel.execute_interactive("%load_ext labkit", output_hook=id)
-        yield Magic(env, kernel)
+        yield Magic(env, kernel, [daemon, manager.provisioner.pid])
     finally:
         kernel.stop_channels()
         manager.shutdown_kernel(now=True)
@@ -126,17 +145,20 @@ class Contest:
         stack.enter_context(nobody(root / "nobody.sock"))
         stack.callback(self._terminal.run, root, "down")
         self._terminal.run(root, "up && docker pull busybox && docker save -o base.tar busybox")
-        self._magic = stack.enter_context(_magic(env))
+        daemon = int(re.findall(r"\d+", (root / "run/labkitd.pid").read_text())[0])
+        self._terminal.servers = self._client.servers = [daemon]
+        self._magic = stack.enter_context(_magic(env, daemon))
         self._real: dict[str, Program] = {}
         if options.kubeconfig:
             self._real["kubectl"] = Program({**env, "KUBECONFIG": options.kubeconfig})
         if set(options.scenes) - {"kube", "course"}:
             try:
-                socket = stack.enter_context(dockerd()).api.path
+                engine = stack.enter_context(dockerd())
             except RuntimeError as error:
                 print(f"Docker Engine is left out: {error}")
             else:
-                self._real["docker"] = Program({**env, "DOCKER_HOST": f"unix://{socket}"})
+                real_env = {**env, "DOCKER_HOST": f"unix://{engine.api.path}"}
+                self._real["docker"] = Program(real_env, servers=[engine.pid])
                 self._real["docker"].run(root, "docker load -i base.tar")
         self.ratios: list[tuple[float, str]] = []
 
@@ -188,9 +210,12 @@ class Contest:
             for name, contestant in self._contestants(case).items():
                 shell = contestant if name == "real" else self._client
                 shell.run(directory, case.before)
-                started_at = time.perf_counter()
+                clock = time.perf_counter
+                if self._options.cpu:
+                    clock = partial(cpu_time_s, contestant.servers)
+                started_at = clock()
                 contestant.run(directory, case.line)
-                times[name] = min(time.perf_counter() - started_at, times.get(name, math.inf))
+                times[name] = min(clock() - started_at, times.get(name, math.inf))
                 shell.run(directory, case.after)
         if case.line.startswith("kubectl") and "real" not in times:
             times["real"] = times.pop("client")
@@ -219,13 +244,14 @@ def main() -> None:
     parser.add_argument("--only", default="", help="a regular expression for the cases' names")
     parser.add_argument("--factors", type=int, nargs="+", default=[1, 10], help="of the usual size")
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--cpu", action="store_true", help="count CPU time, not elapsed time")
     parser.add_argument("--seed", type=int, default=random.randrange(10_000))
     parser.add_argument("--kubeconfig", help="of a real cluster, in which namespaces are created")
     parser.add_argument("--venv", type=Path, default=sys.prefix, help="of the labkit to time")
     options = parser.parse_args()
     if unknown := set(options.scenes) - set(names):
         parser.error(f"there is no scene {unknown.pop()}; choose from {', '.join(names)}")
-    print(f"seed {options.seed}; seconds, and their ratio to the real tool's")
+    print(f"seed {options.seed}; {'CPU ' * options.cpu}seconds, and their ratio to the real tool's")
     with contextlib.ExitStack() as stack:
         contest = Contest(options, stack)
         for name in options.scenes:

@@ -18,6 +18,8 @@ from aiohttp import web
 _CHUNK = 1 << 18
 """asyncio's maximum socket read size. Smaller chunks cost more event loop iterations."""
 _BATCH_BYTES_MAX = 1 << 20
+_SMALL_CHUNK = 1 << 14
+_ACCUMULATE_S = 0.001
 Write = Callable[[bytes], object]
 
 
@@ -65,7 +67,7 @@ class RequestBody:
     """A blocking, file-like reader of a request body, for use in a worker thread."""
 
     def __init__(self, request: web.Request) -> None:
-        self._content = request.content
+        self._content, self._transport = request.content, request.transport
         self._loop = asyncio.get_running_loop()
         self._remainder = memoryview(b"")
         self._chunks: deque[bytes] = deque()
@@ -98,3 +100,19 @@ class RequestBody:
             self._received += len(chunk)
             if self._received >= target_bytes:
                 break
+            if len(chunk) < _SMALL_CHUNK and self._received > _CHUNK:
+                await self._let_data_accumulate()
+
+    async def _let_data_accumulate(self) -> None:
+        """Stop reading for a moment.
+
+        Docker's client sends each header and each small file on its own. Waking up for each would
+        cost more than unpacking it.
+        """
+        transport = self._transport
+        if transport is not None and transport.is_reading():
+            transport.pause_reading()
+            try:
+                await asyncio.sleep(_ACCUMULATE_S)
+            finally:
+                transport.resume_reading()

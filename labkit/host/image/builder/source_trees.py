@@ -212,14 +212,11 @@ class SpooledTree:
     def apply_ignore_rules(self, rules: IgnoreRules) -> None:
         """Apply a .dockerignore. A directory stays if something below it is re-included."""
         self.ignore_rules = rules
-        included: set[str] = {""}
-        for path in self._nodes:
-            if path and not rules.excludes(path):
-                while path and path not in included:
-                    included.add(path)
-                    path = path.rpartition("/")[0]
-        for path in [path for path in self._nodes if path not in included]:
-            self.remove(path)
+        excluded = [path for path in self._nodes if path and rules.excludes(path)]
+        # Children sort after their directory, which is empty once none of them is left.
+        for path in sorted(excluded, reverse=True):
+            if not self._children.get(path):
+                self.remove(path)
 
     @property
     def name_count(self) -> int:

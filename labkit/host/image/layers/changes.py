@@ -41,9 +41,7 @@ class _Changes:
             parent = parent.rpartition("/")[0]
 
     def sorted(self) -> list[Change]:
-        ordered = sorted(
-            self._kinds.items(), key=lambda item: [os.fsencode(part) for part in item[0].split("/")]
-        )
+        ordered = sorted(self._kinds.items(), key=lambda item: os.fsencode(item[0]).split(b"/"))
         return [Change("/" + path, kind) for path, kind in ordered]
 
 
