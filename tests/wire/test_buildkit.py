@@ -17,6 +17,7 @@ from labkit.client import Client
 from labkit.client.ownership.actor import acting_for
 from labkit.client.ownership.removal import remove
 from labkit.commands.docker.dispatch import main
+from labkit.commands.docker.image import build_context
 from labkit.commands.surface import BufferSurface
 from tests.differential import dockerfiles, recording
 
@@ -83,6 +84,30 @@ def test_only_the_inputs_of_a_step_invalidate_its_cache(project: Project) -> Non
     assert project.cached(text.format(2, 2), "--no-cache") == []
     (project.path / "unique").write_text(f"{project.path} again")
     assert project.cached(text.format(2, 2)) == []
+
+
+def test_a_build_reads_only_the_files_that_have_changed(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(build_context, "_TICK_NS", 0)
+    project.cached("FROM busybox\nCOPY . /app\n")
+    (project.path / "new").write_text(" and new")
+    read, with_file = [], build_context.with_file
+
+    def recorded(member: tarfile.TarInfo, path: str) -> Iterator[bytes]:
+        read.extend([member.name] if member.isreg() else [])
+        return with_file(member, path)
+
+    monkeypatch.setattr(build_context, "with_file", recorded)
+    project.ok("build", "-t", "edited", ".")
+    assert read == ["new"]
+    output = project.ok("run", "--rm", "edited", "cat", "/app/unique", "/app/new")
+    assert output == f"{project.path.parent} and new"
+    for args in (("builder", "prune", "-f"), ("build", "--no-cache", ".")):
+        read.clear()
+        project.ok(*args)
+        project.ok("build", ".")
+        assert read.count("unique") == 1
 
 
 def test_a_loaded_image_serves_as_a_cache(project: Project) -> None:
