@@ -170,7 +170,8 @@ class Contest:
             self._terminal.run(self._root, "kube start --nodes 1")
         real = self._real.get("kubectl" if name == "kube" else "docker")
         usual_s: dict[str, float] = {}
-        for size in (usual * factor for factor in self._options.factors):
+        sizes = [usual * factor for factor in self._options.factors]
+        for size in sizes:
             directory = self._root / f"{name}-{size}"
             directory.mkdir()
             everywhere = partial(self._run_on, [self._client, real], directory)
@@ -182,7 +183,7 @@ class Contest:
                 if re.search(self._options.only, case.name):
                     times = self._time(case, directory)
                     first_s = usual_s.setdefault(case.name, times["terminal"])
-                    growth = times["terminal"] / first_s if size > usual else None
+                    growth = times["terminal"] / first_s if size > sizes[0] else None
                     self._print_row(case, f"{size:,} {unit}", times, growth)
         if name == "kube":
             self._terminal.run(self._root, "kube stop")
