@@ -182,7 +182,7 @@ class Engine:
             containers=table, events=events, records=records, health=health, joining=sandboxes,
             creator=creator, starter=starter, stopper=stopper,
             remover=ContainerRemover(
-                containers=table, events=events, records=records, snapshots=snapshots,
+                containers=table, events=events, snapshots=snapshots,
                 stopper=stopper, discarding=deleter,
             ),
             attachments=Attachments(table, events, self.logs),

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.dockerapi.git_context import checkout, is_git_url
 from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
+from labkit.base.files.text_files import DOCKERFILE_BYTES_MAX, read_stream
 from labkit.base.output.cell_phase import phase
 from labkit.base.output.sanitize import for_terminal
 from labkit.commands.docker.image import build_context
@@ -234,7 +235,10 @@ def _prepare_upload(
     if source == "-":
         return _from_reader(_chunks(_stdin(call)), dockerfile, count)
     if dockerfile == "-":
-        dockerfile, dockerfile_data = "", _stdin(call).read()
+        dockerfile, dockerfile_data = (
+            "",
+            read_stream(_stdin(call), "the Dockerfile", DOCKERFILE_BYTES_MAX),
+        )
     directory = call.cwd / source
     if directory.exists():
         pass

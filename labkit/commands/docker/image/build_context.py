@@ -18,7 +18,13 @@ from pathlib import Path
 
 from labkit.base.dockerapi.dockerignore import IgnoreRules
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.files.text_files import decode
+from labkit.base.files.text_files import (
+    DOCKERFILE_BYTES_MAX,
+    SETTINGS_BYTES_MAX,
+    check_size,
+    read_bytes,
+    read_text,
+)
 from labkit.commands.docker.image.local_tar import (
     BLOCK,
     END,
@@ -71,7 +77,7 @@ def local_context(
     text = ""
     try:
         with suppress(FileNotFoundError, NotADirectoryError):
-            text = decode(ignore_file.read_bytes(), ignore_file.name)
+            text = read_text(ignore_file, ignore_file.name, SETTINGS_BYTES_MAX)
         rules = IgnoreRules(text)
     except InvalidParameter as error:
         reason = error.message.removeprefix("error reading .dockerignore: ")
@@ -101,9 +107,10 @@ def _find_dockerfile(
             f"lstat {path}: {_reason(error)}"
         ) from None
     if resolved.is_relative_to(real):
+        check_size(resolved.stat().st_size, dockerfile or path.name, DOCKERFILE_BYTES_MAX)
         return str(resolved.relative_to(real)), None
     try:
-        return _outside_name(), resolved.read_bytes()
+        return _outside_name(), read_bytes(resolved, dockerfile, DOCKERFILE_BYTES_MAX)
     except OSError as error:
         raise CommandError(
             f"unable to open Dockerfile: open {resolved}: {_reason(error)}"

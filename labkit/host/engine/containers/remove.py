@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from labkit.host.engine.containers.stop import ContainerStopper
     from labkit.host.engine.core.container_table import ContainerTable
     from labkit.host.engine.core.events import EventLog
-    from labkit.host.engine.core.records import Records
     from labkit.host.image.store.snapshots import Snapshotter
 
 
@@ -40,14 +39,12 @@ class ContainerRemover:
         containers: ContainerTable,
         events: EventLog,
         discarding: ContainerDeleter,
-        records: Records,
         snapshots: Snapshotter,
         stopper: ContainerStopper,
     ) -> None:
         self._containers = containers
         self._events = events
         self._deleter = discarding
-        self._records = records
         self._snapshots = snapshots
         self._stopper = stopper
 
@@ -107,13 +104,7 @@ class ContainerRemover:
             definition = replace(
                 container.definition, host=replace(container.host, links=remaining)
             )
-            await self._records.write(
-                (
-                    "UPDATE containers SET definition = ? WHERE id = ?",
-                    (self._records.encode_definition(definition.to_json()), container.id),
-                )
-            )
-            container.definition = definition
+            await self._containers.save_definition(container, definition)
 
     async def prune(self, filters: Filters | None = None) -> dict[str, Any]:
         """Remove every stopped container that matches the filters."""

@@ -19,7 +19,12 @@ from labkit.base.dockerapi.ids import short_id
 from labkit.base.dockerapi.image_reference import Reference
 from labkit.base.dockerapi.image_reference import parse as parse_reference
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
-from labkit.base.files.text_files import decode
+from labkit.base.files.text_files import (
+    DOCKERFILE_BYTES_MAX,
+    SETTINGS_BYTES_MAX,
+    check_size,
+    decode,
+)
 from labkit.base.types import JsonDict
 from labkit.host.image.builder.build_state import (
     BuildPorts,
@@ -153,6 +158,7 @@ def _dockerfile_bytes(tree: SpooledTree, options: BuildOptions) -> bytes:
             f"Cannot locate specified Dockerfile: {options.dockerfile}",
             hint="use docker build -f NAME if the file has another name",
         )
+    check_size(node.entry.size, "the Dockerfile", DOCKERFILE_BYTES_MAX)
     text = b"".join(data for _, data in tree.content(node))
     if not text.strip():
         raise InvalidParameter(f"the Dockerfile ({options.dockerfile}) cannot be empty")
@@ -167,6 +173,7 @@ def _read_dockerfile(tree: SpooledTree, options: BuildOptions) -> Dockerfile:
     for pattern in _IGNORE_FILES:
         ignore_file = tree.find(pattern.format(dockerfile=name))
         if ignore_file is not None and not ignore_file.is_dir:
+            check_size(ignore_file.entry.size, ignore_file.path, SETTINGS_BYTES_MAX)
             ignored = b"".join(data for _, data in tree.content(ignore_file))
             rules = IgnoreRules(decode(ignored, ignore_file.path))
             if rules:

@@ -20,6 +20,7 @@ from typing import IO, Protocol
 from labkit.base.dockerapi.dockerignore import IgnoreRules
 from labkit.base.errors import InvalidParameter
 from labkit.base.files.directories import open_directory
+from labkit.base.files.trees import check_depth
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.image.layers.walk import entry_of, read_file, walk
 from labkit.host.image.tar.decompress import open_decompressed
@@ -191,6 +192,7 @@ class SpooledTree:
         parent, _, name = path.rpartition("/")
         parent_node = self._nodes.get(parent)
         if parent_node is None or not parent_node.is_dir:
+            check_depth(parent)
             self.add(parent, TarEntry(parent, "dir", 0o755))
         self._children.setdefault(parent, set()).add(name)
         self._nodes[path] = node
@@ -241,6 +243,7 @@ class SpooledTree:
         return self._nodes.get("/".join([*resolve(parts[:-1], self._link_text), parts[-1]]))
 
     def children(self, node: TreeNode) -> Iterator[TreeNode]:
+        check_depth(node.path)
         names = sorted(self._children.get(node.path, ()), key=os.fsencode)
         for name in names:
             yield self._nodes[f"{node.path}/{name}" if node.path else name]
@@ -327,6 +330,7 @@ class UnionTree:
 
     def children(self, node: TreeNode) -> Iterator[TreeNode]:
         assert node.found is not None
+        check_depth(node.path)
         for name in self.union.names(node.found):
             entry = self.union.child(node.found, name)
             if entry is not None:

@@ -64,6 +64,8 @@ from labkit.records.course.published_list import (
 from labkit.records.course.upgrade_course import UPGRADE_NOTICE
 
 _PAGE = ".page.md"
+_LEDGER = ".labkit-publishing.log"
+"""What a run has written, until PUBLISHED_RECORD has it. An interrupted run leaves it."""
 _ATTRIBUTES = ".gitattributes"
 _KEEP_LINE_ENDINGS = "* -text\n"
 _FOR_GIT = "stops git from changing line endings"
@@ -159,12 +161,12 @@ def publish_changes(course: Course, out: Path, *, dry_run: bool = False) -> list
     lock = nullcontext() if dry_run else locked(course.root / COURSE_FILE)
     with tempfile.TemporaryDirectory() as staging, lock:
         reasons = _write_edition(course, Path(staging))
-        old = written_hashes(out)
-        published = WrittenFiles(out, old.items())
+        published = WrittenFiles(out, written_hashes(out).items(), ledger=out / _LEDGER)
+        old = published.names()
         files = {name: Path(staging, name) for name in sorted(reasons)}
         if not published.is_replaceable(_ATTRIBUTES):  # the instructor's repository has its own
             del files[_ATTRIBUTES]
-            old.pop(_ATTRIBUTES, None)
+            old.discard(_ATTRIBUTES)
         changed = _changed_files(published, old, files)
         changes = [_describe(name, old, reasons) for name in changed]
         if dry_run:
@@ -174,6 +176,7 @@ def publish_changes(course: Course, out: Path, *, dry_run: bool = False) -> list
         record_published(out)
         for folder in course.exercises.values():
             record_edition(Exercise.load(folder).in_course(course), course.root / "exercises")
+        published.remove_abandoned()
         for name in changed:
             if name in files:
                 published.copy(name, files[name])
@@ -181,6 +184,7 @@ def publish_changes(course: Course, out: Path, *, dry_run: bool = False) -> list
                 published.remove(name)
         new = {name: digest(path.read_bytes()) for name, path in files.items()}
         replace_file(out / PUBLISHED_RECORD, json.dumps(new, indent=1) + "\n", mode=0o644)
+        (out / _LEDGER).unlink(missing_ok=True)
     return changes
 
 
