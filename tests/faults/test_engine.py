@@ -341,7 +341,7 @@ def check_fault(engine, faults, operation, fault, number):
     assert not engine.lies()
     if fault == "full-disk":
         before = engine.summary()
-        if not error:
+        if faults.failed_write:
             time.sleep(RETRY_S)
         restart(engine)
         assert engine.summary() == before, "a restart changes what the engine says"

@@ -56,7 +56,7 @@ REFUSALS = {
     "docker version -f '{{range 9999999999}}{{end}}'": "1000000 times",
     "docker version -f '{{range 999}}{{printf \"%999999s\" 1}}{{end}}'": "64 MiB",
     "docker version -f '{{$a := 1}}{{range 99}}{{$a = print $a $a}}{{end}}'": "64 MiB",
-    "docker version -f \"{{$(printf '(%.0s' $(seq 5000))1$(printf ')%.0s' $(seq 5000))}}\"": "(100)",
+    "docker version -f \"{{$(printf '(%.0s' $(seq 500))1$(printf ')%.0s' $(seq 500))}}\"": "(100)",
     "docker run --env-file large busybox": "4 MiB",
     "docker run --label-file large busybox": "4 MiB",
     "docker run --security-opt seccomp=large busybox": "16 MiB",

@@ -98,7 +98,7 @@ USER_TESTS = (
 CONFINED_ITEMS = "chapter:08 chapter:13 chapter:17 rehearsal:25 rehearsal:build-runtime"
 BROWSER = ("packages-browser", ".venv/.site")
 # A directory that no other part names belongs to the part "system".
-NOT_SYSTEM = f"unit sim wire notebooks browser platforms readme {REAL_TOOLS}"
+NOT_SYSTEM = f"unit sim faults wire notebooks browser platforms readme {REAL_TOOLS}"
 # Outside tests/unit, only these run commands that they read from README or the manual.
 DOCUMENTED = "notebooks/test_documented_commands.py"
 UPGRADE = "notebooks/test_upgrade.py"
@@ -139,6 +139,7 @@ RELEASE = [
     *shards(4, Part("variant-marks", pytest(VARIANT_MARKS), unread=PROSE + OTHER_TESTS)),
     *shards(2, Part("answers", pytest(ANSWERS), unread=PROSE + OTHER_TESTS)),
     *shards(2, Part("lost-writes", pytest(LOST_WRITES), unread=NOT_FOR_LABS)),
+    *shards(5, Part("faults", pytest("faults"), unread=NOT_FOR_LABS)),
 ]
 PARTS = [
     *RELEASE,

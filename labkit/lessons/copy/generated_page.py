@@ -31,7 +31,7 @@ def write_page(folder: Path, name: str, text: str) -> None:
         elif page.exists() and theirs != text:
             _keep_earlier(page)
         content = f"{text}\n{_HEADING}\n\n{notes}\n" if notes else text
-        if versions != [text]:
+        if text != generated or upcoming.exists():
             replace_file(upcoming, text, mode=0o644)
             replace_file(page, content, mode=0o644)
             upcoming.replace(original)

@@ -96,8 +96,8 @@ class NetworkConnector:
                 )
             endpoint = Endpoint(container.id, network.name, network.id, settings)
             if not container.state.is_live or self._plumbing is None:
-                endpoints[network.name] = endpoint
                 await self._records.write(*endpoint_rows(container.id, {network.name: endpoint}))
+                endpoints[network.name] = endpoint
                 return
             await self._connect_live(container, network, endpoint)
             gateway_endpoint = new_gateway_endpoint(self._networks, container.id)
@@ -148,6 +148,8 @@ class NetworkConnector:
                 await plumbing.set_gateways(namespace, before)
             release_endpoint(self._networks, endpoint)
             endpoints.pop(network.name, None)
+            with contextlib.suppress(OSError):
+                self._sandboxes.write_files(container)
             raise
         finally:
             os.close(namespace)
@@ -205,6 +207,8 @@ class NetworkConnector:
                 ),
                 *endpoint_rows(container.id, endpoints),
             )  # fmt: skip
+            if was_live:
+                self._sandboxes.write_files(container)
         if was_live:
             await self._sandboxes.emit("disconnect", network, container.id)
 
@@ -240,5 +244,3 @@ class NetworkConnector:
         if had_ports:
             with contextlib.suppress(LabkitError):
                 await self._publish_live(container)
-        self._networks.endpoints_of(container.id).pop(network.name, None)
-        self._sandboxes.write_files(container)
