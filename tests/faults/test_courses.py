@@ -24,15 +24,8 @@ chapters = ["30-first"{more}]
 exercises = ["30-first"]
 """
 CHAPTER, EXERCISE = "notebooks/30-first.ipynb", "exercises/30-first/30-first.ipynb"
-EACH = [
-    pytest.param(
-        fault,
-        int(os.environ.get("FS", 0)) or None,
-        marks=[pytest.mark.slow, pytest.mark.timeout(1500)],
-        id=fault,
-    )
-    for fault in FAULTS
-]
+SLOW = [pytest.mark.slow, pytest.mark.timeout(1500)]
+EACH = [pytest.param(fault, None, marks=SLOW, id=fault) for fault in FAULTS]
 
 
 def course(line):

@@ -383,6 +383,4 @@ def test_a_few_faults_that_the_seed_draws(engine, faults):
 @pytest.mark.parametrize("fault", FAULTS)
 @pytest.mark.parametrize("name", OPERATIONS)
 def test_a_fault_at_each_write(engine, faults, name, fault):
-    check_operation(
-        engine, faults, name, fault, sample=int(__import__("os").environ.get("FS", 0)) or None
-    )
+    check_operation(engine, faults, name, fault, sample=None)
