@@ -214,6 +214,7 @@ def _check_count(text: str) -> None:
     if len(text) <= _MAX_VALUES:
         return
     count = depth = 0
+    event: Any
     for event in yaml.parse(text, _BaseLoader):
         count += isinstance(event, yaml.NodeEvent)
         depth += isinstance(event, yaml.CollectionStartEvent)

@@ -197,7 +197,7 @@ class NetworkConnector:
                 endpoints[network.name] = removed
             for old_network, old_endpoint in leaving:
                 if old_endpoint.live is not None:
-                    await self._disconnect_live(container, old_network, old_endpoint)
+                    await self._disconnect_live(container, old_endpoint)
                 endpoints.pop(old_network.name, None)
             await self._records.write_irreversible(
                 *(
@@ -219,9 +219,7 @@ class NetworkConnector:
                 if live is not None and self._plumbing is not None:
                     await self._plumbing.detach([live.host_name])
 
-    async def _disconnect_live(
-        self, container: Container, network: Network, endpoint: Endpoint
-    ) -> None:
+    async def _disconnect_live(self, container: Container, endpoint: Endpoint) -> None:
         plumbing, shim = self._plumbing, container.shim
         assert plumbing is not None
         assert endpoint.live is not None
