@@ -15,8 +15,11 @@ import yaml
 from yaml.composer import Composer, ComposerError
 from yaml.constructor import ConstructorError
 
-_MAX_DEPTH = 100
+from labkit.base.files.json_text import DEPTH_MAX, TOO_DEEP
+
 _MAX_ALIASED_NODES = 100_000
+_MAX_VALUES = 1_000_000
+"""The keys and values of one text. Each takes about 500 bytes of memory while it is read."""
 _CHARS_PER_NODE = 100
 """A long string counts as several nodes."""
 _TAG = "tag:yaml.org,2002:"
@@ -31,7 +34,7 @@ _SURROGATE_ESCAPE = re.compile(
 )
 """A pair of escaped surrogates, or a lone one. An escaped backslash is matched to skip it."""
 _NOT_LITERAL_IN_YAML = re.compile(r"[\x7f-\x9f\u2028\u2029\ufffe\uffff]")
-_TOO_DEEP = f"exceeded max depth of {_MAX_DEPTH}"
+_TOO_MANY = f"the file has more than {_MAX_VALUES} keys and values: split it"
 
 # kubectl's parser is a port of libyaml; PyYAML's own differs from both, for example on tabs.
 _BaseLoader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
@@ -72,8 +75,8 @@ class Loader(*_BASES):  # type: ignore[misc]
         """Compose the next node. Raises ComposerError beyond the limits."""
         event: Any = self.peek_event()
         mark = event.start_mark
-        if self._depth >= _MAX_DEPTH:
-            raise ComposerError(None, None, _TOO_DEEP, mark)
+        if self._depth >= DEPTH_MAX:
+            raise ComposerError(None, None, TOO_DEEP, mark)
         self._depth += 1
         node: yaml.Node = super().compose_node(parent, index)
         self._depth -= 1
@@ -87,8 +90,8 @@ class Loader(*_BASES):  # type: ignore[misc]
         if self._aliased_nodes > _MAX_ALIASED_NODES:
             problem = f"document contains excessive aliasing (over {_MAX_ALIASED_NODES} values)"
             raise ComposerError(None, None, problem, mark)
-        if self._depth + height > _MAX_DEPTH:
-            raise ComposerError(None, None, _TOO_DEEP, mark)
+        if self._depth + height > DEPTH_MAX:
+            raise ComposerError(None, None, TOO_DEEP, mark)
         return node
 
     def _measure(self, node: yaml.Node) -> tuple[int, int]:
@@ -187,9 +190,9 @@ def load_documents(text: str) -> list[Any]:
     """Return the documents of a YAML or JSON text, without empty ones. Raises yaml.YAMLError."""
     documents = _json_stream(text)
     if documents is None:
+        _check_count(text)
         return [document for document in yaml.load_all(text, Loader) if document is not None]
-    for document in documents:
-        _check_depth(document)
+    _check_extent(documents)
     return documents
 
 
@@ -206,9 +209,28 @@ def load_only_document(text: str) -> Any:
     return next(iter(documents), None)
 
 
-def _check_depth(document: Any) -> None:
-    level = [document]
-    for _ in range(_MAX_DEPTH):
+def _check_count(text: str) -> None:
+    """Refuse too many values before any is built, which takes ten times as long as counting."""
+    if len(text) <= _MAX_VALUES:
+        return
+    count = depth = 0
+    event: Any
+    for event in yaml.parse(text, _BaseLoader):
+        count += isinstance(event, yaml.NodeEvent)
+        depth += isinstance(event, yaml.CollectionStartEvent)
+        depth -= isinstance(event, yaml.CollectionEndEvent)
+        if count > _MAX_VALUES or depth > DEPTH_MAX:
+            problem = _TOO_MANY if count > _MAX_VALUES else TOO_DEEP
+            raise ComposerError(None, None, problem, event.start_mark)
+
+
+def _check_extent(documents: list[Any]) -> None:
+    level, count = documents, len(documents)
+    for _ in range(DEPTH_MAX):
+        count += sum(2 * len(value) for value in level if isinstance(value, dict))
+        count += sum(len(value) for value in level if isinstance(value, list))
+        if count > _MAX_VALUES:
+            raise ComposerError(None, None, _TOO_MANY)
         level = [
             child
             for value in level
@@ -216,4 +238,4 @@ def _check_depth(document: Any) -> None:
             for child in (value.values() if isinstance(value, dict) else value)
         ]
     if level:
-        raise ComposerError(None, None, _TOO_DEEP)
+        raise ComposerError(None, None, TOO_DEEP)

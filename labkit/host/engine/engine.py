@@ -182,7 +182,7 @@ class Engine:
             containers=table, events=events, records=records, health=health, joining=sandboxes,
             creator=creator, starter=starter, stopper=stopper,
             remover=ContainerRemover(
-                containers=table, events=events, records=records, snapshots=snapshots,
+                containers=table, events=events, snapshots=snapshots,
                 stopper=stopper, discarding=deleter,
             ),
             attachments=Attachments(table, events, self.logs),
@@ -262,6 +262,7 @@ class Engine:
         self._directory_watcher.close()
         self._remapping.close()
         self.captures.close()
+        self.builds.contexts.close()
         await self.way_out.close()
         if self._publisher is not None:
             await self._publisher.close()

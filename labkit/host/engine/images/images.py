@@ -117,11 +117,7 @@ class Images:
         """Run a removal. It writes to the index, so on a full disk it needs the reserve."""
 
         def run() -> Any:
-            try:
-                return removal()
-            except sqlite3.OperationalError as error:
-                if error.sqlite_errorcode != sqlite3.SQLITE_FULL:
-                    raise
+            # Not only after a failure: a removal has several transactions, and cannot be repeated.
             self._release_reserve()
             return removal()
 

@@ -96,8 +96,8 @@ class NetworkConnector:
                 )
             endpoint = Endpoint(container.id, network.name, network.id, settings)
             if not container.state.is_live or self._plumbing is None:
-                endpoints[network.name] = endpoint
                 await self._records.write(*endpoint_rows(container.id, {network.name: endpoint}))
+                endpoints[network.name] = endpoint
                 return
             await self._connect_live(container, network, endpoint)
             gateway_endpoint = new_gateway_endpoint(self._networks, container.id)
@@ -148,6 +148,8 @@ class NetworkConnector:
                 await plumbing.set_gateways(namespace, before)
             release_endpoint(self._networks, endpoint)
             endpoints.pop(network.name, None)
+            with contextlib.suppress(OSError):
+                self._sandboxes.write_files(container)
             raise
         finally:
             os.close(namespace)
@@ -195,7 +197,7 @@ class NetworkConnector:
                 endpoints[network.name] = removed
             for old_network, old_endpoint in leaving:
                 if old_endpoint.live is not None:
-                    await self._disconnect_live(container, old_network, old_endpoint)
+                    await self._disconnect_live(container, old_endpoint)
                 endpoints.pop(old_network.name, None)
             await self._records.write_irreversible(
                 *(
@@ -205,6 +207,8 @@ class NetworkConnector:
                 ),
                 *endpoint_rows(container.id, endpoints),
             )  # fmt: skip
+            if was_live:
+                self._sandboxes.write_files(container)
         if was_live:
             await self._sandboxes.emit("disconnect", network, container.id)
 
@@ -215,9 +219,7 @@ class NetworkConnector:
                 if live is not None and self._plumbing is not None:
                     await self._plumbing.detach([live.host_name])
 
-    async def _disconnect_live(
-        self, container: Container, network: Network, endpoint: Endpoint
-    ) -> None:
+    async def _disconnect_live(self, container: Container, endpoint: Endpoint) -> None:
         plumbing, shim = self._plumbing, container.shim
         assert plumbing is not None
         assert endpoint.live is not None
@@ -240,5 +242,3 @@ class NetworkConnector:
         if had_ports:
             with contextlib.suppress(LabkitError):
                 await self._publish_live(container)
-        self._networks.endpoints_of(container.id).pop(network.name, None)
-        self._sandboxes.write_files(container)

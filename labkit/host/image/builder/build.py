@@ -19,7 +19,12 @@ from labkit.base.dockerapi.ids import short_id
 from labkit.base.dockerapi.image_reference import Reference
 from labkit.base.dockerapi.image_reference import parse as parse_reference
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
-from labkit.base.files.text_files import decode
+from labkit.base.files.text_files import (
+    DOCKERFILE_BYTES_MAX,
+    SETTINGS_BYTES_MAX,
+    check_size,
+    decode,
+)
 from labkit.base.types import JsonDict
 from labkit.host.image.builder.build_state import (
     BuildPorts,
@@ -31,6 +36,7 @@ from labkit.host.image.builder.build_state import (
 )
 from labkit.host.image.builder.buildkit_build import build_events, raise_for_findings, run_checks
 from labkit.host.image.builder.cache import BuildCache
+from labkit.host.image.builder.context_cache import ContextCache
 from labkit.host.image.builder.dockerfile.expand import expand
 from labkit.host.image.builder.dockerfile.instructions import Dockerfile, Stage
 from labkit.host.image.builder.dockerfile.lexer import DockerfileError
@@ -54,9 +60,14 @@ _PREDEFINED_ALWAYS = frozenset(
 
 
 async def build(
-    ports: BuildPorts, options: BuildOptions, context: ByteSource
+    ports: BuildPorts,
+    options: BuildOptions,
+    context: ByteSource,
+    contexts: ContextCache | None = None,
 ) -> AsyncGenerator[JsonDict, None]:
     """Build from `context` (a tar, maybe compressed) or `options.remote`, and yield the output.
+
+    `contexts` has the files that the client left out after `options.offer`.
 
     An error before the first step (no Dockerfile, a parse error, a bad name) is raised. A later one
     becomes the last line, `{"errorDetail": {"code", "message"}, "error"}`. Closing the iterator
@@ -68,6 +79,8 @@ async def build(
     try:
         if options.remote:
             tree = await in_thread(remote_tree, options.remote, ports.fetch, scratch)
+        elif contexts is not None and options.offer:
+            tree = await contexts.read(context, scratch, options.directory, options.offer)
         else:
             tree = await in_thread(SpooledTree.from_tar, context, scratch)
         output = _buildkit_output if options.buildkit else _classic_output
@@ -145,6 +158,7 @@ def _dockerfile_bytes(tree: SpooledTree, options: BuildOptions) -> bytes:
             f"Cannot locate specified Dockerfile: {options.dockerfile}",
             hint="use docker build -f NAME if the file has another name",
         )
+    check_size(node.entry.size, "the Dockerfile", DOCKERFILE_BYTES_MAX)
     text = b"".join(data for _, data in tree.content(node))
     if not text.strip():
         raise InvalidParameter(f"the Dockerfile ({options.dockerfile}) cannot be empty")
@@ -159,6 +173,7 @@ def _read_dockerfile(tree: SpooledTree, options: BuildOptions) -> Dockerfile:
     for pattern in _IGNORE_FILES:
         ignore_file = tree.find(pattern.format(dockerfile=name))
         if ignore_file is not None and not ignore_file.is_dir:
+            check_size(ignore_file.entry.size, ignore_file.path, SETTINGS_BYTES_MAX)
             ignored = b"".join(data for _, data in tree.content(ignore_file))
             rules = IgnoreRules(decode(ignored, ignore_file.path))
             if rules:
