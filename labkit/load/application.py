@@ -23,11 +23,10 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.files.text_files import decode
+from labkit.base.files.text_files import SETTINGS_BYTES_MAX, read_text
 from labkit.load.request import ID, Request, parse_read, parse_request
 
 FILE = "labkit.toml"
-_FILE_MAX = 64 << 10
 _NAME = re.compile(r"[a-z0-9]([a-z0-9_.-]{0,61}[a-z0-9])?")
 EXAMPLES = {
     "image": '"orders"',
@@ -235,15 +234,11 @@ def _build(value: object) -> Build:
 
 def _read(directory: Path, name: str) -> str:
     try:
-        with (directory / name).open("rb") as file:
-            data = file.read(_FILE_MAX + 1)
+        return read_text(directory / name, name, SETTINGS_BYTES_MAX)
     except OSError as error:
         raise InvalidParameter(
             f"cannot read {name}: {error.strerror}", hint=f"is it in {directory}?"
         ) from None
-    if len(data) > _FILE_MAX:
-        raise InvalidParameter(f"cannot read {name}: it is larger than {_FILE_MAX >> 10} KiB")
-    return decode(data, name)
 
 
 def _invalid(key: str, problem: str) -> InvalidParameter:

@@ -41,6 +41,7 @@ ROWS = {
     "an archive of": "grading.submissions.archives:MAX_FILES :MAX_UNPACKED_BYTES :_MAX_DEPTH",
     "a roster": "instructor.gradebook.lms.sheet:_MAX_BYTES",
     "a published course": "lessons.copy.origin:_MAX_BYTES",
+    "a project": "practice.project.check:_MAX_PROJECT_BYTES practice.project.runner:COMMAND_S",
 }
 
 

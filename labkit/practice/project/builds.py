@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
@@ -11,6 +10,7 @@ from pathlib import Path
 
 from labkit.base.dockerapi import image_reference
 from labkit.base.errors import InvalidParameter
+from labkit.base.files.trees import walk_tree
 from labkit.host.image.builder.dockerfile.expand import expand
 from labkit.host.image.builder.dockerfile.instructions import origins_of
 from labkit.host.image.builder.dockerfile.parser import parse
@@ -45,7 +45,7 @@ _FOREIGN_CODE = {"node_modules", "vendor", ".git"}
 def source_files(context: Path) -> list[Path]:
     """Return the files in which a developer would change the application's own code."""
     files = []
-    for parent, directories, names in os.walk(context):
+    for parent, directories, names in walk_tree(context):
         directories[:] = [name for name in directories if name not in _FOREIGN_CODE]
         files += [Path(parent, name) for name in names if name != "setup.py"]
     return [path for path in files if path.suffix in _CODE_SUFFIXES and path.is_file()]

@@ -10,6 +10,7 @@ from contextlib import closing, suppress
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, NotFound, SystemFailure
+from labkit.base.files.trees import check_depth
 from labkit.grading.sandbox.work_directory import WorkFolder
 from labkit.practice.project.findings import Findings, judge
 from labkit.practice.project.milestones import Milestone
@@ -61,6 +62,7 @@ def _copy_project(source: Path, target: Path, notify: _Notify) -> None:
 
     def left_out(parent: str, names: list[str]) -> set[str]:
         nonlocal size
+        check_depth(os.path.relpath(parent, source), source)
         skipped = set(not_copied)
         for name in set(names) - not_copied:
             path = Path(parent, name)

@@ -9,6 +9,7 @@ import shutil
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.files.text_files import DOCKERFILE_BYTES_MAX, read_bytes
 from labkit.host.image.builder.dockerfile.parser import parse
 from labkit.lessons.checks.checks import Verdict, expect, expect_all
 from labkit.lessons.checks.state.commands import recording
@@ -34,7 +35,7 @@ def _has_dockerfiles(trial: Trial) -> bool:
         alternative = "" if trial.app.is_poll else f"give its place under `builds` in {FILE}"
         trial.require_file(build.dockerfile, alternative)
         try:
-            parse((trial.directory / build.dockerfile).read_bytes())
+            parse(read_bytes(trial.directory / build.dockerfile, "it", DOCKERFILE_BYTES_MAX))
         except (InvalidParameter, OSError) as error:
             reason = error.strerror if isinstance(error, OSError) else error.message
             raise Unmet(f"{build.dockerfile}: {reason}", "a valid Dockerfile") from None

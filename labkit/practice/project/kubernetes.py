@@ -99,7 +99,7 @@ class KubeTrial(Trial):
         return [
             obj
             for file in filter(Path.is_file, files if path.is_dir() else [path])
-            for obj in manifests.parse(file.read_bytes(), str(file.relative_to(self.directory)))
+            for obj in manifests.read(file, str(file.relative_to(self.directory)))
         ]
 
     def stated_objects(self) -> list[JsonDict]:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
 from typing import Any
 
-from labkit.base.errors import LabkitError
+from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.files.text_files import read_bytes
 from labkit.base.types import JsonDict
 from labkit.commands.kubectl.serialization import read_yaml
 from labkit.practice.project.runner import Unmet, require
@@ -16,8 +18,16 @@ KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet")
 
 
-def parse(data: bytes, name: str) -> list[JsonDict]:
+def read(path: Path, name: str) -> list[JsonDict]:
     """Return the objects in a file. Raises Unmet."""
+    try:
+        return parse(read_bytes(path, name), name)
+    except (OSError, InvalidParameter) as error:
+        raise Unmet(str(error), "manifests that can be read") from None
+
+
+def parse(data: bytes, name: str) -> list[JsonDict]:
+    """Return the objects in a YAML stream. Raises Unmet."""
     try:
         documents = list(read_yaml(data, name))
     except LabkitError as error:

@@ -81,7 +81,7 @@ def words(application: Application) -> dict[str, str]:
         "a_write": "a vote" if is_poll else "a write",
         "clients": "web" if is_poll else "the application",
         "replaced": "Redis is" if is_poll else "the containers are",
-        "entry_service": "the Service web" if is_poll else f"the Service of {application.entry}",
+        "entry_service": "the Service web" if is_poll else "the application",
         "on_port": " on port 80" if is_poll else "",
         "page": "the page" if is_poll else application.health,
     }

@@ -124,7 +124,7 @@ def routes_votes(trial: KubeTrial) -> Verdict:
 
 
 @requirement(
-    "A Gateway sends the application's requests to {entry}",
+    "A Gateway takes the application's requests",
     in_files=_has_route,
     only="own",
     is_gate=True,
@@ -172,7 +172,7 @@ def _entrance(trial: KubeTrial, listener: _Listener, host: str) -> Target:
     raise Unmet("it has none", f"a Service for the Gateway {listener.gateway}")
 
 
-@requirement("Requests for other host names do not reach {entry}")
+@requirement("Requests for other host names do not reach {clients}")
 def routes_one_host(trial: KubeTrial) -> Verdict:
     if not trial.app.is_poll:
         return _expect_named_hosts(trial)

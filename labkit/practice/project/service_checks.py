@@ -103,7 +103,7 @@ def uses_redis(trial: Trial) -> Verdict:
     return expect("keys=" in keyspace, expected="a key after a vote", found="none", hint=hint)
 
 
-@requirement("A write through {entry} can be read back", only="own", is_gate=True)
+@requirement("A write can be read back", only="own", is_gate=True)
 def reads_back(trial: Trial) -> bool:
     ledger_of(trial).write()
     return True

@@ -58,7 +58,7 @@ def test_stores_builds_and_the_names_of_images(tmp_path):
         ('secrets = "db"', "must be a table"),
         ('builds = {a = {args = "x"}}', "only context"),
         (f'{REQUESTS}headers = "@gone"', "cannot read gone"),
-        ("#" * 70_000, "larger than 64 KiB"),
+        ("#" * (5 << 20), "larger than 4 MiB"),
     ],
     ids=lambda value: value[:20],
 )

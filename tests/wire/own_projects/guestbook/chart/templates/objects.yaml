@@ -48,8 +48,8 @@ spec:
           securityContext: {{ include "container" . }}
           readinessProbe: {tcpSocket: {port: 80}, periodSeconds: 1, timeoutSeconds: 3}
           lifecycle: {preStop: {sleep: {seconds: 3}}}
-          volumeMounts: [{name: run, mountPath: /var/run/apache2}]
-      volumes: [{name: run, emptyDir: {}}]
+          volumeMounts: [{name: run, mountPath: /var/run/apache2}, {name: tmp, mountPath: /tmp}]
+      volumes: [{name: run, emptyDir: {}}, {name: tmp, emptyDir: {}}]
 ---
 apiVersion: v1
 kind: Service
