@@ -109,7 +109,11 @@ def disturb(trial: Trial, arguments: Sequence[str]) -> JsonDict:
 
 def expect_passed(load: JsonDict) -> Verdict:
     """Judge the result of `disturb`. A failure has the causes, and their remedies as its hint."""
-    if load["verdict"] == "inconclusive":
+    # An overloaded machine also delays probes and endpoints, so it can cause any other failure of
+    # a request. It cannot lose a write.
+    causes = {cause["cause"] for result in load["disturbances"] for cause in result["causes"]}
+    has_lost_writes = load.get("writes", {}).get("verdict") == "failed"
+    if load["verdict"] == "inconclusive" or ("machine" in causes and not has_lost_writes):
         problems = [result["problem"] for result in load["disturbances"] if result["problem"]]
         reason = next(iter(problems), "the machine was overloaded, or some reads failed")
         raise CannotJudge(f"the run was inconclusive: {reason}", hint="check again")

@@ -18,6 +18,7 @@ from labkit.practice.project.check import check_files, check_project
 from labkit.practice.project.files import catch_up
 from labkit.practice.project.milestones import MILESTONES
 from labkit.practice.project.rollout_checks import expect_drained
+from labkit.practice.project.traffic import expect_passed
 from labkit.practice.project.writes import expect_survival
 from tests.wire.own_projects import SOUND, WEAK
 from tests.wire.project_answers import RIGHT, WRONG
@@ -167,6 +168,13 @@ def test_a_machine_without_a_disposable_lab_blames_nobody(
     assert cli.main(["project", "check", "1", "--dir", str(project)]) == 3
     assert "labkit doctor" in " ".join(capsys.readouterr().out.split())
     assert not milestones_done()
+
+
+def test_an_overloaded_machine_is_not_held_against_the_application():
+    causes = [{"cause": "machine"}, {"cause": "unready"}]
+    load = {"verdict": "failed", "disturbances": [{"causes": causes, "problem": ""}]}
+    with pytest.raises(CannotJudge, match="overloaded"):
+        expect_passed(load)
 
 
 def test_only_a_late_answer_proves_that_a_pod_drains():
