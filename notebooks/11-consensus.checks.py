@@ -563,7 +563,7 @@ step = chapter.step(
     waits=[
         FOR_LEADER_AND_TWO_FOLLOWERS.before_line("follower ="),
         Wait(
-            "the follower to time out", "lab raft", until=" pre-candidate ", timeout_s=30
+            "the follower to time out", "lab raft", until=" pre-", timeout_s=30
         ).before_line("--short"),
     ],
 )
@@ -589,7 +589,7 @@ step = chapter.step(
         Wait(
             "the isolated manager to time out",
             "lab raft",
-            until=r"^(manager-\d) +pre-candidate +\d+ +\1 ",
+            until=r"^(manager-\d) +pre-\w+ +\d+ +\1 ",
             timeout_s=30,
         ).before_line("--short"),
         Wait("the election", "lab raft", until=" leader ", count=1, timeout_s=30).before_line(

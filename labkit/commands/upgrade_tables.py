@@ -1,4 +1,4 @@
-"""The tables that the text and the checks of a course published before 0.8.0 expect.
+"""The tables that the text and the checks of a course published by an earlier release expect.
 
 A published course cannot be rewritten, and its checks read these tables by position. The version is
 the one in the course's published.json.
@@ -17,6 +17,11 @@ def raft_columns_for_course(columns: tuple[str, ...]) -> tuple[str, ...]:
     if not is_published_before("0.8"):
         return columns
     return (*columns[:5], "COMMIT", "APPLIED", "LOG", "LAST TERM")
+
+
+def raft_role_for_course(role: str) -> str:
+    """Return a role of `raft` by the name that the current course's checks wait for."""
+    return "pre-candidate" if role == "pre-vote" and is_published_before("0.11") else role
 
 
 def packets_for_course(rows: Sequence[JsonDict]) -> Sequence[JsonDict]:

@@ -372,10 +372,14 @@ class _Chooser:
             # By its name, a live view goes on to the container that replaces it.
             return self._show(self._view, [first.name, *rest])
         if self._view == "mounts":
-            shown = [
-                item for item in subject.containers if item.node == first.node and item.is_live
-            ]
-            return self._show("mounts", [item.id for item in shown[:20] or [first]])
+            live = [item for item in subject.containers if item.is_live]
+            shown = [item for item in live if item.node == first.node][:20] or [first]
+            if omitted := [item for item in live if item not in shown]:
+                self._notes.append(
+                    f"Showing {len(shown)} of its containers, on {first.node}. "
+                    f"For one of the other {len(omitted)}, name its task or Pod."
+                )
+            return self._show("mounts", [item.id for item in shown])
         if subject.kind not in ("container", "task", "Pod"):
             self._notes.append(
                 f"Showing container {container_title(first.name, first.config['Labels'])}."

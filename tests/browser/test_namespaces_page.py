@@ -57,7 +57,7 @@ def test_a_pod_is_one_region_on_its_node(notebook: Callable[..., Any]) -> None:
         assert "What the node sees" in view.locator(".lkn-sees").text_content()
         page.shoot(".lkn", "namespaces-pod.png")
         show_more(view)
-        view.get_by_label("Host", exact=True).select_option(os.uname().nodename)
+        view.get_by_role("button", name=f"{os.uname().nodename}:").click()
         view.locator(".lkn-map").get_by_text("Host", exact=True).wait_for()
     finally:
         page.execute("%lab kube delete")

@@ -87,6 +87,11 @@ class RollingTrace:
         """The number of the latest event; -1 when there is none."""
         return self._first + len(self._events) - 1
 
+    def set_initial_state(self, node: int, state: Mapping[str, Any]) -> None:
+        """Give a node without events the state that it has had since the trace began."""
+        self._base[node], self._now[node] = dict(state), dict(state)
+        self._last_page = self._first, dict(self._base), list(self._cuts)
+
     def record(
         self,
         time_ns: int,

@@ -12,7 +12,7 @@ from labkit.commands.grammar.dispatch import CommandLineError, parse_command_lin
 from labkit.commands.grammar.tree import Command, Tree
 from labkit.commands.surface import Table
 from labkit.commands.swarm.swarm import describe_clock
-from labkit.commands.upgrade_tables import raft_columns_for_course
+from labkit.commands.upgrade_tables import raft_columns_for_course, raft_role_for_course
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -63,7 +63,7 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str) -> in
 def _cells(manager: dict[str, Any], names: dict[int, str]) -> dict[str, str]:
     if "role" not in manager:
         return {"NAME": manager["name"], "ROLE": "did not come up"}
-    role = manager["role"].replace("_", "-")
+    role = raft_role_for_course(manager["role"].replace("pre_candidate", "pre-vote"))
     if manager["paused"]:
         role += " (paused)"
     if not manager["up"]:

@@ -58,7 +58,7 @@ def draw(moment: Moment, width: int = WIDTH) -> tuple[list[Piece], float]:
         sorted(services.items(), key=lambda item: item[1]["name"])
     ):
         if number == _SERVICES_MAX:
-            y = _note(pieces, f"and {len(services) - number} more services", y)
+            y = _note(pieces, f"and {len(services) - number} more services: docker service ls", y)
             break
         service_tasks = [task for task in tasks.values() if task["service"] == key]
         pieces.append(
@@ -75,13 +75,16 @@ def draw(moment: Moment, width: int = WIDTH) -> tuple[list[Piece], float]:
         stripe = stripes.get(entry["service"], "var(--soft)")
         pieces.append(Piece(f"t{key}", _PAD, y, _draw_unassigned_task(entry, rows, stripe, width)))
         y += _TWO_H + 4
+    if len(unassigned) > _TASKS_MAX:
+        count = len(unassigned) - _TASKS_MAX
+        y = _note(pieces, f"Tasks without a node: {count} more, in docker service ps", y)
     return pieces, y
 
 
 def _note(pieces: list[Piece], text: str, y: float) -> float:
     drawing = Shapes()
     drawing.text(4, 17, text, classes="s")
-    pieces.append(Piece(f"note {text[:8]}", _PAD, y, drawing))
+    pieces.append(Piece(f"note {text}", _PAD, y, drawing))
     return y + _SERVICE_H
 
 
@@ -110,7 +113,7 @@ def _nodes(
         key=lambda entry: (entry[1]["role"] != "manager", entry[1]["name"]),
     )
     for begin in range(0, min(len(nodes), _NODES_MAX), columns):
-        row_nodes = nodes[begin : begin + columns]
+        row_nodes = nodes[begin : min(begin + columns, _NODES_MAX)]
         lists = [_tasks(key, moment.rows, tasks, stripes, card_w) for key, _ in row_nodes]
         height = _HEAD_H + max(12, *(sum(tall for *_, tall in entry) + 8 for entry in lists))
         for column, ((key, node), task_lines) in enumerate(zip(row_nodes, lists, strict=True)):
@@ -123,7 +126,7 @@ def _nodes(
                 at += tall
         y += height + _GAP
     if len(nodes) > _NODES_MAX:
-        y = _note(pieces, f"and {len(nodes) - _NODES_MAX} more nodes", y)
+        y = _note(pieces, f"and {len(nodes) - _NODES_MAX} more nodes: docker node ls", y)
     return y
 
 

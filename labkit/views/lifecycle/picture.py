@@ -249,12 +249,16 @@ def draw(state: Mapping[str, Any], width: int = WIDTH, taken: Collection[str] = 
     for container in state["containers"]:
         y += _container_row(drawing, container, y) + 6
     drawing.raw("</g>")
+    if omitted := state.get("omitted"):
+        drawing.text(_PAD, y + 14, f"and {omitted} more: docker ps -a", classes="s")
+        y += 24
     return drawing.document(y)
 
 
 def draw_still(state: Mapping[str, Any]) -> str:
     """Return the view as an SVG document that does not scroll, and so lists few containers."""
-    return draw({**state, "containers": state["containers"][:_STILL_ROWS_MAX]})
+    shown, omitted = state["containers"][:_STILL_ROWS_MAX], state["containers"][_STILL_ROWS_MAX:]
+    return draw({**state, "containers": shown, "omitted": len(omitted)})
 
 
 def _arrow(drawing: Drawing, arrow: Mapping[str, Any], taken: Collection[str]) -> None:
@@ -295,6 +299,9 @@ def _container_row(drawing: Drawing, container: Mapping[str, Any], top: int) -> 
     left, baseline = (430, top + 19) if is_wide else (_PAD + 4, top + 19 + _LINE)
     history = Shapes()
     x = float(left)
+    if earlier := container["steps"][:-_STEPS_MAX]:
+        history.text(x, baseline, f"{len(earlier)} earlier …", classes="s")
+        x += 90
     for step in container["steps"][-_STEPS_MAX:]:
         duration = step["stayed"] or f"since {step['time']}"
         width = 14 + 6.7 * len(f"{step['state']} {duration}")

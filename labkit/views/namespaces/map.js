@@ -17,11 +17,7 @@ export class NamespaceMap {
     this.hasChosenPicture = false;
     this.map = s("svg", { class: "lkn-map" });
     this.sees = s("svg", { class: "lkn-sees", role: "img" });
-    this.hosts = h("select", {
-      class: "lk-needs-kernel",
-      "aria-label": "Host",
-      onchange: () => this.model.send({ type: "host", name: this.hosts.value }),
-    });
+    this.hosts = h("div", { class: "lkn-hosts", role: "group", "aria-label": "Hosts" });
     this.cases = h("select", { "aria-label": "Shown on the map", onchange: () => this.showCase(this.cases.value) });
     this.showAll = button("", () => this.showCase("all"));
     for (const type of ["click", "keydown"]) this.map.addEventListener(type, (event) => this.choose(event));
@@ -34,7 +30,7 @@ export class NamespaceMap {
       h("option", { value: "map" }, "Map of the host"),
     );
     this.plumbingLabel = h("label", {}, this.plumbing, " Mounts and veth pairs");
-    this.controls = [this.pictures, this.hosts, this.cases, this.plumbingLabel];
+    this.controls = [this.pictures, this.cases, this.plumbingLabel];
   }
 
   get showsWalls() {
@@ -50,6 +46,11 @@ export class NamespaceMap {
     const key = event.target.closest("[aria-pressed]")?.dataset.key;
     if (!key || (event.type === "keydown" && ![" ", "Enter"].includes(event.key))) return;
     consume(event);
+    if (key === "show map") {
+      this.pictures.value = "map";
+      this.map.parentNode.focus();
+      return this.choosePicture();
+    }
     if (this.showsWalls) this.walledGroup = key.replace("show ", "");
     else this.chosen = key;
     this.draw();
@@ -69,6 +70,7 @@ export class NamespaceMap {
     if (isGone || ((scene.opening === "all" || scene.is_named) && !this.hasChosenCase))
       this.shownCase = scene.cases.length ? scene.opening : "";
     if (!this.hasChosenPicture) this.pictures.value = scene.opens_on_walls ? "walls" : "map";
+    this.drawHosts(state);
     this.drawControls(state);
     const plans = scene.plans.by_key[this.shownCase] ?? scene.plans.by_key.all;
     this.onDraw(this.showsWalls && plans.length ? this.drawWalls(state, plans) : this.drawMap(scene));
@@ -100,19 +102,28 @@ export class NamespaceMap {
     return { title: "Namespaces", say };
   }
 
-  drawControls({ scene, groups, host, hosts: summaries }) {
-    const { hosts, cases, showAll, shownCase } = this;
-    offer(
-      hosts,
-      summaries.map(([name, summary]) => [name, summary ? `${name}: ${summary}` : name]),
-      host.name,
-    );
-    offer(cases, [...scene.cases.map(({ key, title }) => [key, title]), ["all", "Everything"]], shownCase);
+  // A picture has one host. The others are in sight, with what runs on them, unless the view is about one named thing.
+  drawHosts({ scene, host, hosts: summaries }) {
+    const { hosts } = this;
     hosts.hidden = summaries.length < 2;
+    hosts.classList.toggle("lkv-more", scene.is_named);
+    while (hosts.children.length > summaries.length) hosts.lastChild.remove();
+    summaries.forEach(([name, summary], index) => {
+      const choose = () => this.model.send({ type: "host", name: tab.value });
+      const tab = hosts.children[index] ?? hosts.appendChild(button("", choose, { class: "lk-needs-kernel" }));
+      const label = `${name}: ${summary || "nothing runs"}`;
+      if (tab.textContent !== label) tab.textContent = label;
+      populateElement(tab, { value: name, "aria-pressed": String(name === host.name) }, []);
+    });
+  }
+
+  drawControls({ scene, groups }) {
+    const { cases, showAll, shownCase } = this;
+    offer(cases, [...scene.cases.map(({ key, title }) => [key, title]), ["all", "Everything"]], shownCase);
     cases.hidden = scene.cases.length < 2;
     const showsEverything = scene.cases.some(({ key, names }) => key === shownCase && names.length === groups.length);
     this.plumbingLabel.hidden = this.showsWalls;
-    showAll.hidden = this.showsWalls || cases.hidden || shownCase === "all" || showsEverything;
+    showAll.hidden = (this.showsWalls && scene.is_named) || cases.hidden || shownCase === "all" || showsEverything;
     showAll.textContent = `Show all ${scene.cases.filter(({ key }) => key !== "recent").length}`;
   }
 

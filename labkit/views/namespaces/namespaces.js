@@ -27,6 +27,7 @@ function render({ model, el }) {
     menu: map.controls,
     details: details.element,
   });
+  frame.picture.before(map.hosts);
   el.replaceChildren(frameStyle(CSS), frame.element);
 
   function draw() {

@@ -8,6 +8,7 @@ process.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from textwrap import wrap
 from typing import TYPE_CHECKING, Any
 
 from labkit.views.common.frames import WIDTH, Placed, ShapePool
@@ -32,7 +33,7 @@ from labkit.views.namespaces.selection import (
     named_case,
     started_last,
 )
-from labkit.views.namespaces.state import distinct_colours, namespaces_state
+from labkit.views.namespaces.state import distinct_colours, is_pause, namespaces_state, pod_key
 from labkit.views.namespaces.walls import describe_walls, draw_walls
 
 if TYPE_CHECKING:
@@ -69,11 +70,22 @@ def describe(state: Mapping[str, Any], wanted: str = "") -> str:
         lines += confinement_lines(group["confinement"])
     if unlisted := [group for group in state["groups"] if group not in groups]:
         lines += ["", f"Also on this host, and not listed: {_counts(unlisted)}."]
+    if elsewhere := _elsewhere(state):
+        lines += ["", elsewhere]
     if state["others"]:
         lines += ["", f"{state['others']} other processes of this machine are not listed."]
     if state.get("error"):
         lines += ["", f"Not up to date: {state['error']}"]
     return "\n".join(lines)
+
+
+def _elsewhere(state: Mapping[str, Any]) -> str:
+    """Return what runs on the lab's other hosts and how to see it, or "" if nothing does."""
+    hosts = {name: runs for name, runs in state["hosts"] if runs and name != state["host"]["name"]}
+    if not hosts:
+        return ""
+    summaries = "; ".join(f"{summary} on {name}" for name, summary in hosts.items())
+    return f"Not on this host: {summaries}. To see one: %lab view namespaces {next(iter(hosts))}"
 
 
 def _counts(groups: Iterable[Mapping[str, Any]]) -> str:
@@ -182,7 +194,8 @@ def plans(
         by_key[key] = [
             {
                 "id": group["id"],
-                "title": f"The walls around the {group['kind']} {group['name']}",
+                "title": f"The walls around the {group['kind']} {group['name']}"
+                + (f" of Pod {group['pod']}" if group["pod"] else ""),
                 "say": describe_walls(group),
                 **draw_walls(
                     state, group, groups, pool, size, has_guest_slot=has_guest_slot
@@ -251,16 +264,12 @@ def _case(
 
 
 def _key(groups: list[Mapping[str, Any]]) -> str:
-    return str(groups[0]["pod"] or groups[0]["id"])
+    return str(pod_key(groups[0]) or groups[0]["id"])
 
 
 def _first(groups: Iterable[Mapping[str, Any]], placements: list[Placed]) -> str:
     """Return the key of the most isolated process; of equals, the topmost is in sight."""
-    isolation = {
-        f"pid:{group['main']}": group["own"]
-        for group in groups
-        if not (group["pod"] and group["name"] == "pause")
-    }
+    isolation = {f"pid:{group['main']}": group["own"] for group in groups if not is_pause(group)}
     chips = [placed for placed in placements if placed.key.startswith("pid:")]
     chips.sort(key=lambda placed: (-isolation.get(placed.key, -1), placed.y))
     return chips[0].key if chips else ""
@@ -285,6 +294,9 @@ def draw(state: Mapping[str, Any], wanted: str = "") -> str:
     groups = named_case(state, wanted) or state["groups"]
     confined = [group for group in groups if group["confinement"]]
     y += 48
+    for line in wrap(_elsewhere(state), 140) if wanted in ("", ALL) else ():
+        drawing.text(_PAD, y + 12, line, classes="s")
+        y += 18
     drawing.begin_details(y)
     for number, group in enumerate(confined):
         x, top = _PAD + number % 2 * (_CARD + _PAD), y + number // 2 * (HEIGHT + 30)

@@ -15,7 +15,7 @@ from typing import Any
 from labkit.views.common import diagram
 from labkit.views.common.frames import WIDTH, Placed, ShapePool
 from labkit.views.common.svg import Shapes, fit, fit_name
-from labkit.views.namespaces.state import KINDS
+from labkit.views.namespaces.state import KINDS, is_pause, pod_key
 
 _WORDS = {"pid": "processes", "uts": "host name", "net": "network", "mnt": "mounts"}
 """The namespaces that a newcomer can observe, in words that need no introduction."""
@@ -26,8 +26,11 @@ _CHIPS_MAX, _HOST_W = 4, 132
 ROOMY_MAX = 3
 """The most containers that fit a laptop's screen with all their processes."""
 _TILE_W, _TILE_H, _TILE_PAD = 138, 50, 6
+_POD_HEAD_H, _POD_ROW_H, _PAUSE_W, _POD_COLUMNS_MAX = 26, 38, 104, 3
+_TITLE_CHARACTER_W = 8
 
 Process = Mapping[str, Any]
+Group = Mapping[str, Any]
 
 
 @dataclass(slots=True)
@@ -69,7 +72,7 @@ def nest(state: Mapping[str, Any]) -> Region:
                 for pid, process in processes.items()
                 if pid in inside
             }
-            title = title_of(list(owners.values()))
+            title = title_of(list(owners.values()), is_nested=parent.key != "host")
             child = Region(
                 f"region:{common[0][0]}:{common[0][1]}:{min(inside)}",
                 "" if title == parent.title else title,
@@ -101,11 +104,13 @@ def _own_colour(state: Mapping[str, Any], group: Mapping[str, Any]) -> str:
     return diagram.PLAIN
 
 
-def title_of(owners: Sequence[Mapping[str, Any]]) -> str:
-    """Return the title of the region that holds these groups."""
+def title_of(owners: Sequence[Mapping[str, Any]], *, is_nested: bool = False) -> str:
+    """Return the title of the region that holds these groups. The outermost names their Pod."""
     if any(owner["kind"] == "testbed" for owner in owners):
         return "Testbed"
-    pods = {owner["pod"] for owner in owners}
+    pods = set(map(pod_key, owners))
+    if len(owners) == 1 and is_pause(owners[0]) and not is_nested:
+        return f"Pod {owners[0]['pod']}: only pause runs"
     if len(owners) > 1 and len(pods) == 1 and all(pods):
         return f"Pod {owners[0]['pod']}"
     if len(owners) == 1:
@@ -177,7 +182,7 @@ def _region(region: Region, width_max: float, pool: ShapePool) -> _Block:
     lines = [_kinds_in_words(region)]
     if region.kinds_of_host:
         lines.append(f"the host’s {', '.join(_WORDS[kind] for kind in region.kinds_of_host)}")
-    title_width = min(8.6 * len(region.title) + 4, 400) if region.title else 0
+    title_width = min(8.6 * len(region.title) + 4, 600) if region.title else 0
     words_width = _CHARACTER_W * max(map(len, lines))
     inner = max(content.width, words_width, title_width)
     is_one_line = title_width + words_width <= inner and not lines[1:]
@@ -243,12 +248,16 @@ def _shared_first(regions: Sequence[Region]) -> list[Region]:
 
 def draw_tiles(state: Mapping[str, Any], pool: ShapePool) -> tuple[list[Placed], float]:
     """Return a map like `draw_map`'s, with one tile for each container and its main process."""
-    host = nest(state)
-    content, shapes = _tiles(host, WIDTH - 2 * _PAD - 4, pool), Shapes()
+    pods: dict[str, list[Mapping[str, Any]]] = {}
+    for group in state["groups"]:
+        pods.setdefault(pod_key(group), []).append(group)
+    host, width = nest({**state, "groups": pods.pop("", [])}), WIDTH - 2 * _PAD - 4
+    blocks = [_pod_grid(list(pods.values()), width, pool), _tiles(host, width, pool)]
+    content, shapes = _rows([block for block in blocks if block.parts], width), Shapes()
     height = content.height + 30 + _GAP
     diagram.region(shapes, 1, 1, WIDTH - 2, height)
     shapes.text(_PAD + 2, 21, fit(host.title, 300, 14), size=14, classes="b")
-    note = "For all processes of a container, choose it in the list."
+    note = "Each tile is a container’s main process. Under More, choose one to see them all."
     shapes.text(WIDTH - _PAD - 2, 21, note, classes="s", anchor="end")
     return [Placed("host", pool.add(shapes), 0, 0), *content.at(_PAD + 2, 30)], height + 2
 
@@ -296,3 +305,48 @@ def _tile(process: Process, pool: ShapePool) -> _Block:
     shapes.text(7, 30, fit(process["command"], _TILE_W - 10, 11, mono=True), size=11, classes="m")
     shapes.text(7, 44, fit(note, _TILE_W - 8, 11), size=11)
     return _Block(_TILE_W, _TILE_H, [Placed(f"pid:{process['pid']}", pool.add(shapes), 0, 0)])
+
+
+def _pod_grid(pods: Sequence[Sequence[Group]], width: float, pool: ShapePool) -> _Block:
+    """Lay out Pods in columns that are wide enough for their names, the learner's first."""
+    pods = sorted(pods, key=lambda groups: (groups[0]["is_system"], pod_key(groups[0])))
+    needed = max((_TITLE_CHARACTER_W * len(_pod_title(groups[0])) for groups in pods), default=0)
+    columns = max(1, min(_POD_COLUMNS_MAX, int((width + _GAP) // (needed + 3 * _GAP))))
+    card_width = int((width + _GAP) / columns - _GAP)
+    return _rows([_pod_card(groups, card_width, pool) for groups in pods], width)
+
+
+def _pod_title(group: Group) -> str:
+    namespace = group["pod_namespace"]
+    return f"Pod {group['pod']}" + ("" if namespace == "default" else f" · {namespace}")
+
+
+def _pod_card(groups: Sequence[Group], width: float, pool: ShapePool) -> _Block:
+    """Draw a Pod: its pause container on the left, and a row for each other container."""
+    containers = [group for group in groups if not is_pause(group)]
+    left, pitch = _PAUSE_W + 2 * _TILE_PAD, _POD_ROW_H + _TILE_PAD
+    rows_height, row_width = max(1, len(containers)) * pitch, width - left - _TILE_PAD
+    height, shapes, tiles = _POD_HEAD_H + rows_height, Shapes(), []
+    diagram.box(shapes, 0, 0, width, height, diagram.NET, radius=10)
+    shapes.text(_GAP, 18, fit_name(_pod_title(groups[0]), width + 20, 13), size=13, classes="b")
+    if not containers:
+        box = left, _POD_HEAD_H, row_width, _POD_ROW_H
+        diagram.box(shapes, *box, diagram.PLAIN, dashed=True, tint=0)
+        shapes.text(left + 8, _POD_HEAD_H + 23, "no other container runs", classes="s")
+    for group in groups:
+        tile, main = Shapes(), next(p for p in group["processes"] if p["pid"] == group["main"])
+        if is_pause(group):
+            x, y, size, colour = _TILE_PAD, 0, (_PAUSE_W, rows_height - _TILE_PAD), diagram.PLAIN
+            is_hosts = any(t["kind"] == "net" and t["state"] == "host" for t in group["tiles"])
+            note = "node’s network" if is_hosts else "holds network"
+        else:
+            x, y, size = left, containers.index(group) * pitch, (row_width, _POD_ROW_H)
+            colour, note = diagram.WORK, main["command"]
+        tile.raw(f"<title>{escape(group['name'])}: {escape(main['command'])}</title>")
+        _process_box(tile, *size)
+        diagram.box(tile, 0, 0, *size, colour, tint=0.14)
+        tile.text(8, 16, fit_name(group["name"], size[0] - 8, 12.5), size=12.5, classes="b")
+        tile.text(8, 31, fit(note, size[0] - 4))
+        tiles.append(Placed(f"pid:{group['main']}", pool.add(tile), x, _POD_HEAD_H + y))
+    outline = Placed(f"pod:{pod_key(groups[0])}", pool.add(shapes), 0, 0)
+    return _Block(width, height, [outline, *tiles])

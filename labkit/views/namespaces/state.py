@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from labkit.views.common import diagram
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import text_on
 from labkit.views.namespaces.confinement import confinement_state
@@ -70,7 +71,8 @@ def namespaces_state(
             "processes": _as_tree(processes),
         },
         "hosts": [
-            [hostnames.get(name, name), _summary(entries)] for name, entries in workloads.items()
+            [hostnames.get(name, name), _summary(entries, data.get("boxes", {}).get(name, ()))]
+            for name, entries in workloads.items()
         ],
         "groups": groups,
         "holders": holders,
@@ -82,11 +84,14 @@ def namespaces_state(
     }
 
 
-def _summary(workloads: list[Mapping[str, Any]]) -> str:
-    """Count a host's pods, tasks and other containers."""
+def _summary(workloads: list[Mapping[str, Any]], boxes: Sequence[str]) -> str:
+    """Count a host's pods, tasks, other containers and boxes."""
     distinct = {(entry["kind"], entry.get("namespace"), entry["name"]) for entry in workloads}
     counts = sorted(Counter(kind for kind, *_ in distinct).items())
-    return ", ".join(f"{count} {kind}{'s' * (count > 1)}" for kind, count in counts)
+    parts = [f"{count} {kind}{'s' * (count > 1)}" for kind, count in counts]
+    if boxes:
+        parts.append(f"{len(boxes)} box{'es' * (len(boxes) > 1)}")
+    return ", ".join(parts)
 
 
 def _holders(groups: list[dict[str, Any]], host: Mapping[str, int]) -> dict[str, str]:
@@ -114,7 +119,8 @@ def distinct_colours(
 ) -> dict[str, str]:
     """Return the namespaces' colours, changed so that the groups of one map repeat none.
 
-    A host can run more containers than there are colours.
+    A host can run more containers than there are colours. A node runs many Pods, so their colours
+    are the same in each: one for what a Pod shares, one for a container, and grey for pause.
     """
     holders: dict[str, str] = state["holders"]
     colours = {holder: state["colours"][key] for key, holder in holders.items()}
@@ -130,7 +136,23 @@ def distinct_colours(
             if colours[holder] in used.values():
                 colours[holder] = _free_colour(used)
             used[holder] = colours[holder]
+    in_pods = {group["id"]: group for group in state["groups"] if group["pod"]}
+    for holder in colours:
+        first, *others = holder.split()
+        if first in in_pods:
+            own = diagram.PLAIN if is_pause(in_pods[first]) else diagram.WORK
+            colours[holder] = diagram.NET if others else own
     return {key: colours[holder] for key, holder in holders.items()}
+
+
+def is_pause(group: Mapping[str, Any]) -> bool:
+    """Return whether a group is the container that holds a Pod's namespaces."""
+    return bool(group["pod"]) and group["name"] == "pause"
+
+
+def pod_key(group: Mapping[str, Any]) -> str:
+    """Return what identifies a group's Pod on its node, or "" if it is in none."""
+    return f"{group['pod_namespace']}/{group['pod']}" if group["pod"] else ""
 
 
 def _free_colour(memory: Mapping[str, str]) -> str:
@@ -172,6 +194,7 @@ def _group(
         "kind": kind,
         "name": name,
         "pod": pod,
+        "pod_namespace": workload.get("namespace", ""),
         # The group that a container of the learner's own runtime has for its host.
         "testbed": f"testbed:{key[1].partition('/')[0]}" if "/" in key[1] else "",
         "is_system": workload.get("namespace") == "kube-system",

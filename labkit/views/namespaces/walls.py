@@ -23,7 +23,7 @@ _SIDES = {"uts": (-1, -1), "pid": (-1, 1), "net": (1, -1), "mnt": (1, 1)}
 """Where the types with visible contents are: left or right, and up or down."""
 _ROOF = {"ipc": "messages", "cgroup": "tree", "user": "IDs"}
 _HEIGHT, _HEIGHT_MAX, _WIDTH_MIN = 390, 520, 590
-_CHOICES_H, _CHOICE_W, _ROOT_H, _CARD_H = 40, 150, 58, 72
+_CHOICES_H, _CHOICE_W, _MORE_W, _ROOT_H, _CARD_H = 40, 150, 92, 58, 72
 _WALL, _RADIUS, _EDGE = 9, 31, 4
 
 State = Mapping[str, Any]
@@ -84,16 +84,20 @@ def _own_kinds(group: Group) -> set[str]:
 def _choices(
     chosen: Group, groups: Sequence[Group], width: float, *, has_guest_slot: bool
 ) -> Iterator[Part]:
-    """Yield a tab for each process, as far as they fit, and the place of the guest."""
-    guest, count = find_guest(groups), int(width // _CHOICE_W) - has_guest_slot
-    pitch = min(190, width / max(1, min(len(groups), count + bool(guest)) + has_guest_slot))
-    shown = groups[: count + bool(guest)]
+    """Yield a tab for each process, the place of the guest, and a count of those that do not fit."""
+    guest = find_guest(groups)
+    count = int(width // _CHOICE_W) - has_guest_slot + bool(guest)
+    shown = groups[:count]
+    more_width = _MORE_W if groups[count:] else 0
+    pitch = min(190, (width - more_width) / max(1, len(shown) + has_guest_slot))
     for number, group in enumerate(shown):
         tab, walls = Shapes(), len(_own_kinds(group))
         tint = "40" if group is chosen else "14"
         stroke = "var(--focus)" if group is chosen else "none"
         tab.rect(0, 0, pitch - 10, 28, fill=diagram.CONTROL + tint, stroke=stroke, stroke_width=2)
         label = f"{fit_name(group['name'], pitch - 90)}: {walls} wall{'s' * (walls != 1)}"
+        if pitch < _CHOICE_W - 15 and more_width:
+            label = fit_name(group["name"], pitch - 24)
         tab.text(10, 18.5, label, size=12.5, classes="b" if group is chosen else "")
         yield f"show {group['id']}", tab, _EDGE + number * pitch, _EDGE
         if group is guest:
@@ -105,6 +109,11 @@ def _choices(
         slot.rect(0, 0, pitch - 10, 28, fill="var(--back)", stroke="var(--focus)", dash="5 4")
         slot.text(10, 18.5, "+ Start a guest", size=12.5, classes="b")
         yield GUEST_KEY, slot, _EDGE + len(shown) * pitch, _EDGE
+    if more_width:
+        more = Shapes()
+        more.rect(0, 0, more_width - 10, 28, fill=f"{diagram.CONTROL}14")
+        more.text(8, 18.5, f"+ {len(groups) - count} more", size=12.5)
+        yield "show map", more, _EDGE + width - more_width, _EDGE
 
 
 class _Room:
@@ -173,7 +182,8 @@ class _Room:
         if is_own:
             title, lines = f"Own {WORDS[kind]}", contents_of(self._state, kind, self._group, [])
             if tile["with"]:
-                title, lines = "Shared with", [tile["with"][0], *lines[:2]]
+                title = f"Shared with {len(tile['with'])}" if tile["with"][1:] else "Shared with"
+                lines = [", ".join(tile["with"]), *lines[:2]]
             colour = diagram.NET if tile["with"] else diagram.WORK
             card = _card(title, lines, colour, (self._inner_w, _CARD_H))
             yield room_key(kind, tile["inode"]), card, inner_x, y
@@ -201,11 +211,9 @@ class _Room:
             diagram.arrow(way, (own_x - width / 2, y), (host_x + width / 2 + 2, y), dashed=True)
             way.text(self._x, y - 10, "lies within", anchor="middle")
         elif not is_hosts:
-            # A root directory is no namespace, so this must not count as one of the walls.
-            way.raw(
-                f'<path d="M{self._x - self._half:g} {self._bottom + 3:g}H{self._x - 24:g}'
-                f'V{self._height - _EDGE:g}" fill="none" stroke="var(--soft)" stroke-width="2"/>'
-            )
+            # A root directory is no namespace, so this must not look like one of the walls.
+            way.text(self._x, y - 2, "✕ no way", classes="b", anchor="middle")
+            way.text(self._x, y + 13, "between", classes="b", anchor="middle")
         yield "way", way, 0, 0
         size = (width, _ROOT_H)
         title = "Its root directory: the host’s" if is_hosts else "Host’s root directory"

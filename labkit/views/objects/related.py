@@ -6,6 +6,7 @@ They are drawn below the workload's graph, and broken references are marked.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from html import escape
 from typing import NamedTuple
 
 from labkit.base.types import JsonDict
@@ -15,7 +16,8 @@ from labkit.views.common.svg import Shapes, fit, fit_name
 from labkit.views.objects.records import kind_of, name_of
 from labkit.views.objects.state import Moment
 
-_EDGE, _WIDTH, _HEIGHT, _GAP, _CHIP = 5, 156, 36, 8, 126
+_EDGE, _WIDTH, _HEIGHT, _GAP, _CHIP = 5, 156, 36, 8, 72
+_CHIP_H, _ARROW_W = 22, 28
 
 
 class RelatedObject(NamedTuple):
@@ -85,6 +87,7 @@ def _service(
         yield RelatedObject(service["key"], service["uid"], problem, True, pods, listing)
     else:
         count = f"{len(addresses['ready'])} ready"
+        count += f", {len(addresses['waiting'])} not ready" if addresses["waiting"] else ""
         yield RelatedObject(service["key"], service["uid"], count, False, pods, listing)
 
 
@@ -109,11 +112,11 @@ def place_related(
     """Draw the related objects starting at `y` and return the next y position."""
     for link in links:
         things.append(Placed(link.uid, pool.add(_box(link)), _EDGE, y))
-        target = _target(link, width - _WIDTH - 2 * _EDGE)
+        target, height = _target(link, width - _WIDTH - 2 * _EDGE)
         things.append(
             Placed(link.endpoints or f"{link.uid} to", pool.add(target), _EDGE + _WIDTH, y)
         )
-        y += _HEIGHT + _GAP
+        y += height + _GAP
     return y
 
 
@@ -127,24 +130,24 @@ def _box(link: RelatedObject) -> Shapes:
     return box
 
 
-def _target(link: RelatedObject, width: float) -> Shapes:
-    """Draw the line from an object's box, and what it leads to."""
-    shapes, x = Shapes(), 28.0
+def _target(link: RelatedObject, width: float) -> tuple[Shapes, float]:
+    """Draw the line from an object's box, and what it leads to. Return their height too."""
+    shapes, room = Shapes(), width - _ARROW_W
     colour = diagram.BAD if link.is_missing else "var(--soft)"
-    diagram.arrow(shapes, (2, _HEIGHT / 2), (x - 4, _HEIGHT / 2), colour=colour)
-    shown = link.pods[: int((width - x) // _CHIP)]
+    diagram.arrow(shapes, (2, _HEIGHT / 2), (_ARROW_W - 4, _HEIGHT / 2), colour=colour)
     label = f"✗ {link.said}" if link.is_missing else link.said
     if link.pods:
         label = f"endpoints: {label}"
-    if len(shown) < len(link.pods):
-        label += f" ({len(link.pods) - len(shown)} not shown)"
     classes = "b" if link.is_missing else "s"
-    shapes.text(x, 12 if shown else 22, fit(label, width - x), classes=classes)
-    for name, readiness in shown:
-        is_ready = readiness == "ready"
+    shapes.text(_ARROW_W, 12 if link.pods else 22, fit(label, room), classes=classes)
+    across, row = max(1, int(room // _CHIP)), 0
+    for number, (name, readiness) in enumerate(link.pods):
+        row, column = divmod(number, across)
+        x, y, is_ready = _ARROW_W + column * _CHIP, 17 + row * _CHIP_H, readiness == "ready"
         colour = diagram.WORK if is_ready else diagram.PLAIN
-        diagram.box(shapes, x, 17, _CHIP - 6, 19, colour, dashed=not is_ready)
-        short = name if len(name) <= 6 else f"…{name[-5:]}"
-        shapes.text(x + 6, 31, f"{short} {'ready' if is_ready else 'not ready'}")
-        x += _CHIP
-    return shapes
+        shapes.raw(f"<g><title>{escape(name)} is {'ready' if is_ready else 'not ready'}</title>")
+        diagram.box(shapes, x, y, _CHIP - 5, 19, colour, dashed=not is_ready)
+        ending = name if len(name) <= 6 else name[-5:]
+        shapes.text(x + 6, y + 14, f"{'✓' if is_ready else '✕'} {ending}")
+        shapes.raw("</g>")
+    return shapes, _HEIGHT + row * _CHIP_H

@@ -189,6 +189,9 @@ def _ladder(drawing: Drawing, journey: Mapping[str, Any], y: float) -> float:
                          classes="b")  # fmt: skip
             y += 30
         y = _rung(drawing, journey["stations"][step["at"]], step, number, y)
+    if later := journey["steps"][_STEPS_MAX:]:
+        drawing.text(_PAD, y + 16, f"and {len(later)} more steps, in the live view", classes="s")
+        y += 24
     return y
 
 

@@ -131,7 +131,7 @@ def _server(
     radius: float,
 ) -> None:
     x, y = position
-    up, term = state["up"], state["term"]
+    up, term = state["up"], "unknown" if state.get("is_unread") else state["term"]
     leads = up and state["role"] == "leader"
     edge = _role_colour(state)
     fill = f"{edge}33" if up else "none"
@@ -161,7 +161,7 @@ def _below(trace: RaftTrace, state: Mapping[str, Any]) -> str:
         return f"{len(state['votes'])} of {quorum(state['config'])}"
     if state["vote"]:
         return f"→ {trace.name(state['vote']).replace('manager-', 'm')}"
-    return "no vote"
+    return "" if state.get("is_unread") else "no vote"
 
 
 def _arc(x: float, y: float, radius: float, share: float) -> str:
@@ -203,7 +203,8 @@ def _logs(drawing: Drawing, trace: RaftTrace, at: int, x: float, y: float) -> fl
             if index >= start:
                 _cell(drawing, left + (index - start) * cell, top, cell, term,
                       committed=index <= state["commit"])  # fmt: skip
-        drawing.text(left, top + 33, _progress_label(node, state, leader), size=10, classes="s")
+        label = "unknown" if state.get("is_unread") else _progress_label(node, state, leader)
+        drawing.text(left, top + 33, label, size=10, classes="s")
     return y + 20 + len(states) * row
 
 

@@ -36,11 +36,12 @@ export function logsAt({ trace, at }, width) {
       baseline = isCrowded ? top + 16 : top - 7,
       peer = leader?.peers[node];
     const progress = peer ? ` · matchIndex ${peer[1]}, nextIndex ${peer[0]}` : "";
-    const facts = [
+    const known = [
       `committed ${s.commit}, applied ${s.applied}${progress}`,
       `committed ${s.commit}${progress}`,
       `committed ${s.commit}`,
     ];
+    const facts = s.is_unread ? ["unknown until it starts", "unknown"] : known;
     parts.push(
       `<g><title>${esc(facts[0])}</title><text x="12" y="${baseline}" font-size="13" class="b">${esc(trace.name(node))}</text>`,
     );

@@ -139,6 +139,9 @@ def describe(trace: RaftTrace, at: int) -> str:
         state = trace.state(node, at)
         if state is None:
             continue
+        if state.get("is_unread"):
+            lines.append(_row(trace.name(node), role_of(state), "unknown until it starts"))
+            continue
         vote = trace.name(state["vote"]) if state["vote"] else "-"
         lines.append(
             _row(
@@ -178,7 +181,7 @@ def describe(trace: RaftTrace, at: int) -> str:
 def _row(*cells: object) -> str:
     widths = (11, 13, 5, 11, 7, 7)
     return "  " + " ".join(
-        [f"{cell!s:<{width}}" for cell, width in zip(cells, widths, strict=False)]
+        [f"{cell!s:<{width}}" for cell, width in zip(cells[:-1], widths, strict=False)]
         + [str(cells[-1])]
     )
 

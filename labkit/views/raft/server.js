@@ -12,7 +12,7 @@ const circle = ([x, y], radius, attributes) => `<circle cx="${n1(x)}" cy="${n1(y
 function roleName(server) {
   if (!server.up) return "down";
   if (server.removed) return "removed";
-  return server.paused ? "paused" : server.role.replace("_", "-");
+  return server.paused ? "paused" : server.role.replace("pre_candidate", "pre-vote");
 }
 
 // Returns the lines that the picture shows. A small disc has room for less.
@@ -21,7 +21,7 @@ function shownLines(trace, node, server, radius) {
   return {
     isLarge,
     name: isLarge ? trace.name(node) : trace.name(node).replace("manager-", "m"),
-    role: roleName(server).replace("pre-candidate", "pre-vote"),
+    role: roleName(server),
     vote: voteLabel(trace, server, isLarge),
   };
 }
@@ -29,6 +29,7 @@ function shownLines(trace, node, server, radius) {
 // It begins with the words in the picture, by which a user of voice control names the server.
 export function describeServer(trace, node, server) {
   const { name, role, vote } = shownLines(trace, node, server, serverRadius(trace.nodes.length));
+  if (server.is_unread) return `${name}: ${role}, term unknown`;
   const ownVote = server.vote ? `voted for ${trace.name(server.vote)}` : "no vote";
   const log = `committed ${server.commit}, log of ${server.first + server.log.length - 1}`;
   return `${name}: ${role}, term ${server.term}, ${vote || ownVote}, ${log}`;
@@ -78,7 +79,7 @@ function labels(trace, node, server, [x, y], radius, showsVote) {
   return (
     text(isLarge ? -9 : -10, name.length < 4 ? 17 : 13, name, "b") +
     text(isLarge ? 8 : 7, isLarge ? 13 : 12, sign + role[0].toUpperCase() + role.slice(1), isLarge ? "b" : "") +
-    text(isLarge ? 25 : 21, isLarge ? 13 : 12, `term ${server.term}`) +
+    text(isLarge ? 25 : 21, isLarge ? 13 : 12, `term ${server.is_unread ? "unknown" : server.term}`) +
     (vote && showsVote ? text(isLarge && y < 2 * radius ? -radius - 13 : radius + 21, 12, vote, "h") : "")
   );
 }

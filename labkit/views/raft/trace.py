@@ -197,7 +197,7 @@ class TraceNarrator:
             return ""
         if "role" in now and event["kind"] != "crash":
             term = now.get("term", before.get("term", 0))
-            role = str(now["role"]).replace("_", "-")
+            role = str(now["role"]).replace("pre_candidate", "in a pre-vote")
             phrases.append(f"{server} is now {role} in term {term}")
         elif now.get("term", 0) > before.get("term", 0):
             phrases.append(f"{server} moves to term {now['term']}")
@@ -460,7 +460,7 @@ def role_of(state: Mapping[str, Any]) -> str:
         return "paused"
     if state.get("removed"):
         return "removed"  # it runs on, because the news has not reached it
-    return str(state["role"]).replace("_", "-")
+    return str(state["role"]).replace("pre_candidate", "pre-vote")
 
 
 def in_flight(flights: Sequence[Flight], at: int) -> list[Flight]:

@@ -229,7 +229,7 @@ def request_story(
     if destination in services:  # no endpoint is known to have been chosen
         shown, hidden = list(endpoints[:_ENDPOINTS_MAX]), len(endpoints[_ENDPOINTS_MAX:])
     notes = [f"Endpoints now: {len(endpoints)}"] if endpoints else []
-    notes += [f"{hidden} not shown"] if hidden else []
+    notes += [f"{hidden} of them not drawn"] if hidden else []
     frames = path_frames(steps, shown, outcome, pool, " · ".join(notes), is_direct=via == "direct")
     return _story(
         f"The path of {title_of(legs[0])}",
@@ -281,6 +281,13 @@ def _story(title: str, facts: list[str], pool: ShapePool, frames: list[Frame]) -
 # -- without a request ------------------------------------------------------------------------
 
 
+def _first_lines(lines: Sequence[str], limit: int) -> Sequence[str]:
+    """Return at most `limit` lines, of which the last counts those that are left out."""
+    if len(lines) <= limit:
+        return lines
+    return [*lines[: limit - 1], f"and {len(lines) - limit + 1} more"]
+
+
 def _not_followed(service: Mapping[str, Any], backends: OtherBackends) -> JsonDict:
     """Build the view of a Service that does not lead only to Pods, from its configuration."""
     pool, shapes, spec = ShapePool(), Shapes(), service["spec"]
@@ -292,8 +299,7 @@ def _not_followed(service: Mapping[str, Any], backends: OtherBackends) -> JsonDi
     diagram.arrow(shapes, (200, 57), (330, 57), dashed=True)
     shapes.text(265, 48, "configured, not tried", size=12, classes="s", anchor="middle")
     diagram.region(shapes, 330, 14, WIDTH - 334, 84)
-    names = backends.names
-    lines = names if len(names) <= 4 else [*names[:3], f"and {len(names) - 3} more"]
+    lines = _first_lines(backends.names, 4)
     for number, line in enumerate(lines):
         y = 70 - 8.5 * len(lines) + 17 * number
         shapes.text(338, y, fit(line, WIDTH - 346, 13, mono=True), size=13, classes="m")
@@ -320,7 +326,7 @@ def _broken(name: str, namespace: str, missing: Mapping[str, Any]) -> JsonDict:
     )
     shapes.text(338, 34, fit(head, WIDTH - 346, 13), size=13, classes="s")
     entries = missing["pods"] if missing["chosen"] else missing["near"] or ["no such label"]
-    for line, text in enumerate(entries[:3]):
+    for line, text in enumerate(_first_lines(entries, 3)):
         shapes.text(
             338, 54 + 17 * line, fit(text, WIDTH - 346, 13, mono=True), size=13, classes="m"
         )

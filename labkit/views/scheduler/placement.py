@@ -33,6 +33,8 @@ class PlacementStep(NamedTuple):
 
 def placement_state(title: str, steps: Sequence[PlacementStep], suffix: str = "") -> JsonDict:
     """Build the state of a view that opens on the last step. Names are shown without `suffix`."""
+    if len(steps) > _STEPS_MAX:
+        title += f" (the last {_STEPS_MAX} of {len(steps)} steps)"
     pool, frames, steps = ShapePool(), [], steps[-_STEPS_MAX:]
     groups = [_pods_by_node(step) for step in steps]
     # Every frame has the same layout, so that only the Pods move.

@@ -134,7 +134,7 @@ def test_the_raft_table_shows_what_each_manager_believes() -> None:
     _, surface = ran("raft", "", GET=[MANAGER, down, lost])
     lines = surface.stdout.splitlines()
     assert lines[1].split() == [
-        "manager-1", "pre-candidate", "3", "-", "-", "1..5", "4", "4", "3",
+        "manager-1", "pre-vote", "3", "-", "-", "1..5", "4", "4", "3",
     ]  # fmt: skip
     assert lines[2].split()[1] == "down"
     assert "did not come up" in lines[3]

@@ -216,3 +216,19 @@ def test_references_of_an_earlier_revision_are_not_shown_as_missing():
         sets[-1]["uid"]
     }  # the old one is scaled down last
     assert [link.key for link in links_of(list(moments(past))[-1])] == [f"configmaps/default/{new}"]
+
+
+def test_a_service_shows_and_counts_every_endpoint():
+    past = copy.deepcopy(RECORDED)
+    for change in past["changes"]:
+        change["facts"]["labels"] = {"app": "one"}
+    last = past["changes"][-1]["revision"]
+    pods = {"ready": [f"one-aaaa{n}" for n in range(4)], "waiting": ["one-b", "one-c", "one-d"]}
+    changes = [
+        near("services/default/one", last + 1, {"selector": {"app": "one"}, "type": ""}),
+        near("endpoints/default/one", last + 2, pods),
+    ]
+    past["around"] = {"keys": [], "first": [], "changes": changes}
+    picture = still(objects_state(past, 500))
+    assert "4 ready, 3 not ready" in picture
+    assert (picture.count("✓ aaaa"), picture.count("✕ one-")) == (4, 3)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from types import SimpleNamespace
 from typing import Any
 
@@ -10,8 +11,9 @@ import pytest
 
 from labkit.base.errors import Conflict, NotFound
 from labkit.daemon.common import procfs
+from labkit.views.common.base import Pane
 from labkit.views.namespaces.comparison import aspects_of
-from labkit.views.namespaces.picture import describe, draw, scene
+from labkit.views.namespaces.picture import describe, draw, plans, scene
 from labkit.views.namespaces.regions import Region, nest
 from labkit.views.namespaces.selection import locate
 from labkit.views.namespaces.state import KINDS, distinct_colours, namespaces_state
@@ -206,3 +208,55 @@ def test_a_containers_user_is_not_named_after_an_account_of_the_host(monkeypatch
     monkeypatch.setattr(procfs, "read_proc", lambda *_: "PPid:\t1\nUid:\t101\t101\t101\t101\n")
     monkeypatch.setattr(procfs.pwd, "getpwuid", lambda _: SimpleNamespace(pw_name="postgres"))
     assert procfs.describe(os.getpid(), procfs.ProcessOwner(kind))["user"] == user
+
+
+def node_with(*pods: tuple[str, str, list[str]]) -> dict[str, Any]:
+    """Return the state of a node with these Pods: a namespace, a name and container names each."""
+    data = namespaces_example()
+    model = next(process for process in data["processes"] if process["pid"] == 905)
+    data["processes"], data["workloads"] = [], {"default": [], "kube-1": []}
+    data["host"] |= {"name": "kube-1", "is_node": True}
+    for number, (namespace, pod, containers) in enumerate(pods):
+        for container in ("POD", *containers):
+            pid = 1000 + len(data["processes"])
+            owner = {"kind": "container", "id": f"c{pid}", "name": f"k8s_{pid}"}
+            own = model["namespaces"] | dict.fromkeys(PRIVATE, pid) | {"net": number, "ipc": number}
+            data["processes"] += [model | {"pid": pid, "pids": [pid, 1], "owner": owner}]
+            data["processes"][-1]["namespaces"] = own
+            workload = {"kind": "pod", "name": pod, "namespace": namespace, "container": container}
+            data["workloads"]["kube-1"].append({"id": owner["id"], **workload})
+    data["workloads"]["default"] = [{"id": "mine", "kind": "container", "name": "mine"}]
+    return namespaces_state(data | {"boxes": {"default": ["box"]}})
+
+
+def test_the_map_of_a_node_says_what_runs_on_other_hosts() -> None:
+    state = node_with(("default", "shop", ["web"]))
+    for picture in (draw(state), describe(state)):
+        assert "Not on this host: 1 container, 1 box on default" in picture
+
+
+def test_a_pod_whose_containers_do_not_run_keeps_its_name() -> None:
+    state = node_with(("default", "typo", []))
+    assert [region.title for region in nest(state).children] == ["Pod typo: only pause runs"]
+
+
+def test_a_map_of_many_pods_has_each_whole_name_and_container_in_three_colours() -> None:
+    name = "storefront-checkout-5d78c9869d-x7k2p"
+    state = node_with(
+        ("default", name, ["web", "log"]), ("staging", name, ["web"]), ("default", "typo", [])
+    )
+    drawn = scene(state, "all")
+    markup = "".join(drawn["parts"][placed.part] for placed in drawn["map"])
+    for title in (f"Pod {name}", f"Pod {name} · staging", "Pod typo"):
+        assert f">{title}<" in markup
+    assert {placed.key for placed in drawn["map"]} >= {f"pid:{1000 + n}" for n in range(6)}
+    assert len(set(re.findall(r'fill="(#\w+)"', markup))) == 3
+    assert len({case["key"] for case in drawn["cases"]}) == 3
+
+
+def test_the_walls_count_the_processes_that_have_no_tab() -> None:
+    state = node_with(*[("default", f"shop-{n}", ["web"]) for n in range(5)])
+    drawn = plans(state, scene(state, "all"), Pane(600, 390))
+    parts = {key: drawn["parts"][part] for key, part, *_ in drawn["by_key"]["all"][0]["placements"]}
+    tabs = [key for key in parts if key.startswith("show container:")]
+    assert f"+ {10 - len(tabs)} more" in parts["show map"]

@@ -58,7 +58,7 @@ def test_a_namespace_of_two_containers_names_the_other() -> None:
     [
         ("host", "boot srv", []),
         ("below", "bin <b>", ["lies within"]),
-        ("apart", "bin <b>", []),
+        ("apart", "bin <b>", ["✕ no way", "between"]),
     ],
 )
 def test_the_root_directory_shows_its_way_to_the_hosts(

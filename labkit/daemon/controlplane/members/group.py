@@ -174,6 +174,8 @@ class Members:
         for member in self.members.values():
             if member.name not in self.held:
                 await self.start_member(member)
+            if not member.up:  # it records no event until it starts, but is still a member
+                self.recorder.trace.set_initial_state(member.number, member.state())
         if not self._has_places and not any(member.up for member in self.members.values()):
             failures = [m.failure for m in self.members.values() if m.failure is not None]
             await self.close()

@@ -424,8 +424,15 @@ class Member:
     # -- views --------------------------------------------------
 
     def state(self) -> JsonDict:
-        """Return the member's state for the Raft view."""
-        return picture(
+        """Return the member's state for the Raft view.
+
+        `is_unread` says that its disk has not been read, so that its term and log are unknown.
+        """
+        if not hasattr(self, "node"):
+            blank = Node(self.number, self._first, self._rng, self.settings.options)
+            state = picture(blank, up=False, paused=False, applied=0, unsynced=0)
+            return state | {"is_unread": True}
+        state = picture(
             self.node,
             up=self.up,
             paused=self.paused,
@@ -433,3 +440,4 @@ class Member:
             unsynced=len(self.node.effects.entries),
             entries_max=_SHOWN_ENTRIES,
         )
+        return state | {"is_unread": False}

@@ -70,7 +70,7 @@ def _anchor_pid(lab: Lab, node: str) -> int:
 
 async def namespaces(call: Call[Lab]) -> web.Response:
     """GET /v1/views/namespaces?node=NAME: return the processes of a node or the lab host, with
-    their namespaces and confinement. `workloads` lists what runs on every host.
+    their namespaces and confinement. `workloads` and `boxes` list what runs on every host.
     """
     from labkit.host.isolation.confinement import capability_catalogue
 
@@ -86,6 +86,7 @@ async def namespaces(call: Call[Lab]) -> web.Response:
     owners, host = owners_of(lab, node), host_namespaces(lab, node)
     host_pid = _anchor_pid(lab, node) or os.getpid()
     workloads = {name: engine.views.workloads() for name, engine in engines.items()}
+    boxes = [box.name for box in lab.boxes.living()]
     confinement = await confinements(lab, node)
     if node == lab.node and lab.testbeds:
         owners |= await asyncio.to_thread(owners_on_testbeds, dict(lab.testbeds))
@@ -101,6 +102,7 @@ async def namespaces(call: Call[Lab]) -> web.Response:
             },
             "hostnames": hostnames,
             "workloads": workloads,
+            "boxes": {lab.node: boxes},
             "processes": processes,
             "others": others,
             "contents": await asyncio.to_thread(namespace_contents, _without_machine(processes)),

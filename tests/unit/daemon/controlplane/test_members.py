@@ -1,15 +1,20 @@
 """The members of one store: who belongs to it, keys, restarts."""
 
 import asyncio
+import re
 
 import pytest
 
+from labkit.base.environment.real.addresses import UnixAddress
 from labkit.base.environment.real.cipher import AesGcm
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, Unavailable
 from labkit.cluster.store import Batch, Op
 from labkit.daemon.controlplane.members.group import Members
 from labkit.daemon.controlplane.members.keys import Locked
 from labkit.daemon.controlplane.members.settings import CLOCKS
+from labkit.views.raft.picture import describe
+from labkit.views.raft.present import Present
+from labkit.views.raft.trace import RaftTrace
 from tests.unit.daemon.controlplane.member_group import until
 
 TRIO = ("a", "b", "c")
@@ -179,3 +184,25 @@ async def test_without_a_quorum_the_store_gives_dockers_no_leader_error(short_tm
         await members.start_member(members.named("a"))
         await store.write(put("k", b"w"))
         assert await values(store, "k") == {"k": b"w"}
+
+
+@pytest.mark.parametrize("is_locked", [True, False])
+async def test_a_member_that_stays_down_after_a_restart_is_in_the_raft_view(short_tmp, is_locked):
+    async with Members(short_tmp, TRIO) as members:
+        await members.store("c").write(put("k"))
+        await members.store("c").confirm()
+
+    def place_of(_, name):  # like a node that is off, whose address does not exist
+        return UnixAddress(short_tmp / ("off/c" if name == "c" and not is_locked else f".{name}"))
+
+    async with Members(short_tmp, place_of=place_of, held=["c"] * is_locked) as members:
+        page = members.recorder.page(-1, 2000)
+        trace = RaftTrace.of(page)
+        text = describe(trace, len(trace.events) - 1)
+        assert "3 servers; a quorum is 2" in text
+        assert re.search(r"c +down +unknown" if is_locked else r"c +down +1 ", text)
+        assert "labkit chaos restart c" in [each["command"] for each in Present(page).actions()]
+        if is_locked:
+            await members.start_member(members.named("c"))
+            trace = RaftTrace.of(members.recorder.page(-1, 2000))
+            assert "unknown" not in describe(trace, len(trace.events) - 1)
