@@ -187,7 +187,9 @@ chapter.step(
     premises=[CONTROLLERS_OFF, KUBE_2_IS_OUT],
     waits=[
         Wait(
-            "the first change", "kubectl get rs shop -o jsonpath={.spec.replicas}", until="^[^3]"
+            "the referee",
+            "kubectl get rs shop -o jsonpath={.metadata.annotations}",
+            until="busy-day",
         ).after_cell()
     ],
 )

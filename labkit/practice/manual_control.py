@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, NotFound
 from labkit.base.lab.paths import LabPaths
-from labkit.base.polling import wait_until
 from labkit.client.controller.manual import Hold, Moves, is_manual, switch_on
 from labkit.client.kube import KubeClient
 from labkit.client.kube_api import KubeApi
@@ -18,8 +16,7 @@ from labkit.client.kubeconfig import KubeContext, read_context
 from labkit.client.targets.selection import other_cluster
 from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
-from labkit.views.objects.busy_day import DAY_S, days_of
-from labkit.views.objects.state import moments
+from labkit.practice.busy_day import Referee
 
 if TYPE_CHECKING:
     from labkit.client import Client, LabClient
@@ -67,12 +64,6 @@ TABLE = Tree(
     groups=(),
 )
 OFF = "The ReplicaSet controller and the scheduler are off. Their work is now yours."
-_DAY = (1, None, 2, None, 0)
-"""The events of `churn`: a number of replicas relative to the original, or None to delete a Pod."""
-_CHECK_S = 0.2
-_CATCH_UP_S = 30.0
-"""The second day begins after this even if Pods cannot become ready, as when no node is left."""
-_PATIENCE_S = 300.0
 
 
 def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str) -> int:
@@ -128,56 +119,15 @@ def churn(call: Call) -> None:
     If the learner then switches the controllers on, they get the same events for comparison.
     """
     with contextlib.closing(_manual_client(call)) as api:
-        moves = _moves(call, api)
-        replica_set = moves.replica_set("".join(call.args))
-        key, original = replica_set.key, replica_set.value["spec"]["replicas"]
-        try:
-            _busy_day(call, api, key, original)
-            if _wait_for_switch(api, _PATIENCE_S, was_manual=True):
-                # The controllers must not be scored on what the learner has left undone.
-                wait_until(lambda: _has_caught_up(call, api, key), _CATCH_UP_S, every_s=_CHECK_S)
-                _busy_day(call, api, key, original)
-        finally:
-            moves.scale(replica_set, original)
+        Referee(call, api, _namespace(call, api)).run()
 
 
-def _busy_day(call: Call, api: KubeApi, key: str, original: int) -> None:
-    """Apply the events of `_DAY` to a ReplicaSet, and print the result.
-
-    It ends early if the controllers are switched on or off.
-    """
-    was_manual = is_manual(api)
-    for change in _DAY:
-        due_at, moves = time.monotonic() + DAY_S / len(_DAY), _moves(call, api)
-        replica_set = moves.replica_set(key)
-        if change is not None:
-            replicas = original + change
-            moves.scale(replica_set, replicas)
-            call.surface.out(f"replicas: {replicas}\n")
-        elif pod := moves.lose_pod(replica_set):
-            call.surface.out(f"deleted {pod}\n")
-        if _wait_for_switch(api, due_at - time.monotonic(), was_manual=was_manual):
-            break
-    past = call.client.json("GET", "/v1/kube/past", query={"key": key})
-    for day in days_of(list(moments(past)), time.time())[-1:]:
-        call.surface.out(f"{day.result()}\n")
-
-
-def _has_caught_up(call: Call, api: KubeApi, key: str) -> bool:
-    """Return whether the controller reports exactly the desired Pods, all ready."""
-    replica_set = _moves(call, api).replica_set(key).value
-    status, desired = replica_set.get("status", {}), replica_set["spec"]["replicas"]
-    is_current = status.get("observedGeneration") == replica_set["metadata"]["generation"]
-    return bool(is_current and status["replicas"] == status.get("readyReplicas", 0) == desired)
-
-
-def _wait_for_switch(api: KubeApi, seconds: float, *, was_manual: bool) -> bool:
-    """Return whether the controllers are switched on or off within `seconds`."""
-    return wait_until(lambda: is_manual(api) != was_manual, seconds, every_s=_CHECK_S)
+def _namespace(call: Call, api: KubeApi) -> str:
+    return str(call.flags["namespace"] or api.context.namespace)
 
 
 def _moves(call: Call, api: KubeApi) -> Moves:
-    return Moves(api, call.flags["namespace"] or api.context.namespace)
+    return Moves(api, _namespace(call, api))
 
 
 def _manual_client(call: Call) -> KubeClient:

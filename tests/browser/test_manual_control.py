@@ -1,6 +1,7 @@
 """In 16.1 a learner does the work of the control plane in the docked view, on a laptop's screen."""
 
 import re
+from itertools import cycle
 
 import pytest
 
@@ -47,6 +48,34 @@ class Operator(Learner):
         wait_for_action(self.view)
         drag(self.view.locator(".lka-movable"), self.thing(node))
 
+    def covers_nothing(self):
+        picture = self.view.locator(".lkv-picture").bounding_box()
+        return self.view.locator(".lka-refusal").bounding_box()["y"] >= (
+            picture["y"] + picture["height"]
+        )
+
+    def score(self, player):
+        row = self.view.locator("[data-key=scores] text").all_text_contents()
+        start = next(number for number, text in enumerate(row) if text.startswith(player))
+        return int(next(text for text in row[start:] if text.isdecimal()))
+
+    def play_a_day(self):
+        """Make the move that the board asks for until the day is over, and return the score."""
+        again, nodes = self.view.get_by_role("button", name="Play again"), cycle("12")
+        while not again.count():
+            wait_for_action(self.view)
+            board = self.view.locator(".lkv-picture").text_content()
+            wanted, counted = map(int, re.search(r"wants (\d+), counts (\d+)", board).groups())
+            if self.view.locator(".lka-movable").count():
+                self.drag_pod(f"kube-{next(nodes)}")
+            elif counted < wanted:
+                self.view.get_by_role("button", name="Create a Pod").click()
+            elif counted > wanted:
+                pod = self.thing("Running").get_attribute("data-key")
+                self.view.locator(f"[data-control='delete {pod}']").click()
+        self.expect("The day is over")
+        return self.score("You")
+
 
 @pytest.mark.slow
 def test_the_learner_makes_each_move_in_the_view(browser):
@@ -83,16 +112,22 @@ def test_the_learner_makes_each_move_in_the_view(browser):
         learner.expect("taint out-of-service")
         learner.act("Create a Pod")
         learner.drag_pod("kube-2")
-        learner.expect("TaintToleration rejects kube-2")
+        learner.expect("kube-2 is out of service")
+        assert learner.covers_nothing()
         learner.drag_pod("kube-1")
         learner.expect("1 ready", "Pods never move")
 
         learner.run("control churn")
+        learner.expect("Your day begins in")
+        learner.expect("wants 3, counts 3, 3 ready")
+        assert learner.play_a_day() > 0
+        learner.act("Play again")
+        learner.expect("You · best")
         learner.expect("s left")
-        learner.expect(re.compile("all Pods ready 0 % of the time$"))
         learner.act("Switch the controllers on")
-        results = learner.view.get_by_text(re.compile(r"all Pods ready \d+ % of the time$"))
-        assert results.nth(1).text_content() != "all Pods ready 0 % of the time"
+        learner.expect("The controllers’ day begins in")
+        learner.expect("The day is over")
+        assert learner.score("The controllers") > learner.score("You")
         learner.expect("wants 3, counts 3, 3 ready", "within milliseconds")
 
         learner.select("%kubectl delete pods -l app=shop")

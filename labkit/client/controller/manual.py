@@ -5,19 +5,18 @@ from __future__ import annotations
 import contextlib
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from http.client import HTTPException
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
-from labkit.base.kubeapi.label_selector import matches
-from labkit.base.kubeapi.pods import is_active, node_of
+from labkit.base.kubeapi.pods import is_active, is_ready, node_of
 from labkit.base.kubeapi.timestamps import micro_stamp
 from labkit.client.controller.api import MERGE_PATCH, collection_path
 from labkit.client.kube_api import KubeApi, KubeError
 from labkit.cluster.control import Object, View
 from labkit.cluster.kube.controllers.owners import key_of
 from labkit.cluster.kube.manual_control import DURATION_S, LEASE
-from labkit.cluster.kube.manual_moves import indexed_view, judge_bind, judge_create
+from labkit.cluster.kube.manual_moves import counted_pods, indexed_view, judge_bind, judge_create
 from labkit.cluster.kube.volumes import CLAIMS, CLASSES, VOLUMES
 
 _RESOURCE, _NAMESPACE, _NAME = LEASE.split("/")
@@ -25,6 +24,7 @@ _LEASES = collection_path(_RESOURCE, _NAMESPACE)
 _LEASE = f"{_LEASES}/{_NAME}"
 _AS_PERSON = {"fieldManager": "labkit-control"}
 _AS_CHURN = {"fieldManager": "labkit-churn"}
+_AS_REFEREE = {"fieldManager": "labkit-referee"}
 _RENEW_S, _CHECK_S = 2.0, 0.2
 _REPLICA_SETS = "replicasets.apps"
 _JUDGED_RESOURCES = (_REPLICA_SETS, "pods", "nodes", "namespaces", CLAIMS, CLASSES, VOLUMES)
@@ -49,6 +49,12 @@ def is_manual(api: KubeApi) -> bool:
 def switch_on(api: KubeApi) -> bool:
     """End manual control, and return whether the controllers were off."""
     return _request(api, "DELETE", _LEASE, _AS_PERSON)
+
+
+def annotate(api: KubeApi, replica_set: Object, annotations: Mapping[str, str | None]) -> None:
+    """Set annotations as the referee of a busy day. None removes one."""
+    patch = {"metadata": {"annotations": dict(annotations)}}
+    api.request("PATCH", _path_of(replica_set), _AS_REFEREE, patch, content=MERGE_PATCH)
 
 
 class Hold(threading.Thread):
@@ -129,25 +135,49 @@ class Moves:
         if not judgement.is_right:
             message = f"{_name(pod)} was not assigned. {judgement.reason}"
             raise Conflict(message, hint="%kubectl get nodes,pods -o wide")
-        binding = {"metadata": {"name": _name(pod)}, "target": {"name": node}}
-        self._api.request("POST", f"{self._pods}/{_name(pod)}/binding", _AS_PERSON, binding)
+        self._bind(pod, node, _AS_PERSON)
         return f"{judgement.reason} Its kubelet now starts {_name(pod)}."
 
-    def scale(self, replica_set: Object, replicas: int) -> None:
-        """Change the desired number of Pods, as a disturbance."""
-        path = f"{collection_path(_REPLICA_SETS, self._namespace)}/{_name(replica_set)}"
+    def scale(self, replica_set: Object, replicas: int, *, is_disturbance: bool = False) -> None:
+        """Change the desired number of Pods, for a busy day."""
         patch = {"spec": {"replicas": replicas}}
-        self._api.request("PATCH", path, _AS_CHURN, patch, content=MERGE_PATCH)
+        author = _AS_CHURN if is_disturbance else _AS_REFEREE
+        self._api.request("PATCH", _path_of(replica_set), author, patch, content=MERGE_PATCH)
 
     def lose_pod(self, replica_set: Object) -> str:
         """Delete a ReplicaSet's oldest Pod, as a disturbance. Return its name, or "" for none."""
-        pods = self._view.by("pods", "controller", replica_set.value["metadata"]["uid"])
-        selector = replica_set.value["spec"]["selector"]
-        for pod in sorted(pods, key=_created_at):
-            if is_active(pod.value) and matches(selector, pod.value["metadata"].get("labels")):
-                _request(self._api, "DELETE", f"{self._pods}/{_name(pod)}", _AS_CHURN)
+        for pod in sorted(counted_pods(self._view, replica_set), key=_created_at):
+            if _request(self._api, "DELETE", f"{self._pods}/{_name(pod)}", _AS_CHURN):
                 return _name(pod)
         return ""
+
+    def is_healthy(self, replica_set: Object) -> bool:
+        """Return whether a ReplicaSet has exactly the Pods that it wants, all ready."""
+        pods = counted_pods(self._view, replica_set)
+        is_complete = len(pods) == replica_set.value["spec"]["replicas"]
+        return is_complete and all(is_ready(pod.value) for pod in pods)
+
+    def repair(self, replica_set: Object) -> None:
+        """Make the next move that a ReplicaSet needs, if any, as the referee of a busy day."""
+        pods = sorted(counted_pods(self._view, replica_set), key=lambda pod: is_ready(pod.value))
+        waiting = [pod for pod in pods if not node_of(pod.value)]
+        if len(pods) > replica_set.value["spec"]["replicas"]:
+            _request(self._api, "DELETE", f"{self._pods}/{_name(pods[0])}", _AS_REFEREE)
+        elif write := judge_create(self._view, replica_set, time.time()).write:
+            self._api.request("POST", self._pods, _AS_REFEREE, write.value)
+        elif waiting:
+            nodes = sorted(map(_name, self._view.every("nodes")), key=self._pod_count)
+            allowed = (n for n in nodes if judge_bind(self._view, waiting[0].value, n).is_right)
+            if node := next(allowed, ""):
+                with contextlib.suppress(KubeError):  # the learner was faster
+                    self._bind(waiting[0], node, _AS_REFEREE)
+
+    def _pod_count(self, node: str) -> int:
+        return sum(is_active(pod.value) for pod in self._view.by("pods", "node", node))
+
+    def _bind(self, pod: Object, node: str, author: dict[str, str]) -> None:
+        binding = {"metadata": {"name": _name(pod)}, "target": {"name": node}}
+        self._api.request("POST", f"{self._pods}/{_name(pod)}/binding", author, binding)
 
     def _named_pod(self, name: str) -> Object:
         pod = self._view.get(f"pods/{self._namespace}/{name.rpartition('/')[2]}")
@@ -174,6 +204,11 @@ def _read_cluster(api: KubeApi) -> View:
             revision = int(item["metadata"]["resourceVersion"])
             view.put(key_of(resource, item), {**kind, **item}, revision)
     return view
+
+
+def _path_of(replica_set: Object) -> str:
+    namespace = replica_set.value["metadata"]["namespace"]
+    return f"{collection_path(_REPLICA_SETS, namespace)}/{_name(replica_set)}"
 
 
 def _name(obj: Object) -> str:

@@ -17,6 +17,8 @@ from labkit.cluster.kube.leader_election import lease_key
 
 LEASE = lease_key("labkit-manual-control")
 DURATION_S = 10
+BUSY_DAY = "labkit.io/busy-day"
+"""The annotation of a ReplicaSet that has the phase of `labkit control churn`."""
 
 
 class Switchable:

@@ -50,10 +50,9 @@ export class Frame {
         h("div", { class: "lkv-menu lkv-more" }, menu, this.#fullScreenButton(), this.#facts),
         this.#warning,
         this.picture,
-        h("div", { class: "lkv-foot" }, this.#sentence, this.actions.command, this.#timeline),
+        h("div", { class: "lkv-foot" }, this.actions.bubble, this.#sentence, this.actions.command, this.#timeline),
       ),
       h("div", { class: "lkv-details lkv-more" }, this.actions.output, details),
-      this.actions.bubble,
     );
     this.showSteps(steps);
   }

@@ -84,7 +84,7 @@ def _own_kinds(group: Group) -> set[str]:
 def _choices(
     chosen: Group, groups: Sequence[Group], width: float, *, has_guest_slot: bool
 ) -> Iterator[Part]:
-    """Yield a tab for each process, the place of the guest, and a count of those that do not fit."""
+    """Yield a tab for each process, the place of the guest, and a count of the rest."""
     guest = find_guest(groups)
     count = int(width // _CHOICE_W) - has_guest_slot + bool(guest)
     shown = groups[:count]

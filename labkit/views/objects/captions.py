@@ -28,6 +28,8 @@ def caption(now: JsonDict, before: JsonDict | None, objects: _Objects) -> str:
         sentence = _endpoints(now, before, actor, objects)
     elif kind == "Pod":
         sentence = _pod(now, before, actor, objects)
+    elif announcement := _busy_day(now, before):
+        sentence = announcement
     elif description := _object_change(now, before):
         sentence = f"{actor} {description}."
     else:
@@ -41,6 +43,23 @@ def _manual_control(lease: JsonDict) -> str:
     if lease["verb"] != "deleted":
         return f"You switched off {both}."
     return f"{both} are on again." if lease["is_request"] else f"You left, so {both} are on again."
+
+
+def _busy_day(now: JsonDict, before: JsonDict | None) -> str:
+    """Return the sentence for a new phase of a busy day. A tick of its clock has none."""
+    announcement = now["facts"].get("busy_day", "")
+    previous = before["facts"].get("busy_day", "") if before else ""
+    if announcement == previous:
+        return ""
+    if not announcement:
+        return "" if previous == "over" else "The busy day was called off."
+    phase, _, seconds = announcement.partition(" ")
+    return {
+        "preparing": "A busy day begins when every Pod is ready. The referee sees to that.",
+        "countdown": f"Every Pod is ready. The day begins in {seconds}…",
+        "over": "The day is over.",
+        "again": "You asked for another day.",
+    }.get(phase, "")
 
 
 def _node(now: JsonDict, before: JsonDict | None, actor: str) -> str:
@@ -81,7 +100,7 @@ def _reason(change: JsonDict, objects: _Objects) -> str:
     owner = objects.get(change["owner"])
     if owner is None or kind_of(owner) != "ReplicaSet":
         return ""
-    if change["by"] not in ("replicaset-controller", "labkit-control"):
+    if change["by"] not in ("replicaset-controller", "labkit-control", "labkit-referee"):
         return ""
     desired, count = owner["facts"]["wanted"], len(counted_pods(owner, objects))
     is_explained = count < desired if change["verb"] == "created" else count > desired

@@ -1,4 +1,4 @@
-"""The cards of the objects view: an owner with its count, a node, a Pod, and the scores."""
+"""The cards of the objects view: an owner with its count, a node, a Pod, and a verdict."""
 
 from __future__ import annotations
 
@@ -9,12 +9,10 @@ from labkit.base.types import JsonDict
 from labkit.views.common import diagram
 from labkit.views.common.buttons import text_button
 from labkit.views.common.svg import Shapes, fit
-from labkit.views.objects.busy_day import DAY_S, Day
 from labkit.views.objects.records import kind_of, name_of, node_trouble, pod_status_label
 
-OWNER_H, NOTE_H = 46, 46
-_POD_H, _SMALL_H, _CONTAINER_H = 44, 20, 18
-_SLOT, _SLOTS_MAX = 38, 14
+OWNER_H, NOTE_H, SMALL_POD_H, CONTAINER_H, CHIP_H = 48, 46, 20, 18, 18
+_SLOT, _SLOTS_MAX = 34, 14
 _WAITING = ("Running", "Pending", "ContainerCreating", "PodInitializing")
 _AIM = "Keep as many Pods as the ReplicaSet wants, and give each of them a node."
 _LEAVING = ("Terminating", "Completed")
@@ -25,21 +23,21 @@ def owner_card(
 ) -> Shapes:
     """Draw a workload, ReplicaSet or Job. Its slots compare the Pods that count with its wish."""
     facts, shapes = owner["facts"], Shapes()
-    diagram.box(shapes, 0, 0, width, OWNER_H, diagram.PLAIN, dashed=owner["is_ending"], tint=0.06)
+    diagram.box(shapes, 0, 0, width, OWNER_H, diagram.CONTROL, dashed=owner["is_ending"], radius=10)
     ready = sum(pod["facts"]["ready"] for pod in pods)
     count = f"wants {facts['wanted']}, counts {len(pods)}, {ready} ready"
     count += " · paused" if facts["is_paused"] else ""
     button_width = 122 if is_manual else 0
-    room = 0.55 * (width - button_width) if has_slots else width - 20
+    room = (0.48 if is_manual else 0.55) * (width - button_width) if has_slots else width - 20
     details = [", ".join(facts["images"]), f"rev. {facts['rollout']}" if facts["rollout"] else ""]
     label = " · ".join(
         [f"{kind_of(owner)} {_short_name(name_of(owner), 12)}", *filter(None, details)]
     )
-    shapes.text(10, 19, fit(label, room - 10, 13.5), size=12.5, classes="b")
-    shapes.text(10, 37, count, size=13)
+    shapes.text(10, 20, fit(label, room - 10, 13.5), size=13, classes="b")
+    shapes.text(10, 38, count, size=13)
     if has_slots:
         _slots(shapes, owner, pods, room, width - room - button_width)
-        text_button(shapes, width - 118, OWNER_H / 2, f"create {owner['uid']}", "Create a Pod")
+        text_button(shapes, width - 118, OWNER_H / 2 + 3, f"create {owner['uid']}", "Create a Pod")
     return shapes
 
 
@@ -54,9 +52,10 @@ def _slots(
     pitch = min(_SLOT, room / count)
     size, ready_first = pitch - 5, sorted(pods, key=lambda pod: not pod["facts"]["ready"])
     for number in range(count):
-        left, top = x + number * pitch, (OWNER_H - size) / 2
+        left, top = x + number * pitch, (OWNER_H - size) / 2 + 3
+        shapes.rect(left, top, size, size, fill="var(--back)")
         if number >= len(pods):
-            diagram.box(shapes, left, top, size, size, diagram.PLAIN, dashed=True, tint=0)
+            diagram.box(shapes, left, top, size, size, diagram.BAD, dashed=True, tint=0)
             continue
         colour, sign = _look(ready_first[number])
         if number >= wanted:
@@ -64,41 +63,64 @@ def _slots(
         diagram.box(shapes, left, top, size, size, colour, tint=0.35)
         if size > 20:
             middle = left + size / 2
-            shapes.text(middle, OWNER_H / 2 + 5, sign, size=14, classes="b", anchor="middle")
+            shapes.text(middle, OWNER_H / 2 + 8, sign, size=14, classes="b", anchor="middle")
 
 
 def node_card(name: str, node: JsonDict | None, width: float, height: float) -> Shapes:
     """Draw a node, with what keeps Pods away from it."""
     shapes, trouble = Shapes(), node_trouble(node) if node else ""
-    colour = diagram.BAD if trouble else diagram.PLAIN
-    diagram.box(shapes, 0, 0, width, height, colour, tint=0.05, radius=10)
+    colour = diagram.BAD if trouble else diagram.WORK
+    diagram.box(shapes, 0, 0, width, height, colour, tint=0.1, radius=10)
     shapes.text(10, 20, fit(name, width - 16, 14), size=14, classes="b")
     if node and trouble:
         text = f"✕ taint {trouble}" if node["facts"]["ready"] else f"✕ {trouble}"
-        room = width - 24 - 8.5 * len(name)
-        shapes.text(width - 10, 20, fit(text, room, 13), size=12.5, classes="b", anchor="end")
+        left = 20 + 8.5 * len(name)
+        shapes.text(left, 21, fit(text, width - left - 4, 13), size=12.5, classes="b")
     return shapes
 
 
-def small_pod_card(pod: JsonDict, width: float) -> tuple[Shapes, float]:
-    """Return the card of one of many Pods, and its height."""
+def tray_card(width: float, height: float, note: str, *, is_empty: bool) -> Shapes:
+    """Draw the place of the Pods that have no node yet."""
     shapes = Shapes()
-    diagram.box(shapes, 0, 0, width, _SMALL_H, _look(pod)[0], dashed=pod["is_ending"])
+    diagram.box(shapes, 0, 0, width, height, diagram.DATA, tint=0.1 if is_empty else 0.2, radius=10)
+    shapes.text(10, 24, "Waiting for a node", size=13, classes="b")
+    shapes.text(10, 42, note, size=13)
+    return shapes
+
+
+def component_chip(label: str, *, is_off: bool) -> Shapes:
+    """Draw the name of a program that acts on the objects. Its right edge is at 0."""
+    shapes, text = Shapes(), f"{label}: off, your job" if is_off else label
+    width, dash = 6.3 * len(text) + 20, "4 3" * is_off
+    shapes.rect(
+        -width, 0, width, CHIP_H, fill="var(--back)", stroke="var(--soft)", dash=dash, radius=9
+    )
+    shapes.text(-width / 2, 13, text, anchor="middle")
+    return shapes
+
+
+def small_pod_card(pod: JsonDict, width: float) -> Shapes:
+    """Draw one of many Pods."""
+    shapes = Shapes()
+    diagram.box(shapes, 0, 0, width, SMALL_POD_H, _look(pod)[0], dashed=pod["is_ending"])
     shapes.text(width / 2, 14.5, name_of(pod)[-5:], classes="m", anchor="middle")
-    return shapes, _SMALL_H
+    return shapes
 
 
 def pod_card(
-    pod: JsonDict, width: float, note: str, *, is_counted: bool, lists_containers: bool
-) -> tuple[Shapes, float]:
-    """Return a Pod's card and its height. `note` follows its status."""
+    pod: JsonDict, size: tuple[float, float], note: str, *, is_counted: bool, lists_containers: bool
+) -> Shapes:
+    """Draw a Pod. `note` follows its status."""
     facts, shapes = pod["facts"], Shapes()
     listed = facts["containers"] if lists_containers else []
-    height, (colour, sign) = _POD_H + _CONTAINER_H * len(listed), _look(pod)
+    (width, height), (colour, sign) = size, _look(pod)
+    middle = (height - CONTAINER_H * len(listed)) / 2
     shapes.rect(0, 0, width, height, fill="var(--back)", radius=8)
     colour = colour if is_counted else diagram.PLAIN
     diagram.box(shapes, 0, 0, width, height, colour, dashed=not is_counted, radius=8)
-    shapes.text(9, 18, _short_name(name_of(pod), int((width - 32) / 8)), size=12.5, classes="b")
+    shapes.text(
+        9, middle - 4, _short_name(name_of(pod), int((width - 32) / 8)), size=12.5, classes="b"
+    )
     status = pod_status_label(pod)
     if status == "Running" and not facts["ready"]:
         ready = sum(container["ready"] for container in facts["containers"])
@@ -109,12 +131,12 @@ def pod_card(
         line = note
     elif note and 6.6 * len(f"{line} · {note}") < width - 8:
         line += f" · {note}"
-    shapes.text(9, 35, fit(line, width + 12))
+    shapes.text(9, middle + 13, fit(line, width + 12))
     for number, container in enumerate(listed):
         restarts = f", restart {container['restarts']}" if container["restarts"] else ""
         text = f"• {container['name']}: {container['state']}{restarts}"
-        shapes.text(9, 53 + _CONTAINER_H * number, fit(text, width - 10), classes="s")
-    return shapes, height
+        shapes.text(9, middle + 31 + CONTAINER_H * number, fit(text, width - 10), classes="s")
+    return shapes
 
 
 def verdict_card(verdict: str, width: float) -> Shapes:
@@ -126,24 +148,6 @@ def verdict_card(verdict: str, width: float) -> Shapes:
     for number, line in enumerate(lines):
         y = NOTE_H / 2 + 13 - 8.5 * len(lines) + 17 * number
         shapes.text(12, y, line, size=13, classes="b" if verdict else "")
-    return shapes
-
-
-def scores_card(days: Sequence[Day], width: float) -> Shapes:
-    """Draw the learner's last busy day above the controllers'."""
-    shapes, left, right = Shapes(), 128, 316
-    for number, player in enumerate(("You", "The controllers")):
-        day = next((day for day in reversed(days) if day.player == player), None)
-        y, bar = 17 + 22 * number, max(20, width - left - right)
-        shapes.text(4, y, player, size=13, classes="b")
-        shapes.rect(left, y - 11, bar, 13, fill=f"{diagram.PLAIN}30", radius=4)
-        text = "switch them on to compare"
-        if day:
-            colour = diagram.CONTROL if day.is_manual else diagram.WORK
-            shapes.rect(left, y - 11, bar * day.percent / 100, 13, fill=colour, radius=4)
-            text = f"all Pods ready {day.percent} % of the time"
-            text += f" · {day.start + DAY_S - day.until:.0f} s left" if day.is_running else ""
-        shapes.text(left + bar + 10, y, text, size=13, classes="" if day else "s")
     return shapes
 
 

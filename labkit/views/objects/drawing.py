@@ -1,220 +1,261 @@
 """The board at one moment: the owners with their counts, the Pods that wait, and the nodes.
 
-A Pod without a node waits above the nodes, so scheduling moves it down into one.
+A Pod without a node waits above the nodes, so scheduling moves it down into one. Each card
+names the program that acts on it.
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 
 from labkit.base.types import JsonDict
 from labkit.views.common.buttons import icon_button
 from labkit.views.common.frames import Frame, Placed, ShapePool
 from labkit.views.common.svg import Shapes
-from labkit.views.objects.busy_day import Day
+from labkit.views.objects.busy_day import Scoreboard
 from labkit.views.objects.cards import (
+    CHIP_H,
+    CONTAINER_H,
     NOTE_H,
     OWNER_H,
+    SMALL_POD_H,
+    component_chip,
     node_card,
     owner_card,
     pod_card,
-    scores_card,
     small_pod_card,
+    tray_card,
     verdict_card,
 )
 from labkit.views.objects.records import counted_pods, kind_of, name_of
 from labkit.views.objects.related import links_of, place_related
+from labkit.views.objects.score_cards import SCORES_H, countdown_card, scores_card
 from labkit.views.objects.state import Moment
 
-_EDGE, _GAP = 5, 8
-_HEAD_H, _TRAY_H, _NODE_H = 30, 74, 84
+_EDGE, _GAP, _CHIP_GAP = 5, 6, 14
+_HEAD_H, _TRAY_LABEL_W, _TRAY_PAD = 27, 164, 12
 _POD_W, _SMALL_W, _NODE_W = 132, 56, 150
+_POD_H, _POD_H_MIN, _POD_H_MAX = 42, 34, 72
 _MANY_PODS = 12
 _EMPTY_MAX = 2
 """The most empty ReplicaSets to show; a Deployment keeps ten."""
-_WAITING, _ANY_NODE = "", "On a node"
-_COMPONENTS = {
-    "Deployment": ("deployment-controller", "replicaset-controller"),
-    "ReplicaSet": ("replicaset-controller",),
-    "StatefulSet": ("statefulset-controller",),
-    "DaemonSet": ("daemonset-controller",),
-    "Job": ("job-controller",),
-    "CronJob": ("cronjob-controller", "job-controller"),
-}
+_WAITING = ""
+_CONTROLLED = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "CronJob")
 _SWITCHABLE = ("replicaset-controller", "default-scheduler")
 
 
 class Layout:
-    """The frames of one workload's moments, drawn in order: a Pod keeps its place on its node."""
+    """The frames of one workload's moments, drawn in order: a node's Pods keep their order."""
 
     def __init__(
-        self, root_key: str, history: Sequence[Moment], width: int, height: int = 0
+        self, root_key: str, history: Sequence[Moment], size: tuple[int, int], node_count: int
     ) -> None:
+        """Lay out for a pane of `size`. The history has no nodes if the cluster has very many."""
         self.pool = ShapePool()
-        self._root_key, self._width, self._height = root_key, width - 2 * _EDGE, height
+        self._root_key, self._width, self._height = root_key, size[0] - 2 * _EDGE, size[1]
         nodes, most_pods = set(), 0
         for moment in history:
-            pods = _pods_of(moment)
-            nodes |= {*moment.nodes, *(pod["facts"]["node"] for pod in pods)} - {""}
-            most_pods = max(most_pods, len(pods))
+            nodes |= moment.nodes.keys()
+            most_pods = max(most_pods, len(_pods_of(moment)))
         self._is_small = most_pods > _MANY_PODS
-        self._nodes = sorted(nodes) if 0 < len(nodes) <= width // _NODE_W else [_ANY_NODE]
-        self._slots: dict[str, dict[str, int]] = {}
+        self._any_node = ""
+        """The title of the one card that stands for all nodes, if they have none of their own."""
+        if nodes or not node_count:
+            nodes |= {pod["facts"]["node"] for each in history for pod in _pods_of(each)} - {""}
+        if not nodes:
+            self._any_node = f"On any of {node_count} nodes" if node_count else "On a node"
+        self._nodes = sorted(nodes) or [self._any_node]
+        rows = math.ceil(len(self._nodes) / max(1, size[0] // _NODE_W))
+        self._columns = math.ceil(len(self._nodes) / rows)
+        self._node_width = (self._width + _GAP) / self._columns - _GAP
+        self._across, self._pod_width = self._pod_grid(self._node_width - _GAP)
+        self._arrivals: dict[tuple[str, str], int] = {}
+        """The order in which Pods came to each node."""
         self._things: list[Placed] = []
 
-    def frame(self, moment: Moment, days: Sequence[Day] = ()) -> Frame:
-        """Draw the next moment, with the scores of the busy `days` if there are any."""
-        self._things = []
-        y = self._components(moment)
-        if moment.objects:
-            y = self._owners(moment, y)
-            y = self._tray(moment, y)
+    def frame(self, moment: Moment, scoreboard: Scoreboard) -> Frame:
+        """Draw the next moment."""
+        self._things, y = [], float(_EDGE)
         links = list(links_of(moment))
-        has_note = bool(days) or moment.is_manual
-        below = place_related(links, 0, [], ShapePool(), self._width)
-        below += NOTE_H + _GAP if has_note else 0
+        note_height = SCORES_H if scoreboard.is_shown else NOTE_H if moment.is_manual else 0
         if moment.objects:
-            y = self._node_row(moment, y, self._height - below - _EDGE)
+            below = place_related(links, 0, [], ShapePool(), self._width + 2 * _EDGE)
+            below += note_height + _GAP if note_height else 0
+            y = self._owners(moment, y)
+            y = self._tray(moment, y, scoreboard.countdown)
+            y = self._node_rows(moment, y, self._height - below - _EDGE)
         else:
             gone, root = Shapes(), {"key": self._root_key}
             gone.text(0, 13, f"{kind_of(root)} {name_of(root)} was deleted.", size=13, classes="b")
             self._place("gone", gone, 0, y)
             y += _HEAD_H
+        # A Pod is in front of the nodes, also while it moves from above into one.
+        pods = {pod["uid"] for pod in _pods_of(moment)}
+        self._things.sort(key=lambda placed: (placed.key.startswith("delete "), placed.key in pods))
         y = place_related(links, y, self._things, self.pool, self._width + 2 * _EDGE)
-        if days:
-            self._place("scores", scores_card(days, self._width), 0, y)
+        if scoreboard.is_shown:
+            scores = scores_card(scoreboard, self._width, is_manual=moment.is_manual)
+            self._place("scores", scores, 0, y)
         elif moment.is_manual:
             self._place("verdict", verdict_card(moment.verdict, self._width), 0, y)
-        y += NOTE_H + _EDGE if has_note else 0
-        changed = [moment.changed, f"by {moment.actor.partition(' ')[0]}"]
+        y += note_height + _EDGE if note_height else 0
+        changed = [moment.changed, f"by {moment.actor}", f"by {moment.actor.partition(' ')[0]}"]
         name = f"{moment.revision}:{moment.say}"
         return Frame(name, moment.clock, moment.say, y, self._things, changed)
 
     def _place(self, key: str, shapes: Shapes, x: float, y: float) -> None:
         self._things.append(Placed(key, self.pool.add(shapes), _EDGE + x, y))
 
-    def _components(self, moment: Moment) -> float:
-        """Draw who acts on these objects, in the order in which they do."""
-        kinds = {f"{kind.lower()}-controller": f"{kind} controller" for kind in _COMPONENTS}
-        labels = {
-            name: kinds[name] for name in _COMPONENTS.get(kind_of({"key": self._root_key}), ())
-        }
-        labels |= {"default-scheduler": "scheduler", "kubelet": "kubelet"}
-        x, y = 0.0, float(_EDGE)
-        for name, label in labels.items():
-            is_off = moment.is_manual and name in _SWITCHABLE
-            text = f"{label}: off" if is_off else label
-            width, chip = 6.6 * len(text) + 18, Shapes()
-            if x + width > self._width:
-                x, y = 0, y + 26
-            chip.rect(0, 0, width, 20, stroke="var(--line)", dash="4 3" * is_off, radius=10)
-            chip.text(width / 2, 14, text, classes="s" if is_off else "", anchor="middle")
-            self._place(f"by {name}", chip, x, y)
-            x += width + 10
-        return y + 20 + _GAP
+    def _chip(self, moment: Moment, actor: str, label: str, right: float, y: float) -> None:
+        """Name the program that acts on a card, across the card's upper edge."""
+        chip = component_chip(label, is_off=moment.is_manual and actor in _SWITCHABLE)
+        self._place(f"by {actor}", chip, right - 10, y - CHIP_H / 2)
 
     def _owners(self, moment: Moment, y: float) -> float:
         """Draw the workload, and below it the ReplicaSets or Jobs that it owns."""
         owners = [obj for obj in moment.objects.values() if kind_of(obj) != "Pod"]
         owners.sort(key=lambda obj: (obj["key"] == self._root_key, _age(obj)), reverse=True)
-        empty = 0
+        empty, previous_kind = 0, ""
         for owner in owners:
             is_root, pods = owner["key"] == self._root_key, counted_pods(owner, moment.objects)
             if not (is_root or pods or owner["facts"]["wanted"]):
                 empty += 1
                 if empty > _EMPTY_MAX:
                     continue
-            inset, has_slots = 0 if is_root else 2 * _GAP, not (is_root and owners[1:])
+            inset, has_slots = 0 if is_root else 16, not (is_root and owners[1:])
             card = owner_card(
                 owner, pods, self._width - inset, has_slots=has_slots, is_manual=moment.is_manual
             )
+            kind = kind_of(owner)
+            has_chip = kind != previous_kind and kind in _CONTROLLED
+            y += _CHIP_GAP - _GAP if has_chip else 0
             self._place(owner["uid"], card, inset, y)
-            y += OWNER_H + _EDGE
-        return y + 2
+            if has_chip:
+                actor = f"{kind.lower()}-controller"
+                self._chip(moment, actor, f"{kind} controller", self._width, y)
+            y, previous_kind = y + OWNER_H + _GAP, kind
+        if empty > _EMPTY_MAX:
+            note, resource = Shapes(), owners[-1]["key"].partition(".")[0]
+            note.text(16, 10, f"and {empty - _EMPTY_MAX} more without Pods: kubectl get {resource}")
+            self._place("empty owners", note, 0, y)
+            y += 12
+        return y
 
-    def _tray(self, moment: Moment, y: float) -> float:
-        """Draw the Pods that have no node yet."""
-        behind, shapes = len(self._things), Shapes()
-        height = max(_TRAY_H, self._pods(moment, _WAITING, (0, y + 24, self._width)) - y)
-        shapes.rect(0, 0, self._width, height, stroke="var(--line)", dash="5 4", radius=10)
-        has_move = moment.is_manual and len(self._things) > behind
-        label = "Waiting for a node" + (": drag a Pod to one, or click it" if has_move else "")
-        shapes.text(10, 17, label, classes="s")
-        self._things.insert(behind, Placed("waiting", self.pool.add(shapes), _EDGE, y))
-        return y + height + _GAP
+    def _tray(self, moment: Moment, y: float, countdown: int) -> float:
+        """Draw the Pods that have no node yet. Before a busy day, its countdown has their place."""
+        y += _CHIP_GAP - _GAP
+        pods, room = self._pods_on(moment, _WAITING), self._width - _TRAY_LABEL_W
+        (across, width), height = self._pod_grid(room), self._pod_height(moment)
+        rows = max(1, math.ceil(len(pods) / across))
+        tray_height = max(_POD_H + _GAP, rows * (height + _GAP)) + _TRAY_PAD
+        if countdown and not pods:
+            card = countdown_card(countdown, self._width, tray_height, is_manual=moment.is_manual)
+            self._place("waiting", card, 0, y)
+            return y + tray_height + _GAP
+        note = f"{len(pods)} Pod{'s' * (len(pods) > 1)}" if pods else "no Pod"
+        if pods and moment.is_manual:
+            note = "drag a Pod to one"
+        self._place("waiting", tray_card(self._width, tray_height, note, is_empty=not pods), 0, y)
+        self._chip(moment, "default-scheduler", "scheduler", self._width, y)
+        corner = _TRAY_LABEL_W, y + _TRAY_PAD
+        self._pod_cells(moment, _WAITING, corner, (width, height), (across, rows))
+        return y + tray_height + _GAP
 
-    def _node_row(self, moment: Moment, y: float, floor: float) -> float:
-        """Draw the nodes with their Pods. They reach down to `floor` at least."""
-        pitch, behind = (self._width + _GAP) / len(self._nodes), len(self._things)
-        bottom = max(floor, y + _NODE_H)
-        for number, name in enumerate(self._nodes):
-            place = (number * pitch, y + _HEAD_H, pitch - _GAP)
-            bottom = max(bottom, self._pods(moment, name, place))
-        for number, name in enumerate(self._nodes):
-            node = moment.nodes.get(name)
-            part = self.pool.add(node_card(name, node, pitch - _GAP, bottom - y))
-            key = node["uid"] if node else f"node {name}"
-            self._things.insert(behind, Placed(key, part, _EDGE + number * pitch, y))
-        # A Pod is in front of the nodes, also while it moves from above into one.
-        pods = {pod["uid"] for pod in _pods_of(moment)}
-        self._things.sort(key=lambda placed: (placed.key.startswith("delete "), placed.key in pods))
-        return bottom + _GAP
+    def _node_rows(self, moment: Moment, y: float, floor: float) -> float:
+        """Draw the nodes with their Pods. In a dock, they share the room down to `floor`."""
+        begins = range(0, len(self._nodes), self._columns)
+        share = (floor - y + _GAP) / len(begins) - _CHIP_GAP - _HEAD_H
+        for begin in begins:
+            names = self._nodes[begin : begin + self._columns]
+            most = max(len(self._pods_on(moment, name)) for name in names)
+            rows, height = max(1, math.ceil(most / self._across)), self._pod_height(moment)
+            if self._height and not self._is_single_pod:
+                rows = max(rows, min(2 if not self._is_small else 4, int(share // (height + _GAP))))
+                if not self._is_small:
+                    height = max(_POD_H_MIN, min(_POD_H_MAX, share / rows - _GAP))
+            y += _CHIP_GAP - _GAP
+            node_height = _HEAD_H + rows * (height + _GAP)
+            for number, name in enumerate(names):
+                x, node = number * (self._node_width + _GAP), moment.nodes.get(name)
+                card = node_card(name, node, self._node_width, node_height)
+                self._place(node["uid"] if node else f"node {name}", card, x, y)
+                actor = "kubelet" if self._any_node else f"kubelet {name}"
+                self._chip(moment, actor, "kubelet", x + self._node_width, y)
+                corner, size = (x + _GAP, y + _HEAD_H), (self._pod_width, height)
+                self._pod_cells(moment, name, corner, size, (self._across, rows))
+            y += node_height + _GAP
+        return y
 
-    def _pods(self, moment: Moment, node: str, place: tuple[float, float, float]) -> float:
-        """Draw the Pods of a node from a corner, within a width. Return the y below them."""
-        (left, top, room), bottom = place, 0.0
-        pods = [pod for pod in _pods_of(moment) if self._node_of(pod) == node]
-        slots = self._take_slots(node, pods)
-        width = self._pod_width()
-        across = max(1, int((room - _GAP + 1) // (width + _GAP)))
-        for pod in pods:
-            shapes, height = self._pod(pod, width)
-            row, position = divmod(slots[pod["uid"]], across)
-            x, y = left + _GAP + position * (width + _GAP), top + row * (height + _GAP)
-            self._place(pod["uid"], shapes, x, y)
+    def _pod_cells(
+        self,
+        moment: Moment,
+        node: str,
+        corner: tuple[float, float],
+        size: tuple[float, float],
+        grid: tuple[int, int],
+    ) -> None:
+        """Draw a node's Pods without gaps in a grid of columns and rows, and the free cells."""
+        pods, free, (width, height) = self._pods_on(moment, node), Shapes(), size
+        for number in range(grid[0] * grid[1]):
+            row, column = divmod(number, grid[0])
+            x, y = column * (width + _GAP), row * (height + _GAP)
+            if number >= len(pods):
+                free.raw(
+                    f'<rect x="{x:g}" y="{y:g}" width="{width:g}" height="{height:g}" rx="8" '
+                    'fill="var(--back)" fill-opacity=".45" pointer-events="none"/>'
+                )
+                continue
+            pod, x, y = pods[number], corner[0] + x, corner[1] + y
+            self._place(pod["uid"], self._pod(pod, size), x, y)
             if moment.is_manual and not self._is_small:
-                button = Shapes()
-                icon_button(button, 0, 0, f"delete {pod['uid']}", "bin", "Delete this Pod")
-                self._place(f"delete {pod['uid']}", button, x + width - 11, y + 10)
-            bottom = max(bottom, y + height + _GAP - 2)
-        return bottom
+                button, key = Shapes(), f"delete {pod['uid']}"
+                icon_button(button, 0, 0, key, "bin", "Delete this Pod")
+                self._place(key, button, x + width - 15, y + min(height / 2 - 10, 16))
+        self._place(f"free {node}", free, *corner)
 
-    def _pod_width(self) -> float:
-        """Return the width of every Pod, so that a Pod keeps it when it moves to a node."""
-        room = (self._width + _GAP) / len(self._nodes) - 2 * _GAP
+    @property
+    def _is_single_pod(self) -> bool:
+        return self._root_key.startswith("pods/")
+
+    def _pod_grid(self, room: float) -> tuple[int, float]:
+        """Return how many Pods fit side by side in `room` pixels, and their width."""
         across = max(1, int(room // ((_SMALL_W if self._is_small else _POD_W) + _GAP)))
-        return room / (1 if self._root_key.startswith("pods/") else across) - _GAP
+        across = 1 if self._is_single_pod else across
+        return across, room / across - _GAP
+
+    def _pod_height(self, moment: Moment) -> float:
+        if self._is_small:
+            return SMALL_POD_H
+        listed = [pod["facts"]["containers"] for pod in _pods_of(moment) if self._is_single_pod]
+        return _POD_H + CONTAINER_H * max(map(len, listed), default=0)
+
+    def _pods_on(self, moment: Moment, node: str) -> list[JsonDict]:
+        """Return a node's Pods in the order of their arrival."""
+        pods = [pod for pod in _pods_of(moment) if self._node_of(pod) == node]
+        for pod in pods:
+            self._arrivals.setdefault((node, pod["uid"]), len(self._arrivals))
+        return sorted(pods, key=lambda pod: self._arrivals[node, pod["uid"]])
 
     def _node_of(self, pod: JsonDict) -> str:
         node = str(pod["facts"]["node"])
-        return node if node in (_WAITING, *self._nodes) else _ANY_NODE
+        return node and (self._any_node or node)
 
-    def _take_slots(self, node: str, pods: Sequence[JsonDict]) -> dict[str, int]:
-        """Return each pod's slot: the one that it had before, or else the first free one."""
-        previous = self._slots.get(node, {})
-        slots = {pod["uid"]: previous[pod["uid"]] for pod in pods if pod["uid"] in previous}
-        free = iter(sorted(set(range(len(pods))) - set(slots.values())))
-        for pod in pods:
-            if pod["uid"] not in slots:
-                slots[pod["uid"]] = next(free)
-        self._slots[node] = slots
-        return slots
-
-    def _pod(self, pod: JsonDict, width: float) -> tuple[Shapes, float]:
+    def _pod(self, pod: JsonDict, size: tuple[float, float]) -> Shapes:
         if self._is_small:
-            return small_pod_card(pod, width)
+            return small_pod_card(pod, size[0])
         facts, is_root = pod["facts"], pod["key"] == self._root_key
         is_released = not pod["owner"] and not is_root
         labels = facts.get("labels", {}) if is_released else facts.get("stray_labels")
         if labels is not None:
             note = ",".join(map("=".join, labels.items())) or "no labels"
             note = f"orphan, {note}" if is_released else note
-        elif self._node_of(pod) == _ANY_NODE:
+        elif self._any_node and facts["node"]:
             note = facts["node"]
         else:
             note = facts["address"] if is_root else facts["containers"][0]["image"]
         is_counted = not pod["is_ending"] and labels is None
-        return pod_card(pod, width, note, is_counted=is_counted, lists_containers=is_root)
+        return pod_card(pod, size, note, is_counted=is_counted, lists_containers=is_root)
 
 
 def _pods_of(moment: Moment) -> list[JsonDict]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import math
 import time
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
@@ -11,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.types import JsonDict
 from labkit.views.common.frames import describe, still
-from labkit.views.objects.busy_day import days_of
+from labkit.views.objects.busy_day import PATIENCE_S, Scoreboard
 from labkit.views.objects.drawing import Layout
 from labkit.views.objects.moves import moves
 from labkit.views.objects.records import kind_of, name_of
@@ -67,16 +66,19 @@ def picture(client: LabClient, words: list[str]) -> tuple[str, str]:
 def objects_state(past: Mapping[str, Any], width: int = _WIDTH_MAX, height: int = 0) -> JsonDict:
     """Build the view state from the response of GET /v1/kube/past."""
     _, namespace, name = past["key"].split("/")
-    history, width = list(moments(past))[-_FRAMES_MAX:], min(width, _WIDTH_MAX)
-    layout, days = Layout(past["key"], history, width, height), days_of(history, time.time())
-    # The scores stay on the board until the next change by kubectl or Helm.
-    since = days[0].start if days else math.inf
-    requests = [
-        each.at for each in history if days and each.at > days[-1].until and each.is_command
-    ]
-    until = requests[0] if requests else math.inf
-    frames = [layout.frame(each, days if since <= each.at < until else ()) for each in history]
-    facts = [f"namespace {namespace}", f"{len(frames)} changes"]
+    everything, width = list(moments(past)), min(width, _WIDTH_MAX)
+    history, scoreboard, frames = everything[-_FRAMES_MAX:], Scoreboard(), []
+    layout = Layout(past["key"], history, (width, height), past.get("node_count", 0))
+    for number, moment in enumerate(everything, -len(everything)):
+        scoreboard.advance(moment)
+        if number >= -_FRAMES_MAX:
+            frames.append(layout.frame(moment, scoreboard))
+    is_waiting = scoreboard.phase == "over" and time.time() < scoreboard.announced_at + PATIENCE_S
+    actions = moves(history[-1], namespace, can_play_again=is_waiting)
+    count = f"{len(frames)} changes"
+    if len(frames) < len(everything):
+        count = f"the last {len(frames)} of {len(everything)} changes"
+    facts = [f"namespace {namespace}", count]
     broken = [link for link in links_of(history[-1]) if link.is_missing]
     facts += [f"{link.kind} {name_of({'key': link.key})}: {link.said}" for link in broken]
     return {
@@ -85,7 +87,7 @@ def objects_state(past: Mapping[str, Any], width: int = _WIDTH_MAX, height: int 
         if history[-1].is_manual
         else f"{kind_of(past)} {name}",
         "facts": facts,
-        "conclusion": " ".join(day.result() for day in days if not day.is_running),
+        "conclusion": " ".join(day.result() for day in scoreboard.days if not day.is_running),
         "width": width,
         "parts": layout.pool.parts,
         "frames": frames,
@@ -93,6 +95,6 @@ def objects_state(past: Mapping[str, Any], width: int = _WIDTH_MAX, height: int 
         "follows": True,
         "step_ms": 1500,
         "slow_ms": 0 if history[-1].is_manual else 600,  # a move needs the present state
-        "actions": moves(history[-1], namespace) if past.get("is_measured", True) else [],
+        "actions": actions if past.get("is_measured", True) else [],
         "error": "",
     }

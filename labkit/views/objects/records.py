@@ -32,6 +32,7 @@ _ACTORS = {
     "garbage-collector": "the garbage collector",
     "labkit-control": "you",
     "labkit-churn": "the busy day",
+    "labkit-referee": "the referee",
 }
 
 

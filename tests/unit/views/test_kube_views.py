@@ -97,16 +97,28 @@ def test_the_timeline_shows_a_rollout_in_order():
     assert pods_of(timeline[-1]) == ["Running"]
 
 
-def test_each_moment_is_a_drawing_and_a_pod_moves_only_to_its_node():
+def test_each_moment_is_a_drawing_of_all_its_pods():
     state = objects_state(RECORDED)
-    positions = {}
     for number, (frame, moment) in enumerate(zip(state["frames"], moments(RECORDED), strict=True)):
-        for key, part, x, _ in frame.things:
-            assert part < len(state["parts"])
-            node = moment.objects[key]["facts"].get("node") if key in moment.objects else None
-            assert positions.setdefault((key, node), x) == x
+        assert {placed.key for placed in frame.things} >= moment.objects.keys()
         ElementTree.fromstring(still({**state, "start": number}))
     assert "Deployment one" in describe(state)
+
+
+def test_the_pods_of_a_node_leave_no_gap():
+    before, after = [], []
+    for frame, moment in zip(objects_state(RECORDED)["frames"], moments(RECORDED), strict=True):
+        pods = [uid for uid, obj in moment.objects.items() if obj["facts"].get("node")]
+        before, after = before or after, [each.x for each in frame.things if each.key in pods]
+    assert before == after  # the new Pod has taken the place of the old one
+
+
+def test_every_node_has_a_card_or_is_counted():
+    nodes = [near(f"nodes/n{n}", 1, {"ready": True, "taints": []}) for n in range(9)]
+    past = RECORDED | {"around": {"keys": [], "first": nodes, "changes": []}, "node_count": 9}
+    drawn = {placed.key for placed in objects_state(past, 600, 385)["frames"][-1].things}
+    assert drawn >= {node["uid"] for node in nodes}
+    assert "On any of 40 nodes" in still(objects_state(RECORDED | {"node_count": 40}))
 
 
 @pytest.mark.parametrize("draw", [objects_state, apply_state])

@@ -105,7 +105,9 @@ async def test_any_node_that_passes_the_filters_may_be_chosen(plane):
     pod = plane.view.value(await create_pod(plane))
     assert [judge_bind(plane.view, pod, node).is_right for node in ("one", "two")] == [True] * 2
     await plane.patch("nodes/two", "spec: {taints: [{key: broken, effect: NoSchedule}]}")
-    assert "filter TaintToleration rejects two" in judge_bind(plane.view, pod, "two").reason
+    plain, exact = judge_bind(plane.view, pod, "two").reason.splitlines()
+    assert plain == "two has a mark that keeps this Pod away, so choose another node."
+    assert "TaintToleration rejects two: node(s) had untolerated taint {broken: }" in exact
     assert "has no node three" in judge_bind(plane.view, pod, "three").reason
     assert "never changes nodes" in judge_bind(plane.view, bound, "one").reason
 

@@ -34,10 +34,10 @@ from labkit.cluster.kube.apiserver.registry.watch_history import (
     WatchHistory,
 )
 from labkit.cluster.kube.apiserver.resources import Catalog
-from labkit.cluster.kube.manual_control import LEASE
+from labkit.cluster.kube.manual_control import BUSY_DAY, LEASE
 
 _CHANGES_MAX = 3_000
-_NODES_MAX = 4
+_NODES_MAX = 12
 """A view has no room for more nodes, and a simulated cluster has thousands."""
 _LEASES = LEASE.partition("/")[0]
 
@@ -137,6 +137,7 @@ def past_of(view: View, history: WatchHistory, key: str, after: int = 0) -> Json
         changes.append(change)
     return {
         "key": key, "revision": view.revision, "first": first, "changes": changes, "around": around,
+        "node_count": view.count("nodes"),
     }  # fmt: skip
 
 
@@ -256,6 +257,7 @@ def _workload(value: Mapping[str, Any]) -> JsonDict:
         "images": [container.get("image", "") for container in template.get("containers") or ()],
         "rollout": annotations.get("deployment.kubernetes.io/revision", ""),
         "is_paused": bool(spec.get("paused")),
+        "busy_day": annotations.get(BUSY_DAY, ""),
     }
 
 
