@@ -91,9 +91,9 @@ export class NamespaceMap {
   }
 
   drawMap(scene) {
-    const { map: placements, height, first } = scene.cases.find(({ key }) => key === this.shownCase) ?? scene;
+    const { map: placements, width, height, first } = scene.cases.find(({ key }) => key === this.shownCase) ?? scene;
     const current = placements.some(([key]) => key === this.chosen) ? this.chosen : first;
-    fitDrawing(this.map, 940, height);
+    fitDrawing(this.map, width, height);
     placeParts(this.map, scene.parts, placements);
     for (const group of this.map.children)
       if (group.dataset.key in scene.comparisons) makeChoice(group, group.dataset.key === current);

@@ -136,15 +136,16 @@ def _text_table(processes: list[dict[str, Any]], *, inside: bool) -> list[str]:
 # -- the drawing --------------------------------------------------------------------------------
 
 _PAD = 14
-_WALLS_WIDTH_MAX, _WALLS_MAX = 760, 6
+_WALLS_WIDTH_MAX, _WALLS_MAX, _TILES_WIDTH_MIN = 760, 6, 500
 _CARD = (WIDTH - _PAD) / 2
 
 
-def scene(state: Mapping[str, Any], wanted: str = "") -> dict[str, Any]:
+def scene(state: Mapping[str, Any], wanted: str = "", width: int = WIDTH) -> dict[str, Any]:
     """Return the whole map, a comparison for each process on it, and the one to show first.
 
     `cases` has a smaller map for each container, pod or task. The view opens on `opening`: the case
     that is named `wanted`, or else all of many containers, what was started last, or the simplest.
+    A map of many containers is laid out for `width`.
     """
     pool, natural = ShapePool(), cases_of(state)
     opening = _opening(state, wanted, natural)
@@ -152,7 +153,8 @@ def scene(state: Mapping[str, Any], wanted: str = "") -> dict[str, Any]:
     is_crowded = (
         sum(group["kind"] not in ("box", "testbed") for group in state["groups"]) > ROOMY_MAX
     )
-    placements, height = (draw_tiles if is_crowded else draw_map)(state, pool)
+    width = max(width, _TILES_WIDTH_MIN) if is_crowded else WIDTH
+    placements, height = draw_tiles(state, pool, width) if is_crowded else draw_map(state, pool)
     cases = [_case(state, groups, pool) for groups in natural]
     opening_case = cases[natural.index(opening)] if opening in natural else None
     if opening and opening_case is None:
@@ -165,10 +167,11 @@ def scene(state: Mapping[str, Any], wanted: str = "") -> dict[str, Any]:
         is_wanted = group["name"] == first_name or group["id"] == f"container:{first_name}"
         if opening_case and is_wanted and f"pid:{group['main']}" in comparisons:
             opening_case["first"] = f"pid:{group['main']}"
-    recent = started_last(natural)
+    recent = [groups for groups in started_last(natural) if not all(map(is_pause, groups))]
     return {
         "parts": pool.parts,
         "map": placements,
+        "width": width,
         "height": height,
         "comparisons": comparisons,
         "first": _first(
@@ -190,7 +193,9 @@ def plans(
     size, by_key = (min(pane.width, _WALLS_WIDTH_MAX), pane.height), {}
     for key, members in (cases | {ALL: state["groups"]}).items():
         guest = find_guest(members)
-        groups = sorted(members, key=lambda group: (group["kind"] != "box", group is guest))
+        groups = sorted(
+            members, key=lambda group: (group["kind"] != "box", group is guest, is_pause(group))
+        )
         by_key[key] = [
             {
                 "id": group["id"],
@@ -258,6 +263,7 @@ def _case(
         "names": [group["pod"] or group["name"] for group in groups],
         "ids": [group["id"] for group in groups],
         "map": placements,
+        "width": WIDTH,
         "height": height,
         "first": _first(groups, placements),
     }

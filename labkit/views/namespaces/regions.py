@@ -246,19 +246,21 @@ def _shared_first(regions: Sequence[Region]) -> list[Region]:
 # -- many containers ----------------------------------------------------------------------------
 
 
-def draw_tiles(state: Mapping[str, Any], pool: ShapePool) -> tuple[list[Placed], float]:
+def draw_tiles(
+    state: Mapping[str, Any], pool: ShapePool, map_width: float
+) -> tuple[list[Placed], float]:
     """Return a map like `draw_map`'s, with one tile for each container and its main process."""
     pods: dict[str, list[Mapping[str, Any]]] = {}
     for group in state["groups"]:
         pods.setdefault(pod_key(group), []).append(group)
-    host, width = nest({**state, "groups": pods.pop("", [])}), WIDTH - 2 * _PAD - 4
+    host, width = nest({**state, "groups": pods.pop("", [])}), map_width - 2 * _PAD - 4
     blocks = [_pod_grid(list(pods.values()), width, pool), _tiles(host, width, pool)]
     content, shapes = _rows([block for block in blocks if block.parts], width), Shapes()
     height = content.height + 30 + _GAP
-    diagram.region(shapes, 1, 1, WIDTH - 2, height)
-    shapes.text(_PAD + 2, 21, fit(host.title, 300, 14), size=14, classes="b")
-    note = "Each tile is a container’s main process. Under More, choose one to see them all."
-    shapes.text(WIDTH - _PAD - 2, 21, note, classes="s", anchor="end")
+    diagram.region(shapes, 1, 1, map_width - 2, height)
+    shapes.text(_PAD + 2, 21, fit(host.title, map_width - 330, 14), size=14, classes="b")
+    note = "Main processes only. The others are under More."
+    shapes.text(map_width - _PAD - 2, 21, note, classes="s", anchor="end")
     return [Placed("host", pool.add(shapes), 0, 0), *content.at(_PAD + 2, 30)], height + 2
 
 
@@ -313,7 +315,12 @@ def _pod_grid(pods: Sequence[Sequence[Group]], width: float, pool: ShapePool) ->
     needed = max((_TITLE_CHARACTER_W * len(_pod_title(groups[0])) for groups in pods), default=0)
     columns = max(1, min(_POD_COLUMNS_MAX, int((width + _GAP) // (needed + 3 * _GAP))))
     card_width = int((width + _GAP) / columns - _GAP)
-    return _rows([_pod_card(groups, card_width, pool) for groups in pods], width)
+    cards = []
+    for first in range(0, len(pods), columns):
+        row = pods[first : first + columns]
+        tiles = max(1, *(sum(not is_pause(group) for group in groups) for groups in row))
+        cards += [_pod_card(groups, card_width, tiles, pool) for groups in row]
+    return _rows(cards, width)
 
 
 def _pod_title(group: Group) -> str:
@@ -321,18 +328,18 @@ def _pod_title(group: Group) -> str:
     return f"Pod {group['pod']}" + ("" if namespace == "default" else f" · {namespace}")
 
 
-def _pod_card(groups: Sequence[Group], width: float, pool: ShapePool) -> _Block:
-    """Draw a Pod: its pause container on the left, and a row for each other container."""
+def _pod_card(groups: Sequence[Group], width: float, rows: int, pool: ShapePool) -> _Block:
+    """Draw a Pod, as high as `rows` tiles: pause on the left, and its containers on the right."""
     containers = [group for group in groups if not is_pause(group)]
-    left, pitch = _PAUSE_W + 2 * _TILE_PAD, _POD_ROW_H + _TILE_PAD
-    rows_height, row_width = max(1, len(containers)) * pitch, width - left - _TILE_PAD
+    left, rows_height = _PAUSE_W + 2 * _TILE_PAD, rows * (_POD_ROW_H + _TILE_PAD)
+    pitch, row_width = rows_height / max(1, len(containers)), width - left - _TILE_PAD
     height, shapes, tiles = _POD_HEAD_H + rows_height, Shapes(), []
     diagram.box(shapes, 0, 0, width, height, diagram.NET, radius=10)
     shapes.text(_GAP, 18, fit_name(_pod_title(groups[0]), width + 20, 13), size=13, classes="b")
     if not containers:
-        box = left, _POD_HEAD_H, row_width, _POD_ROW_H
+        box = left, _POD_HEAD_H, row_width, pitch - _TILE_PAD
         diagram.box(shapes, *box, diagram.PLAIN, dashed=True, tint=0)
-        shapes.text(left + 8, _POD_HEAD_H + 23, "no other container runs", classes="s")
+        shapes.text(left + 8, _POD_HEAD_H + 16, "no container runs", classes="s")
     for group in groups:
         tile, main = Shapes(), next(p for p in group["processes"] if p["pid"] == group["main"])
         if is_pause(group):
@@ -340,7 +347,7 @@ def _pod_card(groups: Sequence[Group], width: float, pool: ShapePool) -> _Block:
             is_hosts = any(t["kind"] == "net" and t["state"] == "host" for t in group["tiles"])
             note = "node’s network" if is_hosts else "holds network"
         else:
-            x, y, size = left, containers.index(group) * pitch, (row_width, _POD_ROW_H)
+            x, y, size = left, containers.index(group) * pitch, (row_width, pitch - _TILE_PAD)
             colour, note = diagram.WORK, main["command"]
         tile.raw(f"<title>{escape(group['name'])}: {escape(main['command'])}</title>")
         _process_box(tile, *size)

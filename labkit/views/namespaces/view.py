@@ -62,10 +62,12 @@ class NamespacesView(LiveView):
             actions = guest_actions(neighbour, state["groups"]) if neighbour else []
             if (sources, pane.width, pane.height) != self._drawn_from:
                 self._drawn_from = sources, pane.width, pane.height
-                drawn, has_slot = scene(state, names), bool(actions) and not has_guest
+                drawn, has_slot = scene(state, names, pane.width), bool(actions) and not has_guest
+                is_narrow = pane.width < _WIDE_PX or bool(pane.height)
+                has_pods = any(group["pod"] for group in state["groups"])
                 self._scene = drawn | {
                     "is_named": bool(named_case(state, names)),
-                    "opens_on_walls": pane.width < _WIDE_PX or bool(pane.height),
+                    "opens_on_walls": is_narrow and not (has_pods and drawn["opening"] == ALL),
                     "plans": plans(state, drawn, pane, has_guest_slot=has_slot),
                 }
             groups = named_case(state, names) if names not in ("", ALL) else state["groups"]

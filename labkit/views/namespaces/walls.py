@@ -96,8 +96,8 @@ def _choices(
         stroke = "var(--focus)" if group is chosen else "none"
         tab.rect(0, 0, pitch - 10, 28, fill=diagram.CONTROL + tint, stroke=stroke, stroke_width=2)
         label = f"{fit_name(group['name'], pitch - 90)}: {walls} wall{'s' * (walls != 1)}"
-        if pitch < _CHOICE_W - 15 and more_width:
-            label = fit_name(group["name"], pitch - 24)
+        if more_width:  # the containers of different Pods often have one name
+            label = fit_name(group["name"], pitch - 66) + f" {group['pod'][-5:]}"
         tab.text(10, 18.5, label, size=12.5, classes="b" if group is chosen else "")
         yield f"show {group['id']}", tab, _EDGE + number * pitch, _EDGE
         if group is guest:

@@ -28,12 +28,12 @@ def owner_card(
     count = f"wants {facts['wanted']}, counts {len(pods)}, {ready} ready"
     count += " · paused" if facts["is_paused"] else ""
     button_width = 122 if is_manual else 0
-    room = (0.48 if is_manual else 0.55) * (width - button_width) if has_slots else width - 20
+    room = (0.48 if is_manual else 0.64) * (width - button_width) if has_slots else width - 20
     details = [", ".join(facts["images"]), f"rev. {facts['rollout']}" if facts["rollout"] else ""]
     label = " · ".join(
         [f"{kind_of(owner)} {_short_name(name_of(owner), 12)}", *filter(None, details)]
     )
-    shapes.text(10, 20, fit(label, room - 10, 13.5), size=13, classes="b")
+    shapes.text(10, 20, fit(label, room - 16, 13.5), size=13, classes="b")
     shapes.text(10, 38, count, size=13)
     if has_slots:
         _slots(shapes, owner, pods, room, width - room - button_width)
@@ -129,7 +129,7 @@ def pod_card(
     # A Pod that does not count is there for its note. Any other keeps its status whole.
     if note and not is_counted and not pod["is_ending"]:
         line = note
-    elif note and 6.6 * len(f"{line} · {note}") < width - 8:
+    elif note and 6.9 * len(f"{line} · {note}") < width - 8:
         line += f" · {note}"
     shapes.text(9, middle + 13, fit(line, width + 12))
     for number, container in enumerate(listed):

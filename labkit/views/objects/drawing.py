@@ -36,7 +36,7 @@ from labkit.views.objects.state import Moment
 _EDGE, _GAP, _CHIP_GAP = 5, 6, 14
 _HEAD_H, _TRAY_LABEL_W, _TRAY_PAD = 27, 164, 12
 _POD_W, _SMALL_W, _NODE_W = 132, 56, 150
-_POD_H, _POD_H_MIN, _POD_H_MAX = 42, 34, 72
+_POD_H, _POD_H_MIN, _POD_H_MAX = 42, 35, 72
 _MANY_PODS = 12
 _EMPTY_MAX = 2
 """The most empty ReplicaSets to show; a Deployment keeps ten."""
