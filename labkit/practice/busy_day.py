@@ -13,9 +13,8 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict
-from labkit.base.kubeapi.metadata import annotations_of
 from labkit.base.polling import wait_until
-from labkit.client.controller.manual import Moves, annotate, is_manual
+from labkit.client.controller.manual import Moves, annotate, is_manual, read_annotations
 from labkit.cluster.kube.manual_control import BUSY_DAY
 from labkit.views.objects.busy_day import PATIENCE_S, ROUND_S, days_of
 from labkit.views.objects.state import moments
@@ -51,6 +50,8 @@ class Referee:
         self._call, self._api, self._namespace = call, api, namespace
         self._moves = Moves(api, namespace)
         self._replica_set = self._moves.replica_set("".join(call.args))
+        self._phase = ""
+        """As last read from the ReplicaSet, where the learner asks for another day."""
         self._original = self._replica_set.value["spec"]["replicas"]
         self._id = secrets.token_hex(4)
         self._is_manual = True
@@ -76,7 +77,7 @@ class Referee:
         for rounds in itertools.cycle(DAYS):
             try:
                 self._play(rounds)
-                if not self._wait(lambda: self._annotation(BUSY_DAY) == "again", PATIENCE_S):
+                if not self._wait(lambda: self._phase == "again", PATIENCE_S):
                     return
             except _Switched:
                 break
@@ -106,9 +107,11 @@ class Referee:
         self._moves.scale(self._replica_set, self._original)
 
         def is_prepared() -> bool:
+            if self._is_healthy():
+                return True
             if self._is_manual:
                 self._moves.repair(self._replica_set)
-            return self._is_healthy()
+            return False
 
         if not self._wait(is_prepared, _PREPARATION_S):
             raise Conflict(
@@ -120,6 +123,7 @@ class Referee:
 
     def _play_round(self, change: int | None) -> None:
         self._announce(f"clock {ROUND_S}")
+        self._read_cluster()
         if change is not None:
             self._moves.scale(self._replica_set, self._original + change, is_disturbance=True)
             self._call.surface.out(f"replicas: {self._original + change}\n")
@@ -141,10 +145,12 @@ class Referee:
     def _announce(self, phase: str) -> None:
         annotate(self._api, self._replica_set, {BUSY_DAY: phase})
 
-    def _annotation(self, name: str) -> str:
-        return str(annotations_of(self._replica_set.value).get(name, ""))
+    def _read_cluster(self) -> None:
+        self._moves = Moves(self._api, self._namespace)
+        self._replica_set = self._moves.replica_set(self._replica_set.key)
 
     def _is_healthy(self) -> bool:
+        self._read_cluster()
         return self._moves.is_healthy(self._replica_set)
 
     def _pause(self, seconds: float) -> None:
@@ -154,9 +160,9 @@ class Referee:
         """Return whether `condition` holds within `seconds`. Raises _Replaced or _Switched."""
 
         def check() -> bool:
-            self._moves = Moves(self._api, self._namespace)
-            self._replica_set = self._moves.replica_set(self._replica_set.key)
-            if self._annotation(_REFEREE) != self._id:
+            annotations = read_annotations(self._api, self._replica_set)
+            self._phase = annotations.get(BUSY_DAY, "")
+            if annotations.get(_REFEREE) != self._id:
                 raise _Replaced
             if is_manual(self._api) != self._is_manual:
                 raise _Switched

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from http.client import HTTPException
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
+from labkit.base.kubeapi.metadata import annotations_of
 from labkit.base.kubeapi.pods import is_active, is_ready, node_of
 from labkit.base.kubeapi.timestamps import micro_stamp
 from labkit.client.controller.api import MERGE_PATCH, collection_path
@@ -55,6 +56,11 @@ def annotate(api: KubeApi, replica_set: Object, annotations: Mapping[str, str | 
     """Set annotations as the referee of a busy day. None removes one."""
     patch = {"metadata": {"annotations": dict(annotations)}}
     api.request("PATCH", _path_of(replica_set), _AS_REFEREE, patch, content=MERGE_PATCH)
+
+
+def read_annotations(api: KubeApi, replica_set: Object) -> Mapping[str, str]:
+    """Return the annotations that a ReplicaSet has now. Raises KubeError if it is gone."""
+    return annotations_of(api.get(_path_of(replica_set)))
 
 
 class Hold(threading.Thread):

@@ -106,8 +106,8 @@ def test_each_moment_is_a_drawing_of_all_its_pods():
 
 
 def test_the_pods_of_a_node_leave_no_gap():
-    before, after = [], []
-    for frame, moment in zip(objects_state(RECORDED)["frames"], moments(RECORDED), strict=True):
+    past, before, after = json.loads(json.dumps(RECORDED).replace("kube-2", "kube-1")), [], []
+    for frame, moment in zip(objects_state(past)["frames"], moments(past), strict=True):
         pods = [uid for uid, obj in moment.objects.items() if obj["facts"].get("node")]
         before, after = before or after, [each.x for each in frame.things if each.key in pods]
     assert before == after  # the new Pod has taken the place of the old one
