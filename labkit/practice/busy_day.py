@@ -24,7 +24,11 @@ if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
 
-DAYS = ((1, None, 2, None, 0), (None, 1, None, 2, 0), (1, 2, None, 0, None))
+DAYS: Sequence[Sequence[int | None]] = (
+    (1, None, 2, None, 0),
+    (None, 1, None, 2, 0),
+    (1, 2, None, 0, None),
+)
 """Each round of a day: a number of replicas relative to the original, or None to delete a Pod.
 
 All days take the same moves in another order, and none repairs itself if it is left alone.

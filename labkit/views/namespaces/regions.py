@@ -343,7 +343,8 @@ def _pod_card(groups: Sequence[Group], width: float, rows: int, pool: ShapePool)
     for group in groups:
         tile, main = Shapes(), next(p for p in group["processes"] if p["pid"] == group["main"])
         if is_pause(group):
-            x, y, size, colour = _TILE_PAD, 0, (_PAUSE_W, rows_height - _TILE_PAD), diagram.PLAIN
+            x, y, colour = _TILE_PAD, 0.0, diagram.PLAIN
+            size: tuple[float, float] = _PAUSE_W, rows_height - _TILE_PAD
             is_hosts = any(t["kind"] == "net" and t["state"] == "host" for t in group["tiles"])
             note = "node’s network" if is_hosts else "holds network"
         else:

@@ -47,7 +47,8 @@ def scores_card(scoreboard: Scoreboard, width: float, *, is_manual: bool) -> Sha
 
 def _compared_days(scoreboard: Scoreboard, *, is_manual: bool) -> tuple[Day | None, Day | None]:
     """Return the learner's last day, and the controllers' answer to it."""
-    own = theirs = None
+    own: Day | None = None
+    theirs: Day | None = None
     if is_manual and scoreboard.phase in ("preparing", "countdown"):
         return own, theirs
     for day in scoreboard.days:
