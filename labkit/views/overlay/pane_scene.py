@@ -114,7 +114,7 @@ def _station(shapes: Shapes, station: JsonDict, spot: _Spot, node: JsonDict) -> 
     left, top = spot.x - spot.width / 2, spot.y - _BOX_H / 2
     shapes.rect(left, top, spot.width, _BOX_H, fill="var(--back)")
     diagram.box(shapes, left, top, spot.width, _BOX_H, station_colour(station))
-    name = fit_name(name, spot.width / 2 + 10, 12.5)
+    name = fit_name(name, spot.width / 2 + 10 if note else spot.width - 12, 12.5)
     shapes.text(left + 7, spot.y + 4.5, name, size=12.5, classes="b")
     note = fit(note, spot.width - 7.4 * len(name) - 10)
     right = left + spot.width - 6
