@@ -8,6 +8,7 @@ process.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from textwrap import wrap
 from typing import TYPE_CHECKING, Any
 
 from labkit.views.common.frames import WIDTH, Placed, ShapePool
@@ -32,7 +33,7 @@ from labkit.views.namespaces.selection import (
     named_case,
     started_last,
 )
-from labkit.views.namespaces.state import distinct_colours, namespaces_state
+from labkit.views.namespaces.state import distinct_colours, is_pause, namespaces_state, pod_key
 from labkit.views.namespaces.walls import describe_walls, draw_walls
 
 if TYPE_CHECKING:
@@ -69,11 +70,22 @@ def describe(state: Mapping[str, Any], wanted: str = "") -> str:
         lines += confinement_lines(group["confinement"])
     if unlisted := [group for group in state["groups"] if group not in groups]:
         lines += ["", f"Also on this host, and not listed: {_counts(unlisted)}."]
+    if elsewhere := _elsewhere(state):
+        lines += ["", elsewhere]
     if state["others"]:
         lines += ["", f"{state['others']} other processes of this machine are not listed."]
     if state.get("error"):
         lines += ["", f"Not up to date: {state['error']}"]
     return "\n".join(lines)
+
+
+def _elsewhere(state: Mapping[str, Any]) -> str:
+    """Return what runs on the lab's other hosts and how to see it, or "" if nothing does."""
+    hosts = {name: runs for name, runs in state["hosts"] if runs and name != state["host"]["name"]}
+    if not hosts:
+        return ""
+    summaries = "; ".join(f"{summary} on {name}" for name, summary in hosts.items())
+    return f"Not on this host: {summaries}. To see one: %lab view namespaces {next(iter(hosts))}"
 
 
 def _counts(groups: Iterable[Mapping[str, Any]]) -> str:
@@ -124,15 +136,16 @@ def _text_table(processes: list[dict[str, Any]], *, inside: bool) -> list[str]:
 # -- the drawing --------------------------------------------------------------------------------
 
 _PAD = 14
-_WALLS_WIDTH_MAX, _WALLS_MAX = 760, 6
+_WALLS_WIDTH_MAX, _WALLS_MAX, _TILES_WIDTH_MIN = 760, 6, 500
 _CARD = (WIDTH - _PAD) / 2
 
 
-def scene(state: Mapping[str, Any], wanted: str = "") -> dict[str, Any]:
+def scene(state: Mapping[str, Any], wanted: str = "", width: int = WIDTH) -> dict[str, Any]:
     """Return the whole map, a comparison for each process on it, and the one to show first.
 
     `cases` has a smaller map for each container, pod or task. The view opens on `opening`: the case
     that is named `wanted`, or else all of many containers, what was started last, or the simplest.
+    A map of many containers is laid out for `width`.
     """
     pool, natural = ShapePool(), cases_of(state)
     opening = _opening(state, wanted, natural)
@@ -140,7 +153,8 @@ def scene(state: Mapping[str, Any], wanted: str = "") -> dict[str, Any]:
     is_crowded = (
         sum(group["kind"] not in ("box", "testbed") for group in state["groups"]) > ROOMY_MAX
     )
-    placements, height = (draw_tiles if is_crowded else draw_map)(state, pool)
+    width = max(width, _TILES_WIDTH_MIN) if is_crowded else WIDTH
+    placements, height = draw_tiles(state, pool, width) if is_crowded else draw_map(state, pool)
     cases = [_case(state, groups, pool) for groups in natural]
     opening_case = cases[natural.index(opening)] if opening in natural else None
     if opening and opening_case is None:
@@ -153,10 +167,11 @@ def scene(state: Mapping[str, Any], wanted: str = "") -> dict[str, Any]:
         is_wanted = group["name"] == first_name or group["id"] == f"container:{first_name}"
         if opening_case and is_wanted and f"pid:{group['main']}" in comparisons:
             opening_case["first"] = f"pid:{group['main']}"
-    recent = started_last(natural)
+    recent = [groups for groups in started_last(natural) if not all(map(is_pause, groups))]
     return {
         "parts": pool.parts,
         "map": placements,
+        "width": width,
         "height": height,
         "comparisons": comparisons,
         "first": _first(
@@ -178,11 +193,14 @@ def plans(
     size, by_key = (min(pane.width, _WALLS_WIDTH_MAX), pane.height), {}
     for key, members in (cases | {ALL: state["groups"]}).items():
         guest = find_guest(members)
-        groups = sorted(members, key=lambda group: (group["kind"] != "box", group is guest))
+        groups = sorted(
+            members, key=lambda group: (group["kind"] != "box", group is guest, is_pause(group))
+        )
         by_key[key] = [
             {
                 "id": group["id"],
-                "title": f"The walls around the {group['kind']} {group['name']}",
+                "title": f"The walls around the {group['kind']} {group['name']}"
+                + (f" of Pod {group['pod']}" if group["pod"] else ""),
                 "say": describe_walls(group),
                 **draw_walls(
                     state, group, groups, pool, size, has_guest_slot=has_guest_slot
@@ -245,22 +263,19 @@ def _case(
         "names": [group["pod"] or group["name"] for group in groups],
         "ids": [group["id"] for group in groups],
         "map": placements,
+        "width": WIDTH,
         "height": height,
         "first": _first(groups, placements),
     }
 
 
 def _key(groups: list[Mapping[str, Any]]) -> str:
-    return str(groups[0]["pod"] or groups[0]["id"])
+    return str(pod_key(groups[0]) or groups[0]["id"])
 
 
 def _first(groups: Iterable[Mapping[str, Any]], placements: list[Placed]) -> str:
     """Return the key of the most isolated process; of equals, the topmost is in sight."""
-    isolation = {
-        f"pid:{group['main']}": group["own"]
-        for group in groups
-        if not (group["pod"] and group["name"] == "pause")
-    }
+    isolation = {f"pid:{group['main']}": group["own"] for group in groups if not is_pause(group)}
     chips = [placed for placed in placements if placed.key.startswith("pid:")]
     chips.sort(key=lambda placed: (-isolation.get(placed.key, -1), placed.y))
     return chips[0].key if chips else ""
@@ -285,6 +300,9 @@ def draw(state: Mapping[str, Any], wanted: str = "") -> str:
     groups = named_case(state, wanted) or state["groups"]
     confined = [group for group in groups if group["confinement"]]
     y += 48
+    for line in wrap(_elsewhere(state), 140) if wanted in ("", ALL) else ():
+        drawing.text(_PAD, y + 12, line, classes="s")
+        y += 18
     drawing.begin_details(y)
     for number, group in enumerate(confined):
         x, top = _PAD + number % 2 * (_CARD + _PAD), y + number // 2 * (HEIGHT + 30)
