@@ -49,7 +49,7 @@ class Listings:
     def _index(self, path: str, kind: str, key: str) -> dict[str | None, list[Json]]:
         """Return the items of a collection by the value of one label or field."""
         if (path, kind, key) not in self._indexes:
-            index = self._indexes[path, kind, key] = {}
+            index = self._indexes.setdefault((path, kind, key), {})
             for item in self._responses[path]["items"]:
                 index.setdefault(_value(item, kind, key), []).append(item)
         return self._indexes[path, kind, key]
