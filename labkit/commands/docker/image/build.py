@@ -188,7 +188,7 @@ def _send(
 
 def _accept(call: Call, response: Mapping[str, Any], offer: build_context.Offer) -> str:
     """Fill in the engine's offer, and return its name. With --no-cache, every file is read."""
-    offer.name = response["name"]
+    offer.name = str(response["name"])
     offer.held = {} if call.flags["no-cache"] else response["stamps"]
     return offer.name
 
