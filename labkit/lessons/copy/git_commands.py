@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import tempfile
@@ -25,8 +26,50 @@ def clone(url: str, directory: Path) -> None:
             "the course's URL is stored, so it cannot hold a user name, password or token",
             hint="leave out everything between // and @; git asks for it",
         )
-    options = ["--quiet", "--depth=1", "--no-local", "--config=core.autocrlf=false"]
-    _fetch(url, "clone", *options, "--", url, str(directory))
+    _download(url, ["clone", "--no-local", "--config=core.autocrlf=false"], str(directory))
+    if _git(directory, "rev-parse", "--verify", "HEAD").returncode:
+        # After `git init --bare`, HEAD may name a branch that nobody has pushed.
+        _, branch = _published_commit(url)
+        _download(url, ["-C", str(directory), "fetch"], branch)
+        _fetch(url, "-C", str(directory), "checkout", "--quiet", "--detach", "FETCH_HEAD")
+
+
+def _download(url: str, command: list[str], target: str) -> None:
+    """Run `clone` or `fetch` for one commit. A plain web server can only send all of them."""
+    arguments = ["--quiet", *_source_options(url), "--", url, target]
+    try:
+        _fetch(url, *command, "--depth=1", *arguments)
+    except CommandError as error:
+        if "does not support shallow" not in error.message:
+            raise
+        _fetch(url, *command, *arguments)
+
+
+def _source_options(url: str) -> list[str]:
+    """Return the options with which git reads a repository of another user of this machine.
+
+    upload-pack runs none of a repository's hooks or settings, so it need not trust the owner.
+    """
+    is_local = os.path.isabs(url) or url.startswith("file://")
+    return ["--upload-pack=git -c 'safe.directory=*' upload-pack"] if is_local else []
+
+
+def _published_commit(url: str) -> tuple[str, str]:
+    """Return the commit and the name of a repository's default branch, `main` or only branch."""
+    listing = _fetch(url, "ls-remote", *_source_options(url), "--", url, "HEAD", "refs/heads/*")
+    commits = {}
+    for line in listing.splitlines():
+        commit, _, reference = line.partition("\t")
+        commits[reference] = commit
+    for reference in ("HEAD", "refs/heads/main", *(commits if len(commits) == 1 else ())):
+        if reference in commits:
+            return commits[reference], reference
+    if not commits:
+        raise CommandError(f"cannot fetch {url}: it has no commits", hint="its author must push")
+    raise CommandError(
+        f"cannot fetch {url}: it has several branches, but its default branch is none of them",
+        hint="its author chooses one there: git symbolic-ref HEAD refs/heads/BRANCH",
+    )
 
 
 def newer_remote(folder: Path) -> str:
@@ -39,8 +82,8 @@ def newer_remote(folder: Path) -> str:
         return ""
     if ":" not in url:
         url = os.path.realpath(folder / url)
-    head = _fetch(url, "ls-remote", "--", url, "HEAD").partition("\t")[0]
-    is_newer = head and _git(folder, "merge-base", "--is-ancestor", head, "HEAD").returncode
+    head, _ = _published_commit(url)
+    is_newer = _git(folder, "merge-base", "--is-ancestor", head, "HEAD").returncode
     return url if is_newer else ""
 
 
@@ -73,7 +116,7 @@ def _fetch(url: str, *args: str) -> str:
     try:
         process = subprocess.run(
             ["git", *args],
-            env=git_environment(),
+            env={**git_environment(), "LANGUAGE": "en"},  # its messages are read below
             capture_output=True,
             check=True,
             timeout=_FETCH_TIMEOUT_S,
@@ -85,5 +128,18 @@ def _fetch(url: str, *args: str) -> str:
         raise CommandError(f"cannot fetch {url} within {_FETCH_TIMEOUT_S} seconds") from None
     except subprocess.CalledProcessError as error:
         reason = for_terminal(error.stderr.decode(errors="replace").strip().partition("\n")[0])
-        raise CommandError(f"cannot fetch {url}: {reason}", hint="check the address") from None
+        raise CommandError(f"cannot fetch {url}: {reason}", hint=_advice(url, reason)) from None
     return os.fsdecode(process.stdout)
+
+
+def _advice(url: str, reason: str) -> str:
+    if "dubious ownership" in reason:  # an older git reads this setting only from a file
+        return (
+            f"git config --global --add safe.directory {shlex.quote(url.removeprefix('file://'))}"
+        )
+    if url.startswith("http") and "not found" in reason:
+        return (
+            "check the address. A plain web server must serve a bare git repository, in which "
+            "its author runs `git update-server-info` after each push"
+        )
+    return "check the address, and that you may read it"
