@@ -1,0 +1,424 @@
+"""A simulated learner in Chromium, on a laptop's screen, whose moves nobody has scripted.
+
+    python -m tests.browser.explorer [PART...] [--seeds FIRST-LAST] [--verbose]
+
+A seed jumps to some step of a part. It then clicks anything in a view or on a card, presses keys
+with or without waiting, skips and repeats cells, reloads the page, and resumes a stopped lab. After
+each move, `Explorer.inspect` looks for what a learner must never meet.
+
+Without a PART such as 11.4, the seeds go round the workshop. tests/notebooks/explorer.py needs no
+browser, and follows each part to its end.
+"""
+
+import argparse
+import contextlib
+import random
+import re
+import shutil
+import signal
+import sys
+import time
+from collections import Counter
+
+from playwright.sync_api import Error as BrowserError
+
+from labkit.base.errors import LabkitError
+from labkit.base.lab.paths import LabPaths
+from labkit.client.shutdown import take_down
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.labs.labs import all_labs
+from tests.browser.conftest import running_browser, running_lab
+from tests.browser.lab_objects import differences
+from tests.browser.panel import Learner
+
+WORKSHOP = ["11.4", "13.1", "16.1", "12.2", "04.2", "01.3", "00.1", "01.2", "15.1", "01.1", "00.2"]
+MOVES = 8
+DOCKS = re.compile(r"^%lab view .*--dock.*", re.MULTILINE)
+VIEW = "section.lkv:visible"
+
+PANEL = "[...jupyterapp.shell.widgets('main')].find((widget) => widget.content?.widgets)"
+CELL = f"{PANEL}.content.widgets.find(({{model}}) => model.id === id)"
+IS_IDLE = f"""() => {PANEL}.sessionContext.session?.kernel.status === 'idle'
+  && {PANEL}.content.widgets.every(({{model}}) => model.executionState !== 'running')
+  && !document.querySelector('.lka-running')"""
+POSITION = f"""() => {{
+  const {{ widgets, activeCell, activeCellIndex }} = {PANEL}.content;
+  return {{
+    id: activeCell.model.id,
+    index: activeCellIndex,
+    ids: widgets.map(({{ model }}) => model.id),
+    runs: widgets.map(({{ model }}) => model.executionCount ?? 0),
+    kinds: widgets.map(({{ model }}) => model.type),
+    asks: Boolean(activeCell.node.querySelector('.lk-question:not([hidden])')),
+  }};
+}}"""
+# A link is a target only if it leads to a cell, so no click leaves the page.
+TARGETS = """() => {
+  const areas = 'section.lkv, .lk-card, .lkp-result';
+  const controls = 'button, summary, a, input, .lka-control, .lka-object';
+  const targets = [];
+  for (const area of document.querySelectorAll(areas))
+    for (const node of [area, ...area.querySelectorAll(`${controls}, [data-key], [data-id]`)]) {
+      const box = node.getBoundingClientRect();
+      const [x, y] = [box.x + box.width / 2, box.y + box.height / 2];
+      const hit = box.width && document.elementFromPoint(x, y);
+      if (!hit || !area.contains(hit) || hit.closest('select, a:not([href^="#cell-id="])')) continue;
+      const weight = node.matches('.lk-action, .lka-menu button') ? 30
+        : node.matches('.lka-control, .lka-object') ? 6 : node.matches(controls) ? 3 : 1;
+      const label = node.ariaLabel || node.textContent.trim() || node.dataset.key || node.tagName;
+      const moves = Boolean(hit.closest('.lk-action, a'));
+      targets.push({ x, y, weight, moves, label: label.slice(0, 40) });
+    }
+  return targets;
+}"""
+HAS_FOCUS = "() => document.activeElement !== document.body"
+IS_TYPING = "() => document.activeElement.matches('input[type=search], input[type=text]')"
+BUTTON_IS_IN_SIGHT = """button => {
+  const { x, y, width, height } = button.getBoundingClientRect();
+  return Boolean(document.fullscreenElement)
+    || document.elementFromPoint(x + width / 2, y + height / 2) === button;
+}"""
+
+
+class Explorer:
+    """One walk, in a new copy of the course. `findings` has the evidence of each kind of fault."""
+
+    def __init__(self, learner, place, seed, log=lambda text: None):
+        number, part = place.split(".")
+        lesson = load_lesson(number)
+        self.part = lesson.parts[int(part) - 1]
+        self.steps = [step for step in lesson.steps if step.part == self.part.number]
+        self.learner, self.page, self.log = learner, learner.page, log
+        self.name, self.random = f"{place}-{seed}", random.Random(f"{place} {seed}")
+        folder = learner.lab.folder
+        shutil.copytree(folder / "course", folder / self.name, symlinks=True)
+        [notebook] = folder.glob(f"{self.name}/notebooks/{number}-*.ipynb")
+        self.path = str(notebook.relative_to(folder))
+        self.earlier_labs = {lab.paths.home for lab in self.all_labs()}
+        self.moves, self.findings = [], {}
+
+    def walk(self, count=MOVES):
+        try:
+            self.begin()
+            for _ in range(count):
+                self.move()
+                self.settle()
+                self.inspect()
+        except BrowserError as error:
+            self.report("the walk cannot go on", str(error))
+        finally:
+            self.leave()
+        return self.findings
+
+    def begin(self):
+        """Start the part, and jump to a step below its first view, with the card's help."""
+        self.learner.open_file(self.path)
+        self.learner.wait_for_notebook(self.path)
+        self.learner.run({"id": self.part.id})
+        views = [index for index, step in enumerate(self.steps) if "%lab view" in step.source]
+        view, *later = self.steps[views[0] if views else 0 : -1]
+        is_docked = DOCKS.search(view.source)
+        if not is_docked or self.random.random() < 0.8:
+            self.jump(view)
+        if is_docked and (not self.moves or self.random.random() < 0.4):
+            self.jump(self.random.choice(later[:6]))
+        self.inspect()
+
+    def leave(self):
+        self.page.evaluate(
+            f"""async () => {{
+              if (document.fullscreenElement) await document.exitFullscreen();
+              await jupyterapp.serviceManager.sessions.shutdownAll();
+              {PANEL}?.dispose();
+            }}"""
+        )
+        if self.paths:
+            take_down(self.paths)
+
+    # -- the moves ---------------------------------------------------------------------------------
+
+    def move(self):
+        moves = {
+            self.click_and_press: 10,
+            self.click: 4,
+            self.read_on: 4,
+            self.repeat: 1,
+            self.skip: 0.7,
+            self.reload: 0.5,
+            self.resume: 0.4,
+        }
+        self.random.choices(list(moves), list(moves.values()))[0]()
+
+    def click(self):
+        """Click anything that is in sight, and mostly go on into a menu. Return the last target."""
+        targets = self.page.evaluate(TARGETS)
+        if not targets:
+            return self.read_on()
+        [target] = self.random.choices(targets, [target["weight"] for target in targets])
+        self.note(f"click {target['label']!r}")
+        self.page.mouse.click(target["x"], target["y"])
+        if self.page.locator(".lka-menu:visible").count() and self.random.random() < 0.8:
+            return self.click()
+        return target
+
+    def click_and_press(self):
+        """Press a key after a click, at once or later. It must do what it would have done."""
+        before = self.position
+        target = self.click()
+        if target is None:
+            return
+        if self.random.random() < 0.5:
+            self.settle()
+            self.inspect()
+        if not target["moves"] and self.position["index"] < before["index"]:
+            self.report("a click loses the learner's place", target["label"])
+        if self.random.random() < 0.4:
+            self.press_number()
+        else:
+            self.press_shift_enter()
+
+    def read_on(self):
+        """Press Shift+Enter as far as the next question, or until a step has run."""
+        for _ in range(4):
+            before = self.position
+            self.press_shift_enter()
+            if self.position["asks"] or self.position["runs"] != before["runs"]:
+                return
+
+    def press_shift_enter(self):
+        before = self.position
+        if before["index"] > before["ids"].index(self.steps[-2].id):
+            return  # the last step may remove what the view shows
+        self.fill_gap(before["id"])
+        self.note("Shift+Enter")
+        self.page.keyboard.press("Shift+Enter")
+        if before["kinds"][before["index"]] == "code" or not self.page.evaluate(IS_IDLE):
+            self.settle()
+        if not self.becomes(lambda: self.position != before):
+            self.report("Shift+Enter does nothing", self.focus)
+            self.learner.select({"id": before["id"]})
+
+    def press_number(self):
+        if self.page.evaluate(IS_TYPING):
+            return
+        before, number = self.position, self.random.choice([1, 2])
+        self.note(f"press {number}")
+        self.page.keyboard.press(str(number))
+        self.settle()
+        is_chosen = f"([id, n]) => {CELL}.node.querySelectorAll('.lk-question input')[n].checked"
+        if self.position["kinds"] != before["kinds"]:
+            self.report("a number turns a cell into a heading", before["id"])
+            self.page.keyboard.press("z")
+        elif before["asks"] and not self.page.evaluate(is_chosen, [before["id"], number - 1]):
+            self.report("a number does not answer", self.focus)
+
+    def repeat(self):
+        if above := self.steps_above():
+            self.jump(self.random.choice(above[-3:]))
+
+    def skip(self):
+        if later := self.steps[len(self.steps_above()) + 1 : -1]:
+            self.jump(later[0])
+
+    def jump(self, step):
+        """Run a step out of order. If a card objects, press its button, and maybe a key at once."""
+        self.note(f"jump to {step.id}")
+        self.page.evaluate("document.fullscreenElement && document.exitFullscreen()")
+        cell = self.learner.select({"id": step.id})
+        self.fill_gap(step.id)
+        self.page.keyboard.press("Shift+Enter")
+        self.settle()
+        button = cell.evaluate_handle("cell => cell.node.querySelector('.lk-action')").as_element()
+        if button is None:
+            return
+        self.expect_in_sight(button)
+        skipped = cell.evaluate_handle("cell => cell.node.querySelector('.lk-card a')").as_element()
+        is_skipping = "skipped" in button.text_content()
+        skipped_id = skipped.get_attribute("href").partition("=")[2] if is_skipping else ""
+        self.note(f"click {button.text_content()!r}")
+        button.click()
+        if self.random.random() < 0.5:
+            self.page.wait_for_timeout(self.random.choice([0, 300]))
+            self.note("Shift+Enter")
+            self.page.keyboard.press("Shift+Enter")
+        self.page.wait_for_timeout(300)
+        self.settle()
+        if skipped_id and not self.page.evaluate(f"id => {CELL}.model.outputs.length", skipped_id):
+            self.report("a skipped cell stays without output", skipped_id)
+
+    def reload(self):
+        self.note("reload")
+        self.page.evaluate(f"{PANEL}.context.save()")
+        self.page.goto(f"{self.learner.lab.url}/lab/tree/{self.path}")
+        self.page.wait_for_function(
+            f"() => window.jupyterapp && {PANEL}?.sessionContext.isReady"
+            " && document.querySelector('.lkp-lesson .lk-text')"
+        )
+        self.page.locator("#jupyterlab-splash").wait_for(state="detached")
+
+    def resume(self):
+        """Stop the kernel and the lab, as at the end of a day, come back, and run the next cell."""
+        self.note("stop the kernel and the lab")
+        self.page.evaluate(f"{PANEL}.context.save()")
+        self.page.evaluate("jupyterapp.serviceManager.sessions.shutdownAll()")
+        take_down(self.paths)
+        above = self.steps_above()
+        self.reload()
+        self.settle()
+        self.jump(self.steps[min(len(above), len(self.steps) - 2)])
+
+    def fill_gap(self, cell_id):
+        for step in self.steps:
+            if step.id == cell_id and step.gap:
+                setting = f"([id, text]) => {CELL}.model.sharedModel.setSource(text)"
+                self.page.evaluate(setting, [step.id, step.source])
+
+    # -- what must hold after each move ------------------------------------------------------------
+
+    def inspect(self):
+        dialog = self.page.locator(".jp-Dialog")
+        if dialog.count():
+            self.report("a dialog is open", dialog.inner_text())
+            self.page.keyboard.press("Escape")
+        self.expect("the keyboard has no target", lambda: self.page.evaluate(HAS_FOCUS))
+        for button in self.page.locator(".lkp-result:visible .lk-action").all():
+            self.expect_in_sight(button)
+        while self.learner.problems:
+            self.report("a script has failed", self.learner.problems.pop())
+        self.inspect_dock()
+
+    def expect_in_sight(self, button):
+        self.expect("a card's button is out of sight", lambda: button.evaluate(BUTTON_IS_IN_SIGHT))
+
+    def expect(self, kind, condition, timeout_s=3):
+        """Return whether a condition comes to hold, and report a fault of this kind if not."""
+        holds = self.becomes(condition, 0 if kind in self.findings else timeout_s)
+        if not holds:
+            self.report(kind, "")
+        return holds
+
+    def inspect_dock(self):
+        """Compare the view that the text refers to with the lab."""
+        position = self.position
+        runs = dict(zip(position["ids"], position["runs"], strict=True))
+        reached = max((n for n, step in enumerate(self.steps, 1) if runs[step.id]), default=0)
+        sources = "\n".join(step.source for step in self.steps[:reached])
+        if not DOCKS.search(sources) or self.page.locator(".jp-Cell .lk-action").count():
+            return
+        view = self.page.locator(f".lk-dock {VIEW}")
+        if not self.expect("the view is not on the screen", view.count, timeout_s=10):
+            return
+        command = self.page.evaluate(
+            "([...jupyterapp.shell.widgets('main')].find((tab) => tab.hasClass('lk-dock')))"
+            ".title.label.split(' ')[0].toLowerCase()"
+        )
+        commands = [line for line in DOCKS.findall(sources) if line.split()[2] == command]
+        kind = "a view's objects are not the lab's"
+        if kind in self.findings:
+            return
+        if not self.becomes(lambda: not all(self.omissions(view, commands)), timeout_s=10):
+            self.report(kind, str(self.omissions(view, commands)))
+
+    def omissions(self, view, commands):
+        """Return the differences for each command that may have opened the view."""
+        if view.locator(":is(.lks-now, .lkv-warn):visible").count():
+            return [[]]  # it says that it does not show the present
+        try:
+            return [differences(view, command, self.paths) for command in commands] or [[]]
+        except LabkitError:  # without a quorum, nobody can list the objects
+            return [[]]
+
+    # -- the page and the lab ----------------------------------------------------------------------
+
+    @property
+    def position(self):
+        return self.page.evaluate(POSITION)
+
+    @property
+    def focus(self):
+        return self.page.evaluate("document.activeElement.cloneNode().outerHTML.slice(0, 120)")
+
+    @property
+    def paths(self):
+        labs = [lab for lab in self.all_labs() if lab.paths.home not in self.earlier_labs]
+        return labs[0].paths if labs else None
+
+    def all_labs(self):
+        return all_labs(LabPaths(self.learner.lab.home, self.learner.lab.run))
+
+    def steps_above(self):
+        position = self.position
+        return [step for step in self.steps if step.id in position["ids"][: position["index"]]]
+
+    def settle(self):
+        """Wait until the kernel stays idle: an action or a button may run a cell afterwards."""
+        while True:
+            self.page.wait_for_function(IS_IDLE, polling=100)
+            if not self.becomes(lambda: not self.page.evaluate(IS_IDLE), timeout_s=0.3):
+                return
+
+    def becomes(self, condition, timeout_s=3):
+        deadline = time.monotonic() + timeout_s
+        while not condition():
+            if time.monotonic() > deadline:
+                return False
+            self.page.wait_for_timeout(100)
+        return True
+
+    def note(self, move):
+        self.moves.append(move)
+        self.log(move)
+
+    def report(self, kind, evidence):
+        if kind not in self.findings:
+            picture = self.learner.picture(f"exploring-{self.name}-{len(self.findings)}")
+            self.findings[kind] = f"{evidence} after {'; '.join(self.moves[-6:])} ({picture.name})"
+
+
+@contextlib.contextmanager
+def workshop(browser):
+    """Yield a learner whose server has a copy of the workshop, which each walk duplicates."""
+    with running_lab() as lab:
+        lab.labkit("course copy course")
+        with Learner(browser, lab) as learner:
+            learner.page.on("dialog", lambda dialog: dialog.accept())  # "Leave this page?"
+            learner.page.wait_for_function("window.jupyterapp?.restored.then(() => true)")
+            yield learner
+
+
+def explore_seeds(places, seeds, log):
+    """Print the result of each seed's walk, and return the number of walks with each fault."""
+    faults, failed = Counter(), 0
+    with running_browser() as browser, workshop(browser) as learner:
+        for seed in seeds:
+            place, started = places[(seed - 1) % len(places)], time.monotonic()
+            explorer = Explorer(learner, place, seed, log)
+            findings = explorer.walk()
+            summary = f"{len(explorer.moves)} moves, {time.monotonic() - started:.0f} s"
+            print(f"{place} seed {seed} {'FAILED' if findings else 'ok'}: {summary}", flush=True)
+            for kind, evidence in findings.items():
+                print(f"  {kind}: {evidence}", flush=True)
+            faults.update(findings.keys())
+            failed += bool(findings)
+    print(f"{failed} of {len(seeds)} failed: {dict(faults)}")
+    return faults
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("parts", nargs="*")
+    parser.add_argument("--seeds", default="1-1", help="a range, such as 1-60")
+    parser.add_argument("--verbose", "-v", action="store_true", help="print every move")
+    args = parser.parse_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the lab is still stopped
+    first, last = map(int, args.seeds.split("-"))
+
+    def log(move):
+        if args.verbose:
+            print(time.strftime("%X"), move, flush=True)
+
+    return 1 if explore_seeds(args.parts or WORKSHOP, range(first, last + 1), log) else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
