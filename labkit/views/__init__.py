@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import InvalidParameter, NotFound
 from labkit.base.output.sanitize import for_terminal
 from labkit.views.common.display import has_frontend, show_static
-from labkit.views.common.dock import docked
+from labkit.views.common.dock import DockedOutput, docked
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -213,8 +213,8 @@ def show_view(name: str, client: LabClient, words: Sequence[str] = ()) -> None:
         if still and hasattr(view, "end"):
             view.end(f"as it was at {time.strftime('%H:%M:%S')}")
         if dock:
-            docked[:] = [view]
-        _display(view, {"labkit": {"dock": " ".join([name, *words])}} if dock else None)
+            docked[:] = [DockedOutput(view, " ".join([name, *words]))]
+        _display(docked[0] if dock else view)
     else:
         show_static(*render_static(name, client, words))
 
@@ -265,7 +265,7 @@ def show_panel(job: Job) -> None:
         shell.events.register("post_run_cell", draw)
 
 
-def _display(widget: Any, metadata: dict[str, Any] | None = None) -> None:
+def _display(widget: Any) -> None:
     from IPython.display import display
 
-    display(widget, metadata=metadata)
+    display(widget)

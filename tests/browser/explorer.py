@@ -19,6 +19,7 @@ import signal
 import sys
 import time
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 
 from playwright.sync_api import Error as BrowserError
 
@@ -62,7 +63,8 @@ TARGETS = """() => {
       const box = node.getBoundingClientRect();
       const [x, y] = [box.x + box.width / 2, box.y + box.height / 2];
       const hit = box.width && document.elementFromPoint(x, y);
-      if (!hit || !area.contains(hit) || hit.closest('select, a:not([href^="#cell-id="])')) continue;
+      if (!hit || !area.contains(hit)) continue;
+      if (hit.closest('select, a:not([href^="#cell-id="])')) continue;
       const weight = node.matches('.lk-action, .lka-menu button') ? 30
         : node.matches('.lka-control, .lka-object') ? 6 : node.matches(controls) ? 3 : 1;
       const label = node.ariaLabel || node.textContent.trim() || node.dataset.key || node.tagName;
@@ -71,6 +73,7 @@ TARGETS = """() => {
     }
   return targets;
 }"""
+HAS_STARTED = "window.jupyterapp?.restored.then(() => true)"
 HAS_FOCUS = "() => document.activeElement !== document.body"
 IS_TYPING = "() => document.activeElement.matches('input[type=search], input[type=text]')"
 BUTTON_IS_IN_SIGHT = """button => {
@@ -106,15 +109,20 @@ class Explorer:
                 self.inspect()
         except BrowserError as error:
             self.report("the walk cannot go on", str(error))
+            self.page.reload()  # so that the next walk can
+            self.page.wait_for_function(HAS_STARTED)
         finally:
             self.leave()
         return self.findings
 
-    def begin(self):
-        """Start the part, and jump to a step below its first view, with the card's help."""
+    def open(self):
         self.learner.open_file(self.path)
         self.learner.wait_for_notebook(self.path)
         self.learner.run({"id": self.part.id})
+
+    def begin(self):
+        """Start the part, and jump to its first view or a step below, with the card's help."""
+        self.open()
         views = [index for index, step in enumerate(self.steps) if "%lab view" in step.source]
         view, *later = self.steps[views[0] if views else 0 : -1]
         is_docked = DOCKS.search(view.source)
@@ -129,11 +137,12 @@ class Explorer:
             f"""async () => {{
               if (document.fullscreenElement) await document.exitFullscreen();
               await jupyterapp.serviceManager.sessions.shutdownAll();
+              await {PANEL}?.context.save();
               {PANEL}?.dispose();
             }}"""
         )
         if self.paths:
-            take_down(self.paths)
+            self.learner.cleanup.submit(take_down, self.paths)  # a container may take ten seconds
 
     # -- the moves ---------------------------------------------------------------------------------
 
@@ -380,9 +389,9 @@ def workshop(browser):
     """Yield a learner whose server has a copy of the workshop, which each walk duplicates."""
     with running_lab() as lab:
         lab.labkit("course copy course")
-        with Learner(browser, lab) as learner:
+        with Learner(browser, lab) as learner, ThreadPoolExecutor(1) as learner.cleanup:
             learner.page.on("dialog", lambda dialog: dialog.accept())  # "Leave this page?"
-            learner.page.wait_for_function("window.jupyterapp?.restored.then(() => true)")
+            learner.page.wait_for_function(HAS_STARTED)
             yield learner
 
 

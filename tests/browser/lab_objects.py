@@ -29,6 +29,8 @@ def differences(view, command, paths):
     containers = _container_names(nodes)
     if name == "overlay":
         expected = {*containers, "worker-1", "worker-2"} if "tunnel0" in picture["text"] else words
+    elif name == "layers":
+        expected = containers & set(words[:1])  # only one of its pictures has the second
     else:
         expected = containers if words == ["all"] else containers & set(words)
     return sorted(name for name in expected if name not in picture["text"])

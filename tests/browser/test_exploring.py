@@ -1,4 +1,4 @@
-"""A learner who clicks at random in the docked view, and otherwise only presses Shift+Enter."""
+"""Learners who click at random: one reads each part to its end, and one does anything at all."""
 
 import random
 
@@ -7,19 +7,15 @@ import pytest
 from labkit.instructor.authoring.course.walkthrough import is_broken
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from tests.browser.conftest import running_lab
+from tests.browser.explorer import CELL, IS_IDLE, PANEL, WORKSHOP, Explorer, workshop
 from tests.browser.panel import Learner
 from tests.notebooks.explorer import STALL
 from tests.support.seed import SEED
 
-PANEL = "[...jupyterapp.shell.widgets('main')].find((widget) => widget.content?.widgets)"
-CELL = f"{PANEL}.content.widgets.find(({{model}}) => model.id === id)"
 IS_AHEAD = f"""id => {{
   const {{ widgets, activeCellIndex }} = {PANEL}.content;
   return activeCellIndex - widgets.indexOf({CELL});
 }}"""
-IS_IDLE = f"""() => {PANEL}.sessionContext.session.kernel.status === 'idle'
-  && {PANEL}.content.widgets.every(({{model}}) => model.executionState !== 'running')
-  && !document.querySelector('.lka-running')"""
 RESULT_IS_IN_SIGHT = f"""id => {{
   const {{ node }} = {CELL}.outputArea;
   const frame = {PANEL}.content.outerNode.getBoundingClientRect();
@@ -31,10 +27,11 @@ RESULT_IS_IN_SIGHT = f"""id => {{
   const fits = verdict.bottom - output.top < frame.height - 12;
   return isInSight(verdict.top) && (!fits || isInSight(output.top));
 }}"""
-WORKSHOP = ["00.1", "01.1", "01.2", "01.3", "04.2", "12.2", "13.1", "15.1", "16.1"]
+READ_TO_THE_END = sorted(set(WORKSHOP) - {"00.2"})
+IN_CI = ("11.4", "04.2", "01.3")
 
 
-class Explorer(Learner):
+class Reader(Learner):
     def __init__(self, browser, lab, place, seed):
         number, part = place.split(".")
         lesson = load_lesson(number)
@@ -116,17 +113,29 @@ class Explorer(Learner):
             self.page.keyboard.press("Shift+Enter")
 
 
-@pytest.mark.parametrize(
-    "place",
-    [
-        pytest.param("11.4", marks=pytest.mark.long),
-        *(pytest.param(place, marks=pytest.mark.slow) for place in WORKSHOP),
-    ],
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("place", READ_TO_THE_END)
 def test_any_click_is_safe_and_each_result_is_in_sight(browser, place):
-    with running_lab(has_course=True) as lab, Explorer(browser, lab, place, SEED) as learner:
+    with running_lab(has_course=True) as lab, Reader(browser, lab, place, SEED) as learner:
         learner.run({"id": learner.part.id})
         for step, following in zip(learner.steps, [*learner.steps[1:], None], strict=True):
             learner.go_to(step)
             learner.settle()
             learner.take(step, following)
+
+
+@pytest.fixture(scope="module")
+def learner(browser):
+    with workshop(browser) as started:
+        yield started
+
+
+@pytest.mark.parametrize(
+    "place",
+    [
+        pytest.param(place, marks=pytest.mark.long if place in IN_CI else pytest.mark.slow)
+        for place in WORKSHOP
+    ],
+)
+def test_no_move_loses_the_keyboard_the_card_or_the_view(learner, place):
+    assert Explorer(learner, place, SEED).walk() == {}

@@ -42,6 +42,12 @@ def detour_card(shell: InteractiveShell) -> Card | None:
     return guide.detour_card() if guide else None
 
 
+def reopen_view(shell: InteractiveShell) -> None:
+    """Dock the view of a part that this kernel has resumed."""
+    if guide := guide_of(shell):
+        guide.docked_view.resume()
+
+
 def stand_in(shell: InteractiveShell, lab_name: str, notebook_name: str) -> None:
     """Let a spare kernel answer for a lesson's busy one. Raises LabkitError.
 

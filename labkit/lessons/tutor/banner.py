@@ -49,6 +49,11 @@ def unwrapped(text: str) -> Note:
     return Note(text, with_style(f"<div {attributes}>{escape(text)}</div>"))
 
 
+def folded(text: str, summary: str) -> Note:
+    """Return a command's long output. In a browser it stays folded until it is opened."""
+    return Note(text, _folded_note(summary, f"<pre>{escape(text)}</pre>"))
+
+
 def answer_note(answer: str, *, title: str = "Show a solution") -> Note:
     """Return a note that offers code to copy. In a browser it stays folded until it is opened."""
     code = f'<pre class="lk-paste">{escape(answer)}</pre>'

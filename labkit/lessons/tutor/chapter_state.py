@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import os
 import re
+import threading
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import replace
@@ -106,6 +107,8 @@ class ChapterState:
         self.reopened = 0
         """The number of a part whose first cell has just run again, until the next step; else 0."""
         self._journal_stamp: str | None = None
+        self._journal_lock = threading.RLock()
+        """Held while the journal's file and stamp change. A view's action saves in its thread."""
         self._daemon_stamp = ""
         self._in_kernel: set[str] = set()
         """The steps that this kernel has run since the lab started."""
@@ -247,10 +250,14 @@ class ChapterState:
     def load(self) -> None:
         """Continue where another kernel has stopped."""
         path = journal_path(self.owner)
-        stamp = files.stamp(str(path))
-        if not self._is_selected or stamp == self._journal_stamp:
-            return
+        with self._journal_lock:
+            stamp = files.stamp(str(path))
+            if not self._is_selected or stamp == self._journal_stamp:
+                return
         self.journal = ChapterJournal.read(path) or self._journal_from_progress()
+        # Their output has gone with the other kernel, so no step can use them.
+        self.journal.experiments += self.journal.unfinished
+        self.journal.unfinished = []
         self._in_kernel.clear()  # another kernel may have replaced a box
         self.mark_disturbed()
         self._reset_kernel()
@@ -290,16 +297,28 @@ class ChapterState:
 
     def save(self) -> None:
         """Let another kernel continue from here."""
+        with self._journal_lock:
+            if self._owns_journal:
+                self._note_variables()
+                if self.entry.lab:
+                    record_variables(self.entry.lab.paths.home, self._shell_variables())
+                self.save_journal()
+
+    def save_journal(self) -> None:
+        """Store the journal without reading the kernel's variables, so any thread may call this."""
         path = journal_path(self.owner)
-        # If the file has changed, another kernel or a reset has replaced it, and ours is outdated.
-        if self._is_selected and files.stamp(str(path)) == self._journal_stamp:
-            self._note_variables()
-            if self.entry.lab:
-                record_variables(self.entry.lab.paths.home, self._shell_variables())
-            self.journal.can_stop = is_between_parts(self.lesson, self.journal)
-            with suppress(OSError):  # on a full disk, this kernel can still go on
-                self.journal.write(path)
-            self._journal_stamp = files.stamp(str(path))
+        with self._journal_lock:
+            if self._owns_journal:
+                self.journal.can_stop = is_between_parts(self.lesson, self.journal)
+                with suppress(OSError):  # on a full disk, this kernel can still go on
+                    self.journal.write(path)
+                self._journal_stamp = files.stamp(str(path))
+
+    @property
+    def _owns_journal(self) -> bool:
+        """Whether the file is the one we last saw. Another kernel or a reset may replace it."""
+        stamp = files.stamp(str(journal_path(self.owner)))
+        return self._is_selected and stamp == self._journal_stamp
 
     def _shell_variables(self) -> dict[str, str]:
         """Return the chapter's environment, and `$name` for each `{name}` in its commands."""
@@ -399,11 +418,13 @@ class ChapterState:
             text = for_terminal(f"removed what this cell's last run created: {names}")
             show(text, note_html(escape(text)))
 
-    def run_for_learner(self, steps: Sequence[Step], *, solved: set[str]) -> None:
-        """Run steps of the current part out of sight. Raises CommandError if one fails.
+    def run_for_learner(self, steps: Sequence[Step], *, solved: set[str]) -> dict[str, str]:
+        """Run steps of the current part out of sight, and return their outputs by their IDs.
 
-        A gap counts as the learner's work only if it is among those that they had `solved`.
+        A gap counts as the learner's work only if it is among those that they had `solved`. Raises
+        CommandError if a step fails.
         """
+        outputs = {}
         self.is_restoring = True
         try:
             with phase("Running the cells above for you") as running:
@@ -412,7 +433,7 @@ class ChapterState:
                     needs_workdir = self.lesson.needs_workdir(step)
                     self.entry.enter(self.owner, needs_workdir=needs_workdir)
                     self.prepare_step(step)
-                    self._rerun(step, without_views(step.source))
+                    outputs[step.id] = self._rerun(step, without_views(step.source))
                     self.entry.note_directory(is_past_workdir_call=needs_workdir)
                     self.advance(step)
                     self.journal.last_step = step.id
@@ -421,6 +442,7 @@ class ChapterState:
         finally:
             self.is_restoring = False
             self.note_kernel_changes(by_chapter=True)
+        return outputs
 
     # -- from one part to the next -----------------------------------------------------------------
 
@@ -549,22 +571,21 @@ class ChapterState:
             self.note_kernel_changes(by_chapter=True)
         return kept
 
-    def _rerun(self, step: Step, source: str) -> None:
-        """Rerun a step with the learner's answer, or with `source` if that answer fails here."""
+    def _rerun(self, step: Step, source: str) -> str:
+        """Rerun a step with the learner's answer, or else with `source`, and return its output."""
         answer = self.journal.answers.get(step.id, source)
         if answer != source:
             try:
-                self._run_hidden(step, answer)
-                return
+                return self._run_hidden(step, answer)
             except CommandError:
                 print(f"Your answer to {step.title} did not work here, so the chapter's is used.")
                 with hidden(self.shell):
                     self.undo(step)
-        self._run_hidden(step, source)
+        return self._run_hidden(step, source)
 
-    def _run_hidden(self, step: Step, source: str) -> None:
+    def _run_hidden(self, step: Step, source: str) -> str:
         if missing_need(extension_of(self.shell).session, step.needs):
-            return
+            return ""
         self.note_source(step, source)
         code = without_task_label(with_waits(source, step))
         with self.acting(step.id), hidden(self.shell) as recording:
@@ -595,6 +616,7 @@ class ChapterState:
                 hint=f"run this cell again, or the cells of part {step.part} to see which fails",
             )
         self.journal.attempted.add(step.id)
+        return recording.output
 
 
 def _is_plain(value: object) -> bool:

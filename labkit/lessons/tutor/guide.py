@@ -141,7 +141,6 @@ class Guide(Stage):
 
     def detour_card(self) -> Card | None:
         """Return the card for an action in a view that has kept the next step from working."""
-        self.state.save()
         step, detours = self.state.journal.next_step(self.lesson), self.verdicts.detours
         if not (self.tells and step and detours.experiments) or self.view_steps.is_in_mid_step:
             return None
@@ -262,7 +261,7 @@ class Guide(Stage):
             taken = self.view_steps.begin(step)
             self.verdicts.begin_step(taken)
             self.state.prepare_step(step)
-            self.docked_view.follow(step.part, step)
+            self.docked_view.note_run(step)
             run.exit_stack.enter_context(self.state.acting(step.id))
             if not taken:  # the state that it waits for is the one before the action
                 self._run_waits(step, "before")

@@ -54,6 +54,8 @@ class ChapterJournal:
 
     experiments: list[dict[str, Any]] = field(default_factory=list)
     """The view actions that no step asked for and that are not undone, each as an `Effect`."""
+    unfinished: list[dict[str, Any]] = field(default_factory=list)
+    """The effects of the actions that were taken for a step whose cell has not run yet."""
     passed_over: set[str] = field(default_factory=set)
     """The skipped steps that the learner was warned about, and has chosen to go on without."""
     outdated: set[str] = field(default_factory=set)

@@ -22,12 +22,12 @@ the lab is an *experiment*, which `detours` records.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 
 from labkit.lessons.cells.statuses import report_status
 from labkit.lessons.outline.lesson import Step
 from labkit.lessons.progress.store import expected_for
-from labkit.lessons.tutor.banner import show, unwrapped
+from labkit.lessons.tutor.banner import folded, show, unwrapped
 from labkit.lessons.tutor.cell_effects import only_looks
 from labkit.lessons.tutor.chapter_state import ChapterState
 from labkit.lessons.tutor.detours import Detours
@@ -37,6 +37,7 @@ from labkit.views.common import actions
 from labkit.views.common.actions import ActionResult, Effect
 
 _TABLE_HEADING = re.compile(r"[A-Z] {3,}[A-Z]")
+_OPEN_LINES = 8
 _PREDICT_FIRST = (
     "Predict first: answer the lesson's question, and then choose this again. "
     "(Choosing it again also works without an answer.)"
@@ -85,6 +86,16 @@ class ViewSteps:
 
     def after_action(self, result: ActionResult, effect: Effect | None) -> str:
         """Record an action. Return the next step's ID if its cell can now run, or else ""."""
+        step_id = self._record(result, effect)
+        self._note_pending()
+        self._state.save_journal()  # the kernel may be stopped before the next cell
+        return step_id
+
+    def _note_pending(self) -> None:
+        effects = [asdict(taken.effect) for taken in self._pending if taken.effect]
+        self._state.journal.unfinished = effects
+
+    def _record(self, result: ActionResult, effect: Effect | None) -> str:
         step, has_changed_lab = self._ready_step, effect is not None and not result.status
         effect = self._detours.cancel(effect) if effect and has_changed_lab else None
         if step is not None and not self._detours.faults:
@@ -113,6 +124,7 @@ class ViewSteps:
         """Record the actions of an unfinished step as experiments, because it will not use them."""
         self._detours.experiments += [taken.effect for taken in self._pending if taken.effect]
         self._taken = [taken for taken in self._taken if taken.is_shown]
+        self._note_pending()
 
     def has_taken(self, step: Step) -> bool:
         """Return whether a view has run commands of this step, which its cell must not repeat."""
@@ -152,18 +164,22 @@ class ViewSteps:
         for taken in claims:
             taken.is_shown = True
         self._taken = [*claims, *self._pending]
+        self._note_pending()
         return len(claims)
 
     def forget(self) -> None:
         """Forget all actions, because another part begins or their lab is replaced."""
         self._taken = []
+        self._note_pending()
 
     def replay(self, step_id: str, index: int) -> None:
         """Show what an action printed, in place of the command that it stands for."""
         step = next(step for step in self._state.lesson.steps if step.id == step_id)
         result = self._claims(step)[index].result
         print(f"(you ran this in the view: {result.command})")
-        if _TABLE_HEADING.search(result.output):
+        if len(lines := result.output.splitlines()) > _OPEN_LINES:  # the view has drawn it
+            show(folded(result.output, f"Show its {len(lines)} lines of output"))
+        elif _TABLE_HEADING.search(result.output):
             show(unwrapped(result.output))
         elif result.output:
             print(result.output)

@@ -9,13 +9,15 @@ learner's own answers. So one click always leads on.
 from __future__ import annotations
 
 import contextlib
+import sys
 from collections.abc import Sequence
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.output.cell_phase import phase
 from labkit.lessons.outline.lesson import Step
 from labkit.lessons.tutor.attempt import Attempt
-from labkit.lessons.tutor.banner import notice, show
+from labkit.lessons.tutor.banner import notice, show, unwrapped
+from labkit.lessons.tutor.cell_effects import without_views
 from labkit.lessons.tutor.checker import Checker
 from labkit.lessons.tutor.detours import Detours, Repair
 from labkit.lessons.tutor.edited_files import keeping_file
@@ -34,21 +36,40 @@ def return_to(checker: Checker, cell_id: str) -> Step:
         )
     state.entry.enter(state.owner, needs_workdir=state.lesson.needs_workdir(step))
     repair, is_ready, outcome = detours.repair(step), False, ""
+    skipped, outputs = state.journal.skipped_before(state.lesson, step), {}
     if repair is Repair.UNDO:
         is_ready = _undo_experiments(detours, Attempt(state.shell))
         outcome = "That is undone."
+        if views := sys.modules.get("labkit.views.common.base"):  # it is slow to import
+            views.note_undone()
     elif repair is Repair.RUN_SKIPPED:
-        skipped = detours.skipped(step)
+        first = skipped.index(detours.skipped(step)[0])  # those before it only look at the past
         with contextlib.suppress(CommandError):
-            state.run_for_learner(skipped, solved=set())
+            outputs = state.run_for_learner(skipped[first:], solved=set())
             is_ready = True
         outcome = "What you skipped has run."
     if not is_ready or detours.unmet_premise(step):
-        _start_again(checker, step)
+        outputs = _start_again(checker, step)
         outcome = f"Part {step.part} was started again, and its cells above this one have run."
+    for other in skipped:
+        if other.id in outputs and without_views(other.source).strip():
+            _show_output(other, outputs[other.id])
     checker.verdicts.begin_step()
     show(notice(f"{outcome} Go on with this step."), {"labkit": {"ready": step.id}})
     return step
+
+
+def _show_output(step: Step, output: str) -> None:
+    """Show what a skipped cell would have shown. JupyterLab puts it below that cell."""
+    from IPython.display import Markdown
+
+    metadata = {"labkit": {"ran": step.id}}
+    show(notice(f"labkit has run {step.title} for you."), metadata)
+    if step.gap is None:  # the learner can still answer it
+        if output.strip():
+            show(unwrapped(output.rstrip()), metadata)
+        if step.explanation:
+            show(Markdown(step.explanation), metadata)
 
 
 @phase("Undoing your experiment")
@@ -73,11 +94,12 @@ def _run_all(commands: Sequence[str], world: Attempt) -> bool:
     return True
 
 
-def _start_again(checker: Checker, step: Step) -> None:
+def _start_again(checker: Checker, step: Step) -> dict[str, str]:
     state, steps = checker.state, checker.lesson.steps
     solved = state.journal.done - state.journal.prepared
     above = [other for other in steps[: steps.index(step)] if other.part == step.part]
     with keeping_file(step, checker.verdicts.detours.outdated_above(step)):
         enter_part(checker, step.part, again=True, shows_banner=False)
-        state.run_for_learner(above, solved=solved)
+        outputs = state.run_for_learner(above, solved=solved)
         state.entry.enter(state.owner, needs_workdir=state.lesson.needs_workdir(step))
+    return outputs

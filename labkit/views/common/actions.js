@@ -39,8 +39,7 @@ export class Actions {
       window.addEventListener(type, (event) => this.#presses.note(/** @type {any} */ (event)), options);
     const noteFocus = ({ type, target }) => {
       if (type === "focusin" && target === picture) return;
-      this.#focused =
-        this.#presses.isByKeyboard && target.matches?.(PRESSABLE) && root.contains(target) ? target : null;
+      this.#focused = target.matches?.(PRESSABLE) && root.contains(target) ? target : null;
     };
     for (const type of ["focusin", "keydown", "pointerdown"]) window.addEventListener(type, noteFocus, options);
     const closeIfOutside = (event) => event.composedPath().includes(this.bubble) || this.#closeBubble();
@@ -50,6 +49,7 @@ export class Actions {
   dispose() {
     this.#disposal.abort();
     this.model.off("msg:custom", this.#receive);
+    this.#running?.resolve({});
   }
 
   get offered() {
@@ -65,9 +65,12 @@ export class Actions {
     this.#showCommand({ command: action.command }, true);
     this.model.send({ type: "action", id: action.id, view: this.#id });
     this.onRun?.();
-    return new Promise((resolve) => {
+    const ended = new Promise((resolve) => {
       this.#running = { action, box, resolve };
     });
+    // labkit's JupyterLab extension lets the lesson wait for it, and then follow (view_steps.js).
+    this.root.dispatchEvent(new CustomEvent("labkit:action", { bubbles: true, detail: { ended } }));
+    return ended;
   }
 
   // Call this after each drawing of the picture.
@@ -153,6 +156,10 @@ export class Actions {
   }
 
   #receive = (message) => {
+    if (message.type === "undone" && !this.#running) {
+      this.#showCommand({}, false);
+      this.#closeBubble();
+    }
     if (message.type !== "action" || message.view !== this.#id || !this.#running) return;
     const { action, box, resolve } = this.#running;
     this.#running = null;
@@ -160,11 +167,8 @@ export class Actions {
     // An action without an effect only observes, and the picture shows what a failed ping has found.
     const refusal = message.objection || (message.status && action.effect ? reasonIn(message.output) : "");
     if (refusal) this.#showRefusal(refusal, box);
-    resolve();
     this.#presses.noteEnd(performance.now());
-    // labkit's JupyterLab extension then lets the lesson follow (view_steps.js).
-    const detail = { cell: message.cell, isByKeyboard: this.#presses.isByKeyboard };
-    this.root.dispatchEvent(new CustomEvent("labkit:action-ended", { bubbles: true, detail }));
+    resolve({ cell: message.cell, isByKeyboard: this.#presses.isByKeyboard });
   };
 
   #showCommand({ command = "", output = "", status = 0 }, isRunning) {

@@ -165,6 +165,12 @@ def end_views(reason: str) -> None:
         view.end(reason)
 
 
+def note_undone() -> None:
+    """Tell the live views that their last actions were taken back."""
+    for view in list(_live_views):
+        view.send({"type": "undone"})
+
+
 def is_attended() -> bool:
     """Return whether a browser shows one of this kernel's live views."""
     return any(view.is_polling for view in list(_live_views))

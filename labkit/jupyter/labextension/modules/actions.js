@@ -8,6 +8,7 @@
 import { announce, plainText, spokenResults } from "./announcer.js";
 import { EXPERIMENT, isHeld, returnToStep, showDetour, wayBackIn } from "./detours.js";
 import { element, isVerdict, text } from "./elements.js";
+import { keyboardOf } from "./keyboard.js";
 import { afterLayout } from "./layout.js";
 import {
   cellOnScreen,
@@ -118,8 +119,9 @@ export class Actions {
     });
     panel.node.addEventListener("labkit:experiment", () => {
       const keepExploring = (isExploring) => Object.assign(state, { isExploring });
-      if (kind === "chapter")
-        showDetour(panel, this.#resultOf(panel), state.isExploring, keepExploring).catch(console.warn);
+      if (kind !== "chapter") return;
+      const shown = showDetour(panel, this.#resultOf(panel), state.isExploring, keepExploring);
+      keyboardOf(panel).waitFor(shown.catch(console.warn));
     });
     if (kind === "exercise") this.#followLevel(panel, state);
     // The server decides whether the chapter can do without its kernel.
@@ -127,7 +129,7 @@ export class Actions {
       panel.disposed.connect(() => this.course.request("/closed", panel.context.path, {}).catch(console.warn));
     panel.node.addEventListener("click", (event) => this.#followLink(panel, event), true);
     panel.sessionContext.statusChanged.connect((_, status) => {
-      if (status.endsWith("restarting")) state.preparedKernel = null;
+      if (status.endsWith("restarting")) state.preparedKernel = state.kernelWithView = null;
     });
     return state;
   }
@@ -207,11 +209,22 @@ export class Actions {
     const state = this.#notebooks.get(panel);
     if (!state) return;
     state.sight.afterCell(cell);
+    if (cell.model.type === "code") this.#reopenView(panel);
     if (isHeld(cell)) panel.content.activeCellIndex = panel.content.widgets.indexOf(cell); // it is still the next one
     if (cell.model.outputs?.toJSON().some(isRightAnswer)) this.#hideHint(panel);
     clearTimeout(state.saveTimer);
     // Progress is recorded at once. With JupyterLab's two minutes between saves, a solved task could be blank next day.
     state.saveTimer = setTimeout(() => this.workspace.autosave(panel), SAVE_DELAY_MS);
+  }
+
+  // A chapter that a new kernel has resumed gets back the view to which its text refers.
+  #reopenView(panel) {
+    const state = this.#notebooks.get(panel);
+    const kernel = panel.sessionContext?.session?.kernel;
+    if (!state || !kernel || kernel === state.kernelWithView) return;
+    if (this.course.lessonAt(panel.context.path)?.kind !== "chapter") return;
+    state.kernelWithView = kernel;
+    kernel.requestExecute({ code: panelRequest("reopen_view"), silent: true, stop_on_error: false });
   }
 
   #prepare(panel) {
@@ -314,6 +327,7 @@ export class Actions {
       if (firstCell && firstCell.model.executionState !== "running")
         await this.jupyter.NotebookActions.runCells(panel.content, [firstCell], panel.sessionContext);
       else await run("%lab status").done;
+      this.#reopenView(panel);
       const lab = await this.#lab(panel);
       if (this.course.path !== panel.context.path) return;
       this.course.lab = lab;
@@ -462,6 +476,10 @@ export class Actions {
 
   async again() {
     if (!(await this.#confirm("Start again", AGAIN[this.course.requireLesson().kind]))) return;
+    await keyboardOf(await this.#notebook()).waitFor(this.#startAgain());
+  }
+
+  async #startAgain() {
     await this.workspace.saveFiles(); // so that the trash has the last version
     const result = await this.show("Start again", "%lab again", { needsLesson: true });
     const banner = result?.output.node.querySelector("[data-part-cell]");
@@ -480,13 +498,18 @@ export class Actions {
     const state = this.adopt(panel);
     if (state.isGoingBack) return;
     state.isGoingBack = true;
-    try {
+    const keyboard = keyboardOf(panel);
+    const work = async () => {
       this.#results.get(panel)?.pane.hide();
       await this.workspace.saveFiles();
       const { run } = await this.#runner(panel, true);
       const cell = await returnToStep(panel, command, run);
-      if (cell && runsCell && cell === panel.content.activeCell)
-        this.jupyter.NotebookActions.runAndAdvance(panel.content, panel.sessionContext);
+      if (!cell)
+        keyboard.dropWaitingKeys(); // a run would replace the reason
+      else if (runsCell && cell === panel.content.activeCell) keyboard.runNextCell();
+    };
+    try {
+      await keyboard.waitFor(work());
     } finally {
       Object.assign(state, { isGoingBack: false, isExploring: false });
     }
@@ -535,13 +558,20 @@ export class Actions {
     const paragraphs = notes.map((note) => text("p", note));
     const { Dialog, showDialog, Widget } = this.jupyter;
     const fields = cells.map(([, code]) =>
-      element("textarea", { rows: code.split("\n").length + 1, "aria-label": "Commands", spellcheck: "false" }, code),
+      element("textarea", { "aria-label": "Commands", spellcheck: "false" }, code),
     );
+    const body = new Widget({ node: text("div.lkp-typed", paragraphs, fields) });
+    // A long command takes several rows, and the student must see all that they hand in.
+    const fitFields = () => {
+      for (const field of fields) field.style.minHeight = `${field.scrollHeight + 2}px`;
+    };
+    body.onAfterAttach = fitFields;
+    body.node.addEventListener("input", fitFields);
     const include = Dialog.okButton({ label: "Include and hand in" });
     const without = withoutLabel ? [Dialog.cancelButton({ label: withoutLabel })] : [];
     const { button } = await showDialog({
       title: has_overwritten ? "Include code that the notebook has lost?" : "Include your work in the terminal?",
-      body: new Widget({ node: text("div.lkp-typed", paragraphs, fields) }),
+      body,
       buttons: [Dialog.cancelButton(), ...without, include],
     });
     if (button.label !== include.label) return button.label === withoutLabel ? "without" : "cancel";

@@ -5,6 +5,7 @@ import { goToCell, indexOfCell } from "./place.js";
 import { panelRequest } from "./spare_kernel.js";
 
 export const EXPERIMENT = "Your experiment";
+const OUTPUT_TYPES = ["stream", "display_data", "execute_result", "error"];
 
 // Returns the ID of the cell to which a card's command leads back, if it is such a command.
 export const wayBackIn = (command) => command.match(/^%lab again --up-to ([\w-]+)$/)?.[1];
@@ -33,19 +34,36 @@ export async function showDetour(panel, result, isDismissed, onDismiss) {
   announce(spokenResults([output]));
 }
 
-// Runs the command of a card's button with the step's cell as its output, because it may dock a view again. Returns
-// the cell if the command has succeeded.
+// Runs the command of a card's button, and returns the step's cell if it has succeeded. That cell gets the output, apart
+// from that of the skipped cells. It does not get the request itself, which running the cell would cancel.
 export async function returnToStep(panel, command, run) {
-  const index = indexOfCell(panel, wayBackIn(command));
-  const cell = panel.content.widgets[index];
+  const cellWith = (id) => panel.content.widgets[indexOfCell(panel, id)];
+  const cell = cellWith(wayBackIn(command));
   if (!cell?.outputArea) throw new Error("The cell of that step is not in this notebook. Use Restore cell.");
-  panel.node.dispatchEvent(new CustomEvent("labkit:cell-gets-output", { detail: cell })); // for dock.js
-  cell.model.trusted = true;
-  const future = run(command);
-  cell.outputArea.future = future;
-  await goToCell(panel, index, "center");
+  const cleared = new Set();
+  function add({ model }, output) {
+    if (!cleared.has(model)) model.outputs.clear();
+    cleared.add(model);
+    model.trusted = true;
+    if (output) model.outputs.add(output);
+  }
+  let isReady = false;
+  let executionCount = null;
+  add(cell);
+  const future = run(command, { deletedCells: [] }); // as from a cell, so that waits.js gets its phases
+  future.onIOPub = ({ header: { msg_type: type }, content }) => {
+    const { ready, dock, ran } = content.metadata?.labkit ?? {};
+    if (type === "execute_input") executionCount = content.execution_count;
+    isReady ||= Boolean(ready);
+    const target = ran ? cellWith(ran) : cell;
+    if (!OUTPUT_TYPES.includes(type) || dock || !target?.model?.outputs) return; // dock.js places a view
+    const { transient: _, ...output } = content;
+    add(target, { ...output, output_type: type });
+    if (ran) target.model.executionCount = executionCount;
+  };
+  await goToCell(panel, panel.content.widgets.indexOf(cell), "center");
   cell.node.focus({ preventScroll: true });
-  const { content } = await future.done;
-  const isReady = cell.model.outputs.toJSON().some(({ metadata }) => metadata?.labkit?.ready);
-  return content.status === "ok" && isReady ? cell : null;
+  // The request is cancelled if the learner restarts the kernel, which needs no message.
+  const reply = await future.done.catch(() => null);
+  return reply?.content.status === "ok" && isReady ? cell : null;
 }

@@ -2,12 +2,16 @@
 // later cells run, until its part ends. In a narrow window and in other front ends, the view stays in the cell.
 
 import { loadStyles } from "./elements.js";
+import { keyboardOf } from "./keyboard.js";
 import { hasRoomForSidebar, isNarrow, onColumnsChanged, sharesTabBar } from "./layout.js";
 import { followActions } from "./view_steps.js";
 
 const WIDGET = "application/vnd.jupyter.widget-view+json";
-const DOCKED_ID = "__import__('importlib').import_module('labkit.views.common.dock').docked_id()";
+const DOCKS = /^%lab view .*--dock\b/m;
+const DOCKED = "__import__('sys').modules['labkit.views.common.dock'].docked_output()";
 
+const outputsOf = (cell) => cell.model.outputs?.toJSON() ?? [];
+const isDocking = ({ metadata, data }) => Boolean(metadata?.labkit?.dock) && WIDGET in data;
 const isOutputOf = (id) => (output) => output.data?.[WIDGET]?.model_id === id;
 const tabName = (words) => `${words[0].toUpperCase()}${words.split(" ")[0].slice(1)} view`;
 const hasRoom = (shell) => shell.mode === "multiple-document" && !isNarrow();
@@ -21,30 +25,43 @@ function place(shell, notebook, panel, previous) {
   if (!previous && !hasRoomForSidebar()) shell.collapseLeft();
 }
 
-// Returns the cell and the output of the view that the kernel of a reopened notebook has docked, or nothing.
+// Returns the view that the kernel of a reopened notebook has docked, if any. Its output may never have been saved.
 async function findDocked(notebook) {
   await Promise.all([notebook.context.ready, notebook.sessionContext.ready]);
-  const outputsOf = (cell) => cell.model.outputs?.toJSON() ?? [];
-  const wasDocked = ({ metadata, data }) => metadata?.labkit?.dock && WIDGET in data;
   const kernel = notebook.sessionContext.session?.kernel;
-  if (!kernel || !notebook.content.widgets.flatMap(outputsOf).some(wasDocked)) return [];
-  const reply = await kernel.requestExecute({ code: "", silent: true, user_expressions: { id: DOCKED_ID } }).done;
-  const isDocked = isOutputOf(reply.content.user_expressions?.id.data?.["text/plain"].slice(1, -1) ?? "");
-  const cell = !notebook.isDisposed && notebook.content.widgets.find((other) => outputsOf(other).some(isDocked));
-  return cell ? [cell, cell.model.outputs.get(outputsOf(cell).findIndex(isDocked))] : [];
+  const docks = (cell) => DOCKS.test(cell.model.sharedModel.source) || outputsOf(cell).some(isDocking);
+  if (!kernel || !notebook.content.widgets.some(docks)) return undefined;
+  const reply = await kernel.requestExecute({ code: "", silent: true, user_expressions: { view: DOCKED } }).done;
+  const { data = {}, metadata } = reply.content.user_expressions?.view ?? {};
+  return WIDGET in data && !notebook.isDisposed ? { data, metadata } : undefined;
 }
 
-// Hides the view in its cell for as long as `panel` is open, and closes that with the view's part or output.
-function tieToCell(panel, cell, output) {
+// Returns the cell that has a view as an output. One that labkit has opened again goes to the cell that first opened it.
+function cellFor({ widgets, activeCellIndex }, { data, metadata }) {
+  const owner = widgets.find((cell) => outputsOf(cell).some(isOutputOf(data[WIDGET].model_id)));
+  if (owner) return owner;
+  const openers = widgets.filter(({ model }) => model.outputs && DOCKS.test(model.sharedModel.source));
+  const opener = openers.findLast((cell) => widgets.indexOf(cell) < activeCellIndex) ?? openers[0];
+  if (!opener) return undefined;
+  const { model } = opener;
+  const output = { output_type: "display_data", data, metadata };
+  const others = outputsOf(opener).filter((other) => !isDocking(other));
+  model.outputs.clear();
+  model.trusted = true;
+  for (const entry of [output, ...others]) model.outputs.add(entry);
+  return opener;
+}
+
+// Hides the view in its cell for as long as `panel` is open, and closes that with the view's output.
+function tieToCell(panel, cell, id) {
   const { outputs } = cell.model;
-  const inline = cell.outputArea.widgets[outputs.toJSON().findIndex(isOutputOf(output.data[WIDGET].model_id))];
+  const inline = cell.outputArea.widgets[outputs.toJSON().findIndex(isOutputOf(id))];
   inline?.addClass("lk-docked");
   const close = () => panel.dispose();
   // A resumed part's view is the output of whichever cell ran first, and that cell may run again.
   const closeIfCleared = () => {
     if (!outputs.length) setTimeout(() => cell.model?.executionState === "running" || close());
   };
-  panel.node.addEventListener("labkit:undock", close);
   outputs.changed.connect(closeIfCleared);
   cell.disposed.connect(close);
   panel.disposed.connect(() => {
@@ -58,26 +75,32 @@ export async function makePlugin(loadShared) {
   await loadStyles("dock");
   const { INotebookTracker, NotebookActions } = await loadShared("@jupyterlab/notebook");
   const { ILabShell } = await loadShared("@jupyterlab/application");
+  const { MimeModel } = await loadShared("@jupyterlab/rendermime");
   const { Panel } = await loadShared("@lumino/widgets");
   const docks = new WeakMap(); // notebook → its docked view; a new one takes the place of the old
-  const watched = new WeakSet();
 
-  function dock(shell, notebook, cell, output) {
+  function dock(shell, notebook, output) {
+    const cell = cellFor(notebook.content, output);
+    if (!shell || !hasRoom(shell)) return; // Jupyter Notebook has no panels
+    const { data, metadata } = output;
     const previous = docks.get(notebook);
     const panel = new Panel();
-    panel.id = `labkit-dock-${output.data[WIDGET].model_id}`;
-    panel.title.label = tabName(output.metadata.labkit.dock);
+    panel.id = `labkit-dock-${data[WIDGET].model_id}`;
+    panel.title.label = tabName(metadata.labkit.dock);
     panel.title.closable = true;
     panel.addClass("lk-dock");
     panel.node.tabIndex = 0;
     panel.onCloseRequest = () => panel.dispose();
     panel.onActivateRequest = () => panel.node.focus();
+    panel.node.addEventListener("labkit:undock", () => panel.dispose());
+    keyboardOf(notebook).listenIn(panel.node);
     followActions(NotebookActions, panel.node, notebook);
     const renderer = notebook.content.rendermime.createRenderer(WIDGET);
     panel.addWidget(renderer);
-    renderer.renderModel(output);
+    renderer.renderModel(new MimeModel({ data, metadata, trusted: true }));
 
-    tieToCell(panel, cell, output);
+    if (cell) tieToCell(panel, cell, data[WIDGET].model_id);
+    else notebook.disposed.connect(() => panel.dispose());
     place(shell, notebook, panel, previous?.isDisposed ? undefined : previous);
     previous?.dispose();
     docks.set(notebook, panel);
@@ -89,11 +112,14 @@ export async function makePlugin(loadShared) {
     requires: [INotebookTracker],
     optional: [ILabShell],
     activate(_, tracker, shell) {
-      tracker.widgetAdded.connect((_, notebook) => followActions(NotebookActions, notebook.node, notebook));
-      if (!shell) return; // Jupyter Notebook has no panels
       tracker.widgetAdded.connect(async (_, notebook) => {
-        const [cell, output] = await findDocked(notebook).catch(() => []); // its kernel may be gone
-        if (cell && !docks.has(notebook) && hasRoom(shell)) dock(shell, notebook, cell, output);
+        followActions(NotebookActions, notebook.node, notebook);
+        // By now, a cell that has run has the output.
+        notebook.sessionContext.iopubMessage.connect((_, { header, content }) => {
+          if (header.msg_type === "display_data" && isDocking(content)) dock(shell, notebook, content);
+        });
+        const output = await findDocked(notebook).catch(() => {}); // its kernel may be gone
+        if (output && !docks.has(notebook)) dock(shell, notebook, output);
       });
       onColumnsChanged(() => {
         tracker.forEach((notebook) => {
@@ -102,24 +128,6 @@ export async function makePlugin(loadShared) {
             place(shell, notebook, panel);
         });
       });
-      function watch(notebook, cell) {
-        if (!notebook || !cell.outputArea || watched.has(cell)) return;
-        watched.add(cell);
-        cell.model.outputs.changed.connect((_, { type, newValues }) => {
-          const output = type === "add" ? newValues[0] : null;
-          if (output?.metadata.labkit?.dock && WIDGET in output.data && hasRoom(shell))
-            dock(shell, notebook, cell, output);
-        }, cell);
-      }
-      NotebookActions.executionScheduled.connect((_, { notebook: content, cell }) =>
-        watch(
-          tracker.find((candidate) => candidate.content === content),
-          cell,
-        ),
-      );
-      tracker.widgetAdded.connect((_, notebook) =>
-        notebook.node.addEventListener("labkit:cell-gets-output", ({ detail }) => watch(notebook, detail)),
-      );
     },
   };
 }

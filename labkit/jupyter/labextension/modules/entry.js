@@ -9,6 +9,7 @@
     "cells.js": "syntax highlighting",
     "resume.js": "saved views",
     "pictures.js": "the pictures of views",
+    "keyboard.js": "the keys of lessons",
     "dock.js": "docked views",
     "save.js": "saving for %handin",
     "panel.js": "the course panel",

@@ -3,7 +3,7 @@
 import { DeletedCells } from "./deleted.js";
 import { isVerdict, loadStyles } from "./elements.js";
 import { connect } from "./requests.js";
-import { chooseByNumber, foldQuestion, isPlainKey, showQuestion } from "./question.js";
+import { chooseByNumber, foldQuestion, isPlainKey, nearestQuestion, showQuestion } from "./question.js";
 import { foldStep } from "./view_steps.js";
 
 const BLANK = "____";
@@ -26,19 +26,14 @@ function selectBlank(editor, offset) {
 }
 
 // Handles a key on a selected cell whose editor does not have the focus.
-function onCommandKey({ activeCell, activeCellIndex, widgets }, event) {
+function onCommandKey(notebook, { given }, event) {
+  const { activeCell } = notebook;
   if (event.target !== activeCell?.node || activeCell.hasClass("lk-asks")) return;
-  const questionAt = (index) => widgets[index]?.node.querySelector(".lk-question");
-  if (activeCell.model.type !== "code") {
-    // JupyterLab would turn the lesson's text into a heading.
-    const passed = questionAt(activeCellIndex - 1);
-    const isOpen = passed && !passed.querySelector(":checked");
-    if (activeCell.readOnly) chooseByNumber(isOpen ? passed : (questionAt(activeCellIndex + 1) ?? passed), event);
-    return;
-  }
-  // Shift+Enter passes a question, which still asks for a number.
-  const question = questionAt(activeCellIndex - 1);
-  if (question) chooseByNumber(question, event);
+  const question = nearestQuestion(notebook);
+  const isCode = activeCell.model.type === "code";
+  const isProtected = isCode ? question || given.some(({ id }) => id === activeCell.model.id) : activeCell.readOnly;
+  if (isProtected) chooseByNumber(question, event); // JupyterLab would turn the cell into a heading
+  if (!isCode) return;
   const { editor, model } = activeCell;
   const offset = model.sharedModel.source.indexOf(BLANK);
   if (event.key === "Enter" && isPlainKey(event) && offset >= 0) selectBlank(editor, offset);
@@ -154,7 +149,7 @@ export async function makePlugin(loadShared) {
     if (panel.isDisposed) return;
     presentCells(panel, lesson, request);
     if (!lesson) return;
-    panel.content.node.addEventListener("keydown", (event) => onCommandKey(panel.content, event), true);
+    panel.content.node.addEventListener("keydown", (event) => onCommandKey(panel.content, lesson, event), true);
     panel.content.node.addEventListener("click", (event) => onEditorClick(panel.content, event));
     const warn = (error) =>
       Notification.warning(`The deleted cell can be restored only until you close this tab: ${error.message}.`, {

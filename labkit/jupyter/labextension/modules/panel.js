@@ -100,11 +100,6 @@ class CoursePanel {
       app.shell.currentWidget?.activate();
     });
     document.addEventListener("keydown", (event) => this.#onTerminalKey(event), true);
-    app.commands.addKeyBinding({
-      command: "notebook:run-cell-and-select-next",
-      keys: ["Shift Enter"],
-      selector: ".lkp-result",
-    });
 
     app.shell.node.addEventListener("click", (event) => this.#followRouteLink(event), true);
 

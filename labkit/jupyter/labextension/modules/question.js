@@ -5,9 +5,20 @@ import { questionBox, showFeedback } from "./question_box.js";
 
 export const isPlainKey = (event) => !(event.shiftKey || event.ctrlKey || event.altKey || event.metaKey);
 
-// Chooses the answer whose number was pressed, if there is a `box`. Some keyboards need Shift for a digit.
+// Some keyboards need Shift for a digit.
+export const isNumberKey = (event) => /^[1-9]$/.test(event.key) && !(event.ctrlKey || event.altKey || event.metaKey);
+
+// Returns the box of the question that a number answers. Shift+Enter passes a question, which still asks for one.
+export function nearestQuestion({ widgets, activeCell, activeCellIndex: index }) {
+  const [passed, own, next] = [-1, 0, 1].map((by) => widgets[index + by]?.node.querySelector(".lk-question"));
+  const isOpen = passed && !passed.querySelector(":checked");
+  if (own || isOpen || activeCell?.model.type === "code") return own ?? passed;
+  return next ?? passed;
+}
+
+// Chooses the answer whose number was pressed, if there is a `box`.
 export function chooseByNumber(box, event) {
-  if (!/^[1-9]$/.test(event.key) || event.ctrlKey || event.altKey || event.metaKey) return;
+  if (!isNumberKey(event)) return;
   event.preventDefault();
   event.stopPropagation();
   box?.querySelectorAll(":scope:not([hidden]) input")[event.key - 1]?.click();

@@ -31,14 +31,16 @@ export class ResultPane {
     this.pane.addClass("lkp-result");
     for (const node of [this.head, this.note]) this.pane.addWidget(new Widget({ node }));
     this.pane.addWidget(this.body);
-    this.pane.node.addEventListener("keydown", ({ key, shiftKey }) => {
-      if (key === "Escape") this.#dismiss();
-      else if (key === "Enter" && shiftKey) notebook.content.activate(); // a key binding in panel.js runs the cell
-    });
+    this.pane.node.addEventListener("keydown", ({ key }) => key === "Escape" && this.#dismiss());
     this.pane.hide();
     notebook.layout.addWidget(this.pane);
     const observer = new ResizeObserver(() => requestAnimationFrame(() => this.#fit()));
     for (const node of [this.output.node, this.note, notebook.node]) observer.observe(node);
+    // `open` fits the pane while it is empty. An output that is as high as the last one would be no resize.
+    model.changed.connect(() => {
+      observer.unobserve(this.output.node);
+      observer.observe(this.output.node);
+    });
     notebook.disposed.connect(() => observer.disconnect());
   }
 

@@ -88,6 +88,9 @@ export class ResultInSight {
     const view = [...node.querySelectorAll(`${VIEW}, .jp-RenderedSVG img`)].find(({ clientHeight }) => clientHeight);
     if (!this.#hasEnded && !view) return;
     const [frame, output] = [outerNode, node].map((element) => element.getBoundingClientRect());
-    outerNode.scrollTop += distanceToResult(frame, output, (verdict ?? view)?.getBoundingClientRect());
+    const box = (verdict ?? view)?.getBoundingClientRect();
+    const isExplained = verdict && node.querySelector(".jp-RenderedMarkdown"); // that text ends the output
+    const essential = box && { top: box.top, bottom: isExplained ? output.bottom : box.bottom };
+    outerNode.scrollTop += distanceToResult(frame, output, essential);
   }
 }

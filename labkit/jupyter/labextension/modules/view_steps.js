@@ -2,7 +2,7 @@
 // then goes on from there. That cell judges the step, and does not repeat its commands (lessons/tutor/view_steps.py).
 
 import { element, text } from "./elements.js";
-import { VIEW } from "./pictures.js";
+import { keyboardOf } from "./keyboard.js";
 import { indexOfCell } from "./place.js";
 
 const foldedOnce = new WeakSet();
@@ -38,8 +38,6 @@ export function foldStep(cell) {
 /** @param {HTMLElement} node has the views: the notebook itself, or its dock */
 export function followActions(NotebookActions, node, notebook) {
   const { content, sessionContext } = notebook;
-  const runNextCell = () => NotebookActions.runAndAdvance(content, sessionContext);
-  let isNextCellDue = false;
 
   function takeStep(index, isByKeyboard) {
     const cell = content.widgets[index];
@@ -51,26 +49,15 @@ export function followActions(NotebookActions, node, notebook) {
     (isByKeyboard ? focused : content.activeCell.node).focus({ preventScroll: true });
   }
 
-  node.addEventListener("labkit:action-ended", (event) => {
-    const { detail } = /** @type {CustomEvent} */ (event);
-    const index = indexOfCell(notebook, detail.cell);
-    if (index >= 0) takeStep(index, detail.isByKeyboard);
+  async function follow(ended) {
+    const { cell, isByKeyboard } = await ended;
+    if (notebook.isDisposed) return;
+    const index = indexOfCell(notebook, cell);
+    if (index >= 0) takeStep(index, isByKeyboard);
     else notebook.node.dispatchEvent(new CustomEvent("labkit:experiment")); // for detours.js
-    if (isNextCellDue) runNextCell();
-    isNextCellDue = false;
-  });
+  }
 
-  node.addEventListener(
-    "keydown",
-    (event) => {
-      const isInView = node !== notebook.node || /** @type {Element} */ (event.target).closest(VIEW);
-      if (event.key !== "Enter" || !event.shiftKey || !isInView) return;
-      event.preventDefault(); // it would press the button that has the focus
-      event.stopPropagation();
-      // Which cell is next depends on the running action.
-      if (node.querySelector(".lka-running")) isNextCellDue = true;
-      else runNextCell();
-    },
-    true,
-  );
+  node.addEventListener("labkit:action", (event) => {
+    keyboardOf(notebook).waitFor(follow(/** @type {CustomEvent} */ (event).detail.ended));
+  });
 }

@@ -1,5 +1,6 @@
 """Which of a view's actions stand for the commands of a step, and which are experiments."""
 
+import copy
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -34,9 +35,14 @@ class Chapter:
         self.journal = ChapterJournal(part=1)
         lesson = Lesson("99", "Test", (Part(1, "Test", 5),), steps)
         shell = SimpleNamespace(user_ns={})
-        state = SimpleNamespace(journal=self.journal, lesson=lesson, shell=shell)
+        state = SimpleNamespace(
+            journal=self.journal, lesson=lesson, shell=shell, save_journal=self.save
+        )
         self.detours = Detours(state, SimpleNamespace(finished=list))
         self.view_steps = ViewSteps(state, self.detours)
+
+    def save(self):
+        self.stored = copy.deepcopy(self.journal)
 
     def click(self, command, effect=None, status=0):
         """Return the step that an action completes."""
@@ -99,6 +105,16 @@ def test_mending_one_of_two_links_leaves_the_other_to_undo():
     chapter.click("labkit chaos heal a b", faults.mended([("a", "b")]))
     [remaining] = chapter.detours.experiments
     assert list(remaining.undo.values()) == [["labkit chaos heal a c"]]
+
+
+def test_each_action_is_stored_at_once_and_a_steps_own_only_until_its_cell_runs():
+    chapter = Chapter(CRASH)
+    chapter.click("labkit chaos kill a", faults.switched_off("a"))
+    assert [effect["did"] for effect in chapter.stored.unfinished] == ["switched a off"]
+    chapter.view_steps.begin(CRASH)
+    assert chapter.journal.unfinished == []
+    chapter.click("labkit chaos pause b", faults.paused("b"))
+    assert [effect["did"] for effect in chapter.stored.experiments] == ["paused b"]
 
 
 def test_an_action_that_was_refused_has_changed_nothing():

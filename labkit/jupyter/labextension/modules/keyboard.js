@@ -1,0 +1,136 @@
+// A notebook's own keys, Shift+Enter and a question's numbers, wherever the learner has clicked. A view or a card is
+// beside the lesson: a click there selects no cell, and these keys go on from the cell that was selected. While labkit
+// is working on such a click, they wait, because its result decides which cell is next.
+
+import { VIEW } from "./pictures.js";
+import { chooseByNumber, isNumberKey, nearestQuestion } from "./question.js";
+
+const IN_CELL = `${VIEW}, .lk-card`;
+const BESIDE = `${IN_CELL}, .lk-dock, .lkp-result`;
+const TEXT_FIELD = "textarea, [contenteditable], input:not([type=range], [type=checkbox], [type=radio])";
+
+const keyboards = new WeakMap();
+
+/** @returns {Keyboard} */
+export const keyboardOf = (notebook) => keyboards.get(notebook);
+
+const isRunKey = (event) =>
+  event.key === "Enter" && event.shiftKey && !(event.ctrlKey || event.altKey || event.metaKey);
+const hasNoTarget = () => document.activeElement === document.body;
+
+// JupyterLab selects the cell in which one of these events begins.
+function keepSelection({ type, target }) {
+  const area = target.closest(IN_CELL);
+  if (!area) return;
+  if (!area.hasAttribute("tabindex")) area.tabIndex = -1; // or else the focus would go to the cell
+  area.addEventListener(type, (event) => event.stopPropagation(), { once: true });
+}
+
+class Keyboard {
+  #work = new Set();
+  #isCellDue = false;
+  /** @type {KeyboardEvent | null} The number that was pressed after the Shift+Enter which is waiting. */
+  #number = null;
+
+  constructor(NotebookActions, notebook) {
+    this.notebookActions = NotebookActions;
+    this.notebook = notebook;
+    this.listenIn(notebook.node);
+    for (const type of ["mousedown", "focusin"]) notebook.node.addEventListener(type, keepSelection, true);
+    const { statusChanged, kernelChanged } = notebook.sessionContext;
+    statusChanged.connect((_, status) => (status === "dead" || status.endsWith("restarting")) && this.#abandonWork());
+    kernelChanged.connect(() => this.#abandonWork());
+  }
+
+  /** @param {HTMLElement} node the notebook itself, or its dock */
+  listenIn(node) {
+    node.addEventListener("keydown", (event) => this.onKey(event), true);
+    // The element may have been removed or hidden, as a menu's item is when it has been chosen.
+    node.addEventListener("focusout", () => setTimeout(() => this.recoverFocus()));
+  }
+
+  recoverFocus() {
+    if (hasNoTarget() && this.notebook.isVisible) this.#focusCell();
+  }
+
+  onKey(event) {
+    const { target } = event;
+    const isBeside = target === document.body || target.closest(BESIDE);
+    if (target.closest(".xterm, .jp-Stdin")) return;
+    if (isRunKey(event) && (isBeside || this.#work.size)) {
+      event.preventDefault(); // it would press the button that has the focus
+      event.stopPropagation();
+      this.runNextCell();
+    } else if (isNumberKey(event) && !target.closest(TEXT_FIELD)) {
+      if (this.#isCellDue) this.#number = event;
+      if (this.#isCellDue || isBeside)
+        chooseByNumber(this.#isCellDue ? null : nearestQuestion(this.notebook.content), event);
+    }
+  }
+
+  // Does what Shift+Enter does. During a wait, it does so once, however often an impatient learner asks.
+  runNextCell() {
+    this.#isCellDue = true;
+    if (!this.#work.size) this.#runWaitingKeys();
+  }
+
+  // Makes the keys wait until `work`, a promise, has settled. If it fails, they are dropped.
+  async waitFor(work) {
+    this.#work.add(work);
+    try {
+      await work;
+    } catch (error) {
+      this.dropWaitingKeys();
+      throw error;
+    } finally {
+      this.#work.delete(work);
+      if (!this.#work.size) this.#runWaitingKeys();
+    }
+  }
+
+  dropWaitingKeys() {
+    this.#isCellDue = false;
+    this.#number = null;
+  }
+
+  // The kernel that would have ended the work is gone.
+  #abandonWork() {
+    this.#work.clear();
+    this.dropWaitingKeys();
+  }
+
+  #runWaitingKeys() {
+    const { content, sessionContext, isDisposed } = this.notebook;
+    const number = this.#number;
+    if (!this.#isCellDue || isDisposed) return;
+    this.dropWaitingKeys();
+    if (hasNoTarget() || document.activeElement?.closest(BESIDE)) this.#focusCell();
+    this.notebookActions.runAndAdvance(content, sessionContext);
+    if (number) chooseByNumber(nearestQuestion(content), number);
+  }
+
+  #focusCell() {
+    this.notebook.content.activeCell?.node.focus({ preventScroll: true });
+  }
+}
+
+export async function makePlugin(loadShared) {
+  const { INotebookTracker, NotebookActions } = await loadShared("@jupyterlab/notebook");
+  return {
+    id: "labkit:keyboard",
+    autoStart: true,
+    requires: [INotebookTracker],
+    activate({ shell }, tracker) {
+      tracker.widgetAdded.connect((_, notebook) => keyboards.set(notebook, new Keyboard(NotebookActions, notebook)));
+      // Not every browser reports that an element with the focus has gone.
+      const onKeyWithoutTarget = (event) => {
+        const { currentWidget: notebook } = tracker;
+        const isCurrent = shell.currentWidget === notebook || shell.currentWidget?.hasClass("lk-dock");
+        if (event.target !== document.body || !notebook || !isCurrent) return;
+        keyboardOf(notebook).onKey(event);
+        keyboardOf(notebook).recoverFocus();
+      };
+      document.addEventListener("keydown", onKeyWithoutTarget, true);
+    },
+  };
+}
