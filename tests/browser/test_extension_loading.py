@@ -19,7 +19,7 @@ def test_a_failed_import_disables_only_its_plugin_and_no_file_is_cached(lab, bro
         page.get_by_role("button", name="Show the reason").click()
         page.locator(".jp-Dialog").get_by_text("modules/editor.js").wait_for()
         others = ("terminal", "cells", "resume", "dock", "save", "panel", "lesson-cells", "review")
-        others += ("pictures", "announcer", "diagrams", "waits")
+        others += ("pictures", "announcer", "diagrams", "waits", "keyboard")
         assert set(page.evaluate(ACTIVE)) == {f"labkit:{name}" for name in others}
 
         # A reload must bring the files of an upgrade.

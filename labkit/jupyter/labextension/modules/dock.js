@@ -58,9 +58,10 @@ function tieToCell(panel, cell, id) {
   const inline = cell.outputArea.widgets[outputs.toJSON().findIndex(isOutputOf(id))];
   inline?.addClass("lk-docked");
   const close = () => panel.dispose();
-  // A resumed part's view is the output of whichever cell ran first, and that cell may run again.
+  // A resumed part's view may be the output of whichever cell ran first, and must outlast that output.
   const closeIfCleared = () => {
-    if (!outputs.length) setTimeout(() => cell.model?.executionState === "running" || close());
+    if (!outputs.length && DOCKS.test(cell.model.sharedModel.source))
+      setTimeout(() => cell.model?.executionState === "running" || close());
   };
   outputs.changed.connect(closeIfCleared);
   cell.disposed.connect(close);
@@ -115,7 +116,8 @@ export async function makePlugin(loadShared) {
       tracker.widgetAdded.connect(async (_, notebook) => {
         followActions(NotebookActions, notebook.node, notebook);
         // By now, a cell that has run has the output.
-        notebook.sessionContext.iopubMessage.connect((_, { header, content }) => {
+        notebook.sessionContext.iopubMessage.connect((_, { header, parent_header: request, content }) => {
+          if (request.session !== notebook.sessionContext.session?.kernel?.clientId) return; // a shared kernel
           if (header.msg_type === "display_data" && isDocking(content)) dock(shell, notebook, content);
         });
         const output = await findDocked(notebook).catch(() => {}); // its kernel may be gone
