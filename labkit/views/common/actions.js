@@ -182,7 +182,9 @@ export class Actions {
   }
 
   #showRefusal(text, box) {
-    this.bubble.replaceChildren(h("p", { role: "alert" }, text));
+    const [plain, ...exact] = text.trim().split("\n");
+    const details = h("details", {}, h("summary", {}, "Exact reason"), h("p", {}, exact.join("\n")));
+    this.bubble.replaceChildren(h("p", { role: "alert" }, plain), exact.length ? details : "");
     this.bubble.shown = "";
     this.#placeBubble(box, "lka-refusal");
   }
