@@ -66,14 +66,14 @@ def test_keys_go_on_after_a_stray_click_and_wait_for_the_way_back(learner, begin
     page.get_by_text("you predicted").first.wait_for()
     walk.settle()
 
-    learner.run("^%swarm up")
     learner.run("^%lab nodes start")
+    learner.run("^%lab chaos kill leader")
     page.locator(".jp-Cell").get_by_role("button", name="Start again up to here").click()
     for _ in range(3):
         page.keyboard.press("Shift+Enter")
-    page.get_by_text("It returns as a follower").first.wait_for()
+    page.locator(".jp-Cell:has-text('kill leader') .lk-outcome").wait_for()
     walk.settle()
-    assert walk.steps_above()[-1] == step_with(walk, "nodes start")
+    assert walk.steps_above()[-1] == step_with(walk, "kill leader")
     expect(dock.locator(".lkr-node")).to_have_count(3)
     walk.reload()
     expect(dock.locator(".lkr-node")).to_have_count(3, timeout=30_000)
