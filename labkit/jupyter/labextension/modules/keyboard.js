@@ -37,9 +37,10 @@ class Keyboard {
     this.notebook = notebook;
     this.listenIn(notebook.node);
     for (const type of ["mousedown", "focusin"]) notebook.node.addEventListener(type, keepSelection, true);
-    const { statusChanged, kernelChanged } = notebook.sessionContext;
+    const { statusChanged, kernelChanged, connectionStatusChanged } = notebook.sessionContext;
     statusChanged.connect((_, status) => (status === "dead" || status.endsWith("restarting")) && this.#abandonWork());
     kernelChanged.connect(() => this.#abandonWork());
+    connectionStatusChanged.connect((_, status) => status === "connected" || this.#abandonWork());
   }
 
   /** @param {HTMLElement} node the notebook itself, or its dock */
@@ -93,7 +94,7 @@ class Keyboard {
     this.#number = null;
   }
 
-  // The kernel that would have ended the work is gone.
+  // The message that would have ended the work may never come.
   #abandonWork() {
     this.#work.clear();
     this.dropWaitingKeys();

@@ -5,6 +5,8 @@ import { element, text } from "./elements.js";
 import { keyboardOf } from "./keyboard.js";
 import { indexOfCell } from "./place.js";
 
+const ACTION_WAIT_MS = 30_000;
+
 const foldedOnce = new WeakSet();
 const takenInView = new WeakSet();
 
@@ -58,6 +60,9 @@ export function followActions(NotebookActions, node, notebook) {
   }
 
   node.addEventListener("labkit:action", (event) => {
-    keyboardOf(notebook).waitFor(follow(/** @type {CustomEvent} */ (event).detail.ended));
+    const followed = follow(/** @type {CustomEvent} */ (event).detail.ended);
+    // The reply may be lost with the connection. A cell that runs too early still waits for the action, in the kernel.
+    const timeout = new Promise((resolve) => setTimeout(resolve, ACTION_WAIT_MS));
+    keyboardOf(notebook).waitFor(Promise.race([followed, timeout]));
   });
 }
