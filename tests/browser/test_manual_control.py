@@ -114,6 +114,8 @@ def test_the_learner_makes_each_move_in_the_view(browser):
         learner.drag_pod("kube-2")
         learner.expect("kube-2 is out of service")
         assert learner.covers_nothing()
+        learner.view.get_by_text("Exact reason").click()
+        learner.expect("TaintToleration rejects kube-2")
         learner.drag_pod("kube-1")
         learner.expect("1 ready", "Pods never move")
 
@@ -129,6 +131,9 @@ def test_the_learner_makes_each_move_in_the_view(browser):
         learner.expect("The day is over")
         assert learner.score("The controllers") > learner.score("You")
         learner.expect("wants 3, counts 3, 3 ready", "within milliseconds")
+        learner.theme("JupyterLab Dark")
+        learner.page.locator("#jupyterlab-splash").wait_for(state="detached")
+        learner.expect("The controllers")
 
         learner.select("%kubectl delete pods -l app=shop")
         learner.page.keyboard.press("Shift+Enter")
