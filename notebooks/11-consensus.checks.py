@@ -562,9 +562,9 @@ step = chapter.step(
     premises=HEALTHY,
     waits=[
         FOR_LEADER_AND_TWO_FOLLOWERS.before_line("follower ="),
-        Wait(
-            "the follower to time out", "lab raft", until=" pre-", timeout_s=30
-        ).before_line("--short"),
+        Wait("the follower to time out", "lab raft", until=" pre-", timeout_s=30).before_line(
+            "--short"
+        ),
     ],
 )
 

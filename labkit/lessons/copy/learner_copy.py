@@ -185,7 +185,8 @@ def copy_course(
                     _start_on_default_route(course)
                 navigation = Navigation(course, chosen_route())
             notebooks = notebooks_of(course)
-            for directory in {STATE, _BACKUPS, *(Path(name).parent for name in notebooks)}:
+            directories = {str(Path(name).parent) for name in notebooks}
+            for directory in (STATE, _BACKUPS, *directories):
                 remove_abandoned(folder / directory)
             _sync_files(course, manifest, result)
             for name, path in notebooks.items():

@@ -87,14 +87,14 @@ def draw(state: Mapping[str, Any], width: int = _WIDTH) -> str:
         clock = time.strftime("%H:%M:%S", time.localtime(state["since"] + share * span))
         x = left + share * (right - left)
         drawing.text(x, bottom, clock, size=11, classes="s", anchor=anchor)
-    y = legend(drawing, _PAD, bottom + 6, right, state["legend"])
+    end = legend(drawing, _PAD, bottom + 6, right, state["legend"])
     if omitted := len({row["lane"] for row in state["rows"]}) - len(state["lanes"]):
-        y += 18
+        end += 18
         note = (
             f"Not drawn: the earlier events of {omitted} more objects (docker events --since 10m)"
         )
-        drawing.text(_PAD, y - 4, fit(note, right), classes="s")
-    return drawing.document(y + 6)
+        drawing.text(_PAD, end - 4, fit(note, right), classes="s")
+    return drawing.document(end + 6)
 
 
 def _mark(drawing: Drawing, row: Mapping[str, Any], x: float, y: float) -> None:

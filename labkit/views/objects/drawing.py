@@ -54,7 +54,8 @@ class Layout:
         """Lay out for a pane of `size`. The history has no nodes if the cluster has very many."""
         self.pool = ShapePool()
         self._root_key, self._width, self._height = root_key, size[0] - 2 * _EDGE, size[1]
-        nodes, most_pods = set(), 0
+        nodes: set[str] = set()
+        most_pods = 0
         for moment in history:
             nodes |= moment.nodes.keys()
             most_pods = max(most_pods, len(_pods_of(moment)))
