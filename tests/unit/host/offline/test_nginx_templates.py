@@ -8,6 +8,7 @@ SCRIPT = files("labkit.host.offline.standins").joinpath("files", "nginx-template
 
 def fill(tmp_path, text, **env):
     (tmp_path / "templates/more").mkdir(parents=True)
+    (tmp_path / "conf.d").mkdir()
     (tmp_path / "templates/more/site.conf.template").write_text(text)
     (tmp_path / "templates/notes.txt").write_text("no template")
     directories = {

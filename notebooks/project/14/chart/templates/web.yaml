@@ -40,9 +40,9 @@ spec:
             httpGet:
               path: /healthz
               port: 5000
-            periodSeconds: 1
+            periodSeconds: 2
             timeoutSeconds: 3
-            failureThreshold: 120
+            failureThreshold: 60
           readinessProbe:  # not /healthz: without Redis, every Pod would leave the Service at once
             tcpSocket:
               port: 5000
