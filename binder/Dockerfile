@@ -1,4 +1,4 @@
-# The lab as a container image, for Binder, Docker Desktop and dev containers (docs/container-image.md).
+# The lab as a container image, for Binder, Docker Desktop and dev containers (docs/hosting.md).
 # The build context is the repository's root:  docker build -f binder/Dockerfile -t labkit .
 
 # Debian 12 ships Linux 6.1, the version that the patches in native/kernel are written for.
@@ -52,6 +52,7 @@ WORKDIR /src
 COPY pyproject.toml README.md LICENSE ./
 COPY native native
 COPY labkit labkit
+COPY docs docs
 COPY course.toml ./
 COPY notebooks notebooks
 COPY exercises exercises

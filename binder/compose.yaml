@@ -1,4 +1,4 @@
-# The lab on Docker Desktop or any other engine (docs/container-image.md). In this directory:
+# The lab on Docker Desktop or any other engine (docs/hosting.md). In this directory:
 #   docker compose up --build --detach
 #   docker compose logs --follow lab      shows JupyterLab's address, with a new token at every start
 name: labkit

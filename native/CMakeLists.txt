@@ -7,6 +7,9 @@ if(SKBUILD AND NOT SKBUILD_STATE STREQUAL "editable")
           DESTINATION labkit/records/course/builtin
           PATTERN __pycache__ EXCLUDE PATTERN .ipynb_checkpoints EXCLUDE)
   install(FILES ${CMAKE_CURRENT_SOURCE_DIR}/../course.toml DESTINATION labkit/records/course/builtin)
+  # Messages refer to the manual's pages (labkit/base/manual.py).
+  install(DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/../docs DESTINATION labkit
+          FILES_MATCHING PATTERN "*.md" PATTERN "*.png" PATTERN site EXCLUDE PATTERN __pycache__ EXCLUDE)
   # `labkit source` and the views show the core's functions (labkit/views/source).
   file(GLOB SHOWN_SOURCES ${CMAKE_CURRENT_SOURCE_DIR}/*.c ${CMAKE_CURRENT_SOURCE_DIR}/*.h)
   install(FILES ${SHOWN_SOURCES} DESTINATION labkit/native)

@@ -1,6 +1,6 @@
 name: image
 
-# Publishes ghcr.io/OWNER/REPOSITORY:TAG for a class (docs/container-image.md).
+# Publishes ghcr.io/OWNER/REPOSITORY:TAG for a class (docs/hosting.md).
 on:
   workflow_dispatch:
     inputs:

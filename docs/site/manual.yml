@@ -17,10 +17,7 @@
     - docs/courses.md
     - docs/gradebook.md
     - docs/grading.md
-    - docs/correcting.md
     - docs/exams.md
-    - docs/assistants.md
-    - docs/other-graders.md
     - docs/accessibility.md
 - Authors:
     - docs/chapters.md
@@ -34,17 +31,13 @@
     - docs/networking.md
     - docs/swarm.md
     - docs/kubernetes.md
-    - docs/upstream-kubernetes.md
     - docs/fault-injection.md
-    - docs/other-clients.md
     - docs/other-engines.md
     - docs/differences.md
     - docs/figures.md
 - Administrators:
     - docs/machines.md
-    - docs/jupyterhub.md
-    - docs/container-image.md
-    - docs/own-kernel.md
+    - docs/hosting.md
     - docs/images.md
     - docs/configuration.md
     - docs/security.md

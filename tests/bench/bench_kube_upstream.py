@@ -61,4 +61,4 @@ if __name__ == "__main__":
     if installed_programs():
         measure("upstream", "--upstream")
     else:
-        print("upstream  skipped: see docs/upstream-kubernetes.md for its programs")
+        print("upstream  skipped: see docs/kubernetes.md for its programs")

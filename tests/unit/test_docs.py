@@ -9,6 +9,7 @@ import pytest
 
 from docs.reference import magics_page, tutorial_page, with_hours, with_signatures
 from labkit.base.lab.daemon_config import KEYS
+from labkit.base.manual import manual_page
 from labkit.cli import COMMANDS
 from labkit.jupyter.magics.lab import SUBCOMMANDS
 from labkit.lessons.checks.state.world import World
@@ -65,6 +66,18 @@ def test_the_pages_that_the_source_names_exist() -> None:
     for path in (*ROOT.glob("labkit/**/*.py"), *ROOT.glob("binder/*.*")):
         for name in re.findall(r"docs/[a-z-]+\.md", path.read_text(encoding="utf-8")):
             assert (ROOT / name).exists(), path
+
+
+def test_a_message_names_a_page_where_it_is_installed() -> None:
+    """A relative docs/ is only right in a clone, so it may stand only in a docstring."""
+    names = []
+    for path in ROOT.glob("labkit/**/*.py"):
+        source = path.read_text(encoding="utf-8")
+        names += re.findall(r"manual_page\('(.+?)'\)", source)
+        messages = re.sub(r'(?s)""".*?"""', "", source)
+        assert not re.search(r'"[^"\n]*docs/[a-z-]+\.md', messages), path
+    assert names
+    assert all(manual_page(name).is_file() for name in names)
 
 
 def prose(page: Path) -> str:

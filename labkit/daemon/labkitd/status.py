@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.linux.privileges import has_no_new_privs
+from labkit.base.manual import manual_page
 from labkit.base.packages.uml_installation import WITHOUT_CONTAINERS, firewall_advice
 from labkit.base.packages.uml_modules import build_percent
 from labkit.daemon.common.sockets import is_listening
@@ -80,7 +81,7 @@ def _firewall_fix() -> str:
         return firewall_advice()
     return (
         "update the kernel (`wsl --update`, or a newer Docker Desktop) and restart; "
-        "docs/machines.md lists the options that it needs"
+        f"{manual_page('machines.md')} lists the options that it needs"
     )
 
 

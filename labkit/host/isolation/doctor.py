@@ -16,6 +16,7 @@ from pathlib import Path
 
 from labkit.base.lab.paths import LabPaths
 from labkit.base.linux.privileges import can_set_ids, effective_capabilities
+from labkit.base.manual import manual_page
 from labkit.host.isolation import apparmor
 from labkit.host.isolation.capabilities import ALL_CAPABILITIES, names_from_mask
 from labkit.host.isolation.cgroups.delegation import delegated_service, delegation_fix
@@ -208,7 +209,7 @@ def _check_subordinate_ids(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
     if not can_set_ids():
         fix = (
             "ask an administrator to turn off NoNewPrivileges for the service or container that "
-            "runs the lab: docs/jupyterhub.md has a hub's settings"
+            f"runs the lab: {manual_page('hosting.md')} has a hub's settings"
         )
     elif shutil.which("newuidmap") and subordinate_ranges("uid") and subordinate_ranges("gid"):
         fix = (

@@ -1,4 +1,4 @@
-"""Grading "On several machines" (docs/other-graders.md), with a scheduler that is this process.
+"""Grading "On several machines" (docs/grading.md), with a scheduler that is this process.
 
 tests/system/grading/test_dask_cluster.py runs Dask itself.
 """

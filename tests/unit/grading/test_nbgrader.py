@@ -1,4 +1,4 @@
-"""Under nbgrader, each notebook runs in a temporary lab (docs/other-graders.md)."""
+"""Under nbgrader, each notebook runs in a temporary lab (docs/grading.md)."""
 
 import os
 import subprocess

@@ -152,7 +152,7 @@ def unenforceable_causes(resource: Resource, obj: Json, stored: Json | None = No
 def unimplemented_warnings(resource: Resource, obj: Json) -> Iterator[str]:
     """Yield a warning for each part of an object that has no effect in the lab."""
     for subject, _ in _with_rules_counted(list(_unimplemented_parts(resource, obj))):
-        advice = UPSTREAM if subject.endswith(_UPSTREAM_SUBJECTS) else "see docs/differences.md"
+        advice = UPSTREAM if subject.endswith(_UPSTREAM_SUBJECTS) else "you can leave it out"
         yield f"{subject} is stored but has no effect in this lab; {advice}"
 
 

@@ -284,7 +284,7 @@ class PodRuntime:
 
     def _report_unimplemented(self, pod: Json) -> None:
         """Record an event for each field of a pod that has no effect on this node."""
-        reason = "this lab's kubelet does not implement it; see docs/differences.md"
+        reason = "this lab's kubelet does not implement it, so you can leave it out"
         messages = [f"{path} has no effect: {reason}" for path in unimplemented_on_node(pod)]
         if pod["spec"].get("hostUsers") is False and not self._can_remap_users:
             messages.append(

@@ -18,6 +18,7 @@ import aiohttp
 from yarl import URL
 
 from labkit.base.errors import LabkitError, SystemFailure, Unavailable
+from labkit.base.manual import manual_page
 from labkit.base.network.host_socket import HOST_SOCKET_ENV
 from labkit.base.output.sanitize import for_terminal
 from labkit.host.image.registry.errors import (
@@ -64,7 +65,7 @@ class Redirects:
         return Unavailable(
             f"{cause.message}; {first.host} redirected the request to {last.host}, which a "
             "firewall or proxy must allow too",
-            hint="docs/images.md lists Docker Hub's hosts",
+            hint=f"{manual_page('images.md')} lists Docker Hub's hosts",
         )
 
 

@@ -18,6 +18,7 @@ import subprocess
 import time
 from pathlib import Path
 
+from labkit.base.manual import manual_page
 from labkit.base.polling import wait_until
 from labkit.host.isolation.cgroups.directories import move_processes
 from labkit.host.isolation.cgroups.driver import DAEMON_LEAF, usable_unified_base
@@ -59,7 +60,7 @@ def delegation_fix(layout: Layout) -> str:
         return "log in through systemd (not su or sudo), and run `labkit setup`"
     return (
         f"{service} has no login session, so ask an administrator to delegate cgroups: "
-        "docs/jupyterhub.md has the settings"
+        f"{manual_page('hosting.md')} has the settings"
     )
 
 

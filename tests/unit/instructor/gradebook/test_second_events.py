@@ -1,4 +1,4 @@
-"""Another upload, another correction, another click: docs/gradebook.md and docs/correcting.md."""
+"""Another upload, another correction, another click: docs/gradebook.md and docs/teaching.md."""
 
 import os
 import shutil

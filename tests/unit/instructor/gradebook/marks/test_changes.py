@@ -1,4 +1,4 @@
-"""Grading the same files again: what is recorded, noted and reviewed (docs/correcting.md)."""
+"""Grading the same files again: what is recorded, noted and reviewed (docs/teaching.md)."""
 
 import pytest
 
