@@ -30,3 +30,11 @@ test("waiting includes a save that is queued in the meantime", async () => {
   assert.equal(count, 2);
   await waitForSaves(undefined); // a terminal has no document
 });
+
+test("a queued save is dropped if the document has been closed", async () => {
+  const context = { save: assert.fail };
+  serializeSaves(context);
+  const saving = context.save();
+  context.isDisposed = true;
+  await saving;
+});

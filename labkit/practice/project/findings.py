@@ -112,5 +112,6 @@ def judge(
             findings.add(row)
         yield row.text
         if check.is_gate and result.state not in ("passed", "ungradable"):
-            yield f"  · {len(pending)} more not checked yet"
+            if pending:
+                yield f"  · {len(pending)} more not checked yet"
             break

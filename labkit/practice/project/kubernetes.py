@@ -111,10 +111,10 @@ class KubeTrial(Trial):
     def load(self) -> None:
         self.adopt(self.stated_objects())
         manifests.require_portable(self.objects, self.default_namespace)
-        images = images_of(self.workloads[self.app.service])
+        workload = self.workloads[self.app.service]
         require(
-            self.image in map(self.built_as, images),
-            self.say("{service} has ") + ", ".join(images),
+            self._runs_image(workload),
+            self.say("{service} has ") + ", ".join(images_of(workload)),
             self.say("{service} has the image ") + self.image,
         )
         for path in self.app.secrets.values():
@@ -153,12 +153,17 @@ class KubeTrial(Trial):
             matches = manifests.called(candidates, name)
             if not matches and name == self.app.service:  # a chart names it after the release
                 matches = manifests.called(candidates, self.release)
+            if not matches and name == self.app.service and self.uses_chart:
+                matches = manifests.main_of([obj for obj in candidates if self._runs_image(obj)])
         found = f"there are {len(matches)}"
         if not matches and candidates:
             found = f"there are only {', '.join(map(name_of, candidates))}"
         where = "" if self.app.is_poll else f", as {FILE} says"
         require(len(matches) == 1, found, f"one {' or '.join(kinds[:2])} named {name}{where}")
         return matches[0]
+
+    def _runs_image(self, workload: JsonDict) -> bool:
+        return self.image in map(self.built_as, images_of(workload))
 
     def service_of(self, name: str) -> JsonDict:
         """Return the Service for one of `workloads`."""

@@ -72,7 +72,20 @@ def called(objects: Sequence[JsonDict], name: str) -> list[JsonDict]:
     name = name.replace("_", "-")  # Compose allows it, and Kubernetes does not
     exact = [obj for obj in objects if name_of(obj) == name]
     suffixed = [obj for obj in objects if name_of(obj).endswith(f"-{name}")]
-    return exact or suffixed or [obj for obj in objects if f"-{name}-" in f"-{name_of(obj)}-"]
+    containing = [obj for obj in objects if f"-{name}-" in f"-{name_of(obj)}-"]
+    return exact or suffixed or main_of(containing)
+
+
+def main_of(objects: Sequence[JsonDict]) -> list[JsonDict]:
+    """Return the object after which a chart has named the others, or else all of them.
+
+    Of `prod-shop`, `prod-shop-worker` and `prod-shop-db`, that is the first.
+    """
+    names = [f"{name_of(obj)}-" for obj in objects]
+    for obj, prefix in zip(objects, names, strict=True):
+        if all(name.startswith(prefix) for name in names):
+            return [obj]
+    return list(objects)
 
 
 def pod_template(obj: JsonDict) -> JsonDict:

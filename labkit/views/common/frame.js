@@ -102,6 +102,7 @@ export class Frame {
   #fullScreenButton() {
     const toggle = () => {
       this.showMore(false);
+      this.picture.focus({ preventScroll: true }); // the button is hidden now, and so is all outside the view
       if (document.fullscreenElement) document.exitFullscreen();
       else this.element.requestFullscreen();
     };

@@ -111,7 +111,9 @@ class Keyboard {
   }
 
   #focusCell() {
-    this.notebook.content.activeCell?.node.focus({ preventScroll: true });
+    // Outside a view that fills the screen, nothing can take the focus.
+    const target = document.fullscreenElement?.querySelector(".lkv-picture") ?? this.notebook.content.activeCell?.node;
+    target?.focus({ preventScroll: true });
   }
 }
 

@@ -8,7 +8,7 @@ export function serializeSaves(context) {
   latest.set(context, Promise.resolve());
   const save = context.save.bind(context);
   context.save = (...args) => {
-    const saving = Promise.allSettled([latest.get(context)]).then(() => save(...args));
+    const saving = Promise.allSettled([latest.get(context)]).then(() => context.isDisposed || save(...args));
     latest.set(context, saving);
     return saving;
   };

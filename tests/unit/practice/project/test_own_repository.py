@@ -12,6 +12,7 @@ from labkit.load.application import Build, read_application
 from labkit.practice.project import draft
 from labkit.practice.project.borrowed import borrowed
 from labkit.practice.project.files import WORKFLOW, catch_up, default_directory
+from labkit.practice.project.release import ReleaseTrial
 from tests.wire.own_projects import Work
 
 COMPOSE = """
@@ -96,6 +97,23 @@ def test_the_manifests_name_the_image_and_the_secrets(repository: Path) -> None:
         "health": "/ready",
         "secrets": {"api": ".env.k8s"},
     }
+
+
+@pytest.mark.parametrize("prefix", ["api-orders", "orders-prod", "prod-orders", "blue-backend"])
+def test_a_release_of_any_name_is_found(repository: Path, prefix: str) -> None:
+    Work("orders", 7).write(repository)
+    write(repository, {"chart/Chart.yaml": ""})
+
+    def workload(name: str, image: str) -> dict:
+        pod = {"metadata": {"labels": {"is": name}}, "spec": {"containers": [{"image": image}]}}
+        return {"kind": "Deployment", "metadata": {"name": name}, "spec": {"template": pod}}
+
+    service = {"kind": "Service", "metadata": {"name": "x"}, "spec": {"selector": {"is": prefix}}}
+    others = [workload(f"{prefix}-worker", "orders:2"), workload(f"{prefix}-db", "postgres")]
+    trial = ReleaseTrial(repository, read_application(repository))
+    trial.adopt([*others, workload(prefix, "localhost:5000/orders:2"), service])
+    names = {key: obj["metadata"]["name"] for key, obj in trial.workloads.items()}
+    assert names == {"api": prefix, "db": f"{prefix}-db"}
 
 
 def test_a_begun_poll_gets_no_description(repository: Path) -> None:
