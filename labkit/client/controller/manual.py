@@ -130,7 +130,7 @@ class Moves:
         """Create a missing Pod, and return why that is right. Raises Conflict if it is not."""
         judgement = judge_create(self._view, self.replica_set(replica_set_name), time.time())
         if judgement.write is None:
-            raise Conflict(f"no Pod was created. {judgement.reason}", hint="%kubectl get pods")
+            raise Conflict(judgement.reason, hint="%kubectl get pods")
         pod, _ = self._api.request("POST", self._pods, _AS_PERSON, judgement.write.value)
         return f"{judgement.reason} You created {pod['metadata']['name']}, which has no node yet."
 

@@ -121,7 +121,6 @@ class ServiceTrial(ComposeTrial):
     """The project's image with the settings and the neighbours that its Compose file gives it."""
 
     def deploy(self) -> None:
-        self.load()
         self.entry = self.app.service
         super().deploy()
 

@@ -49,7 +49,14 @@ def builds(trial: Trial) -> bool:
     return True
 
 
-@requirement("A container of the image serves {page} on port {port}", is_gate=True)
+def _can_be_deployed(trial: Trial) -> bool:
+    trial.load()
+    return True
+
+
+@requirement(
+    "A container of the image serves {page} on port {port}", in_files=_can_be_deployed, is_gate=True
+)
 def serves(trial: Trial) -> Verdict:
     trial.deploy()
     return expect_page(trial)

@@ -11,7 +11,9 @@ from labkit import cli
 from labkit.load.application import Build, read_application
 from labkit.practice.project import draft
 from labkit.practice.project.borrowed import borrowed
+from labkit.practice.project.check import check_files
 from labkit.practice.project.files import WORKFLOW, catch_up, default_directory
+from labkit.practice.project.milestones import MILESTONES
 from labkit.practice.project.release import ReleaseTrial
 from tests.wire.own_projects import Work
 
@@ -155,3 +157,10 @@ def test_what_is_borrowed_follows_from_the_files(repository: Path) -> None:
     shutil.copy(repository / "Dockerfile", repository / "release.sh")
     write(repository, {WORKFLOW: "", "gateway.yaml": ""})
     assert len(list(borrowed(repository))) == 2
+
+
+def test_a_broken_compose_file_is_refused_before_the_first_build(repository: Path) -> None:
+    Work("guestbook", 1).write(repository)
+    assert not check_files(MILESTONES[0], repository).unmet
+    write(repository, {"compose.yaml": "services: ["})
+    assert "serves" in check_files(MILESTONES[0], repository).unmet[0]
