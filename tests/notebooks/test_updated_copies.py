@@ -74,6 +74,7 @@ print(json.dumps(finished))
 """
 
 PARTS_ADDED_IN_0_9 = ("04.4", "08.2", "15.3", "20.7")
+PARTS_ADDED_IN_0_11 = ("26.5", "26.6")
 
 ANSWER_EVERY_GAP = """
 import json, os, pathlib, sys
@@ -230,6 +231,7 @@ def test_own_answers_stay_in_their_gaps_or_become_notes(commit, tmp_path, monkey
             for part in lesson.required_parts:
                 number = f"{lesson.number}.{part.number}"
                 is_new = number in PARTS_ADDED_IN_0_9 and commit not in since("0.9.0")
+                is_new |= number in PARTS_ADDED_IN_0_11
                 assert progress.finished(lesson, part, step_ids) != is_new, part.title
         for step_id, answer in answers.items():
             [cell] = [cell for cell in cells if answer in source_of(cell)]

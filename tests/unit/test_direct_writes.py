@@ -20,7 +20,7 @@ DESTRUCTIVE = re.compile(
 # The functions that may do it directly, as MODULE.FUNCTION, by the reason why nothing is lost.
 ALLOWED = {
     "it writes in a temporary directory, or one that it has just created": """
-        release.create_repositories
+        release.create_repositories release.add_instruction survival_checks._requests
         assignment.assign assignment.write_exercise dask_cluster._grade_on_worker
         data._download_volume files.create_directory image_checks._build_variant
         kubeconfig._pipe_path original._without_answers publish._copy_page
@@ -38,7 +38,7 @@ ALLOWED = {
         downloads.download_packages exam_mode.pause_advice exam_mode.resume_advice
         journal._write
         history.open_exercise loads.stop node_contexts.select_node record._append record.forget
-        reset.reset_labs
+        reset.reset_labs sandbox._prepare last_publication.save
         self_check._fill_store shell.wrappers_without shutdown._chmod_and_retry
         shutdown._remove_directory shutdown.remove_files shutdown.take_down spawn._spawn
         spawn._start_daemon upgrade_scripts.upgrade_scripts

@@ -55,7 +55,7 @@ def _borrowed_by_objects(trial: KubeTrial) -> Iterator[str]:
     if of_kind(objects, "HorizontalPodAutoscaler"):
         yield "Metrics: an autoscaler needs Metrics Server."
     if trial.app.secrets:
-        yield f"The Secret {_listed(list(trial.app.secrets))}: create it before the first release."
+        yield f"The Secret {_listed(list(trial.app.secrets))}: create it before you release."
 
 
 def _listed(names: list[str]) -> str:

@@ -1,4 +1,4 @@
-"""The first labkit.toml of a repository, from its Dockerfile, Compose file and manifests."""
+"""A draft of labkit.toml for a repository, from its Dockerfile, Compose file and manifests."""
 
 from __future__ import annotations
 

@@ -9,6 +9,7 @@ import pytest
 
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
+from labkit.instructor.authoring.course import last_publication
 from labkit.instructor.authoring.exercise import release
 from labkit.instructor.authoring.exercise.incident_mistakes import incident_mistakes
 from labkit.instructor.authoring.exercise.undefined_names import undefined_names
@@ -168,6 +169,7 @@ def test_a_value_can_be_drawn_after_the_old_ones_or_in_a_new_edition(room, till)
 def test_settings_in_another_layout_are_no_correction(room, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(release, "toml_lines", lambda **values: f"\n{toml_lines(**values)}")
+        patch.setattr(last_publication, "source_identity", lambda: "an earlier labkit")
         publish(room)
     update(room)
     settings = Path("../copy/.course/exercises", tiny.NAME, "exercise.toml")
