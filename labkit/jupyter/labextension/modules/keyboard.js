@@ -47,7 +47,15 @@ class Keyboard {
   listenIn(node) {
     node.addEventListener("keydown", (event) => this.onKey(event), true);
     // The element may have been removed or hidden, as a menu's item is when it has been chosen.
-    node.addEventListener("focusout", () => setTimeout(() => this.recoverFocus()));
+    const recoverSoon = () => setTimeout(() => this.recoverFocus());
+    node.addEventListener("focusout", recoverSoon);
+    // A browser need not report that as a loss of focus, but the element's size changes.
+    const observer = new ResizeObserver(recoverSoon);
+    const onFocus = ({ target }) => {
+      observer.disconnect();
+      if (target.closest(BESIDE)) observer.observe(target);
+    };
+    node.addEventListener("focusin", onFocus, true);
   }
 
   recoverFocus() {
