@@ -181,7 +181,7 @@ RIGHT = (
     )),
     Answer(2, "root-starts-the-server-as-a-user", (
         ("Dockerfile", "", _SITE.replace("httpd -f", "httpd -f -u 1000")),
-    ), shows="left out: no step"),
+    ), shows="does not apply: no step"),
     Answer(3, "no-shell", (("Dockerfile", "USER 1000", "RUN rm /bin/sh\nUSER 1000"),)),
     Answer(4, "mounted-configuration", (
         ("redis.conf", "", "appendonly yes\nprotected-mode no\n"),
