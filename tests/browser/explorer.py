@@ -99,6 +99,8 @@ class Explorer:
         self.path = str(notebook.relative_to(folder))
         self.earlier_labs = {lab.paths.home for lab in self.all_labs()}
         self.moves, self.findings = [], {}
+        self.undone = {}
+        """The execution count of each step below the one up to which the part was started again."""
 
     def walk(self, count=MOVES):
         try:
@@ -245,6 +247,9 @@ class Explorer:
         is_skipping = "skipped" in button.text_content()
         skipped_id = skipped.get_attribute("href").partition("=")[2] if is_skipping else ""
         self.note(f"click {button.text_content()!r}")
+        if "Start again" in button.text_content():
+            runs, below = self.runs, self.steps[self.steps.index(step) + 1 :]
+            self.undone = {later.id: runs[later.id] for later in below}
         button.click()
         if self.random.random() < 0.5:
             self.page.wait_for_timeout(self.random.choice([0, 300]))
@@ -308,9 +313,8 @@ class Explorer:
 
     def inspect_dock(self):
         """Compare the view that the text refers to with the lab."""
-        position = self.position
-        runs = dict(zip(position["ids"], position["runs"], strict=True))
-        reached = max((n for n, step in enumerate(self.steps, 1) if runs[step.id]), default=0)
+        runs = {key: count for key, count in self.runs.items() if self.undone.get(key) != count}
+        reached = max((n for n, step in enumerate(self.steps, 1) if runs.get(step.id)), default=0)
         sources = "\n".join(step.source for step in self.steps[:reached])
         if not DOCKS.search(sources) or self.page.locator(".jp-Cell .lk-action").count():
             return
@@ -342,6 +346,11 @@ class Explorer:
     @property
     def position(self):
         return self.page.evaluate(POSITION)
+
+    @property
+    def runs(self):
+        position = self.position
+        return dict(zip(position["ids"], position["runs"], strict=True))
 
     @property
     def focus(self):
