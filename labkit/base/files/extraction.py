@@ -12,7 +12,7 @@ import os
 import shutil
 import stat
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 
 _NEW_FILE = os.O_WRONLY | os.O_CREAT | os.O_EXCL
+_BUFFER_BYTES = 1 << 13  # without a size, `open` asks the kernel whether it is a terminal
 _SAFE_MODE = 0o755  # neither set-ID nor writable by others
 
 
@@ -32,20 +33,27 @@ def extracting_to(directory: Path) -> Iterator[Extractor]:
     directory.mkdir(parents=True, exist_ok=True)
     root = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        yield Extractor(root)
+        with closing(Extractor(root)) as extractor:
+            yield extractor
     finally:
         os.close(root)
 
 
 class Extractor:
-    """A writer of entries below the directory `root_fd`. Its methods raise OSError.
+    """A writer of entries below the directory `root_fd`, to be closed after use.
 
     A file or link replaces an existing file or link once it is complete. A directory never replaces
-    anything, and is never replaced.
+    anything, and is never replaced. The methods raise OSError.
     """
 
     def __init__(self, root_fd: int) -> None:
         self._root = root_fd
+        # An archive lists a directory's entries together, so the latest directory stays open.
+        self._components: Sequence[str] = []
+        self._current = os.dup(root_fd)
+
+    def close(self) -> None:
+        os.close(self._current)
 
     def write(self, name: str, data: bytes, mode: int) -> None:
         """Write a regular file."""
@@ -58,7 +66,7 @@ class Extractor:
         """Yield an empty file with mode 0600, which gets its name if the block succeeds."""
         with (
             self._replacing(name) as (parent, draft),
-            open(os.open(draft, _NEW_FILE, 0o600, dir_fd=parent), "wb") as file,
+            open(os.open(draft, _NEW_FILE, 0o600, dir_fd=parent), "wb", _BUFFER_BYTES) as file,
         ):
             yield file
 
@@ -77,8 +85,7 @@ class Extractor:
         elif member.islnk():
             self._hard_link(member.name, member.linkname)
         elif member.isdir() and _components(member.name):  # the root keeps its own mode
-            with self._directory(_components(member.name)) as directory:
-                _set_metadata(directory, member, owner)
+            _set_metadata(self._enter(_components(member.name)), member, owner)
         elif member.isfile():
             content = archive.extractfile(member)
             assert content is not None
@@ -89,8 +96,15 @@ class Extractor:
 
     def _hard_link(self, name: str, source: str) -> None:
         *directories, leaf = _components(source) or ["."]
-        with self._directory(directories) as origin, self._replacing(name) as (parent, draft):
-            os.link(leaf, draft, src_dir_fd=origin, dst_dir_fd=parent, follow_symlinks=False)
+        origin = os.dup(self._enter(directories))
+        try:
+            with self._replacing(name) as (parent, draft):
+                os.link(leaf, draft, src_dir_fd=origin, dst_dir_fd=parent, follow_symlinks=False)
+            # It remains after a rename onto another name of the same file.
+            with suppress(FileNotFoundError):
+                os.unlink(draft, dir_fd=parent)
+        finally:
+            os.close(origin)
 
     @contextmanager
     def _replacing(self, name: str) -> Iterator[tuple[int, str]]:
@@ -98,26 +112,27 @@ class Extractor:
         *directories, leaf = _components(name) or ["."]
         # Not `replacing`: the entry may be a link, and no path is resolved outside the directory.
         draft = f".extracting-{os.urandom(6).hex()}"
-        with self._directory(directories) as parent:
-            try:
-                yield parent, draft
-                os.rename(draft, leaf, src_dir_fd=parent, dst_dir_fd=parent)
-            finally:
-                # It also remains after a rename onto another name of the same file.
-                with suppress(FileNotFoundError):
-                    os.unlink(draft, dir_fd=parent)
-
-    @contextmanager
-    def _directory(self, components: Sequence[str]) -> Iterator[int]:
-        current = os.dup(self._root)
+        parent = self._enter(directories)
         try:
-            for name in components:
-                child = _open_or_create(current, name)
-                os.close(current)
-                current = child
-            yield current
-        finally:
-            os.close(current)
+            yield parent, draft
+            os.rename(draft, leaf, src_dir_fd=parent, dst_dir_fd=parent)
+        except BaseException:
+            with suppress(FileNotFoundError):
+                os.unlink(draft, dir_fd=parent)
+            raise
+
+    def _enter(self, components: Sequence[str]) -> int:
+        """Return a descriptor of a directory, which is valid until the next call."""
+        depth = len(self._components)
+        if components[:depth] != self._components:
+            self._change_to(os.dup(self._root), [])
+        for name in components[len(self._components) :]:
+            self._change_to(_open_or_create(self._current, name), [*self._components, name])
+        return self._current
+
+    def _change_to(self, directory: int, components: Sequence[str]) -> None:
+        os.close(self._current)
+        self._current, self._components = directory, components
 
 
 def _components(name: str) -> list[str]:

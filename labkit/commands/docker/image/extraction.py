@@ -37,7 +37,7 @@ def _replace_root(name: str, root: str, renamed: str) -> str:
 def extract_archive(call: Call, response: Any, directory: Path, root: str, renamed: str) -> int:
     """Extract a tar stream below `directory`, with `root` renamed, and return its size."""
     keep_owner = bool(call.flags.get("archive")) and os.geteuid() == 0
-    size, path = 0, directory
+    size, name = 0, ""
     try:
         with (
             tarfile.open(fileobj=response, mode="r|") as tar,
@@ -48,11 +48,11 @@ def extract_archive(call: Call, response: Any, directory: Path, root: str, renam
                 member.name = _replace_root(member.name, root, renamed)
                 if member.islnk():
                     member.linkname = _replace_root(member.linkname, root, renamed)
-                path = directory / member.name
+                name = member.name
                 extractor.add_member(tar, member, keep_owner=keep_owner)
     except (tarfile.TarError, ValueError) as error:
-        raise CommandError(f"cannot copy to {path}: {error}") from error
+        raise CommandError(f"cannot copy to {directory / name}: {error}") from error
     except OSError as error:
         reason = error.strerror or str(error)
-        raise CommandError(f"open {path}: {reason[:1].lower()}{reason[1:]}") from error
+        raise CommandError(f"open {directory / name}: {reason[:1].lower()}{reason[1:]}") from error
     return size + 1024

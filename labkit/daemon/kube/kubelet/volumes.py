@@ -19,6 +19,7 @@ import os
 import stat
 import time
 from collections.abc import Callable, Sequence
+from contextlib import closing
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, Unsupported
@@ -201,8 +202,11 @@ class Volumes:
     def write(self, pod: Json, volume: Json, files: Sequence[File]) -> None:
         """Atomically replace a volume's files, like the kubelet's AtomicWriter."""
         group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
-        with self._files.directory(self.source(pod, volume)) as directory:
-            inside, extractor = ConfinedRoot(proc_path(directory, ".")), Extractor(directory)
+        with (
+            self._files.directory(self.source(pod, volume)) as directory,
+            closing(Extractor(directory)) as extractor,
+        ):
+            inside = ConfinedRoot(proc_path(directory, "."))
             with os.scandir(directory) as entries:
                 links = {entry.name for entry in entries if entry.is_symlink()}
             # The volume is mounted read-only, so the runtime cannot create mount points in it.

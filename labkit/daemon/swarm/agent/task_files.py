@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import closing
 from typing import Any, NamedTuple
 
 from labkit.base.dockerapi.mount_rows import TASK_FILES
@@ -76,7 +77,8 @@ class TaskFiles:
                 raise NotFound(f"{kind} {file.name} was not delivered with the task")
             with (
                 node.directory(source, 0o700) as directory,
-                Extractor(directory).new_file(str(number)) as opened,
+                closing(Extractor(directory)) as extractor,
+                extractor.new_file(str(number)) as opened,
             ):
                 opened.write(data[file.key])
                 opened.flush()

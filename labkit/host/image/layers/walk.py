@@ -14,6 +14,7 @@ from labkit.host.image.tar.entry import Kind, TarEntry
 
 _KEPT_XATTRS = ("user.", "security.capability")
 _OWN_XATTRS = ("user.overlay.", "user.labkit.")
+_SMALL_BYTES = 1 << 14
 _KINDS: dict[int, Kind] = {
     stat.S_IFREG: "file",
     stat.S_IFDIR: "dir",
@@ -136,6 +137,9 @@ def read_file(dir_fd: int, name: str, size: int) -> Iterator[tuple[int, bytes]]:
     # A running container may have replaced the file with a link, or with a FIFO that would block.
     fd = os.open(name, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC | os.O_NONBLOCK, dir_fd=dir_fd)
     try:
+        if size <= _SMALL_BYTES:  # most files are, and looking for holes takes two more calls
+            yield 0, os.pread(fd, size, 0)
+            return
         position = 0
         while position < size:
             try:
