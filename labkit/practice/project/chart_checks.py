@@ -49,16 +49,19 @@ def has_replicas_value(trial: ChartTrial) -> Verdict:
 def has_greeting_value(trial: ChartTrial) -> Verdict:
     greeting = f"Hello-{secrets.token_hex(2)}"
     trial.run(trial.helm_line("upgrade", "--set", f"greeting={greeting}"), program=helm())
-    trial.wait_for_rollout("web")
-    hint = "Pass it in the variable GREETING. Pods are replaced only if their template changes."
-    if any(container.env.get("GREETING") == greeting for container in trial.containers("web")):
-        hint = "The application must show the variable GREETING on its page."
 
     def is_shown() -> Verdict:
+        hint = "Pass it in the variable GREETING. Pods are replaced only if their template changes."
+        if any(container.env.get("GREETING") == greeting for container in trial.containers("web")):
+            hint = "The application must show the variable GREETING on its page."
         expected = f"{greeting} on the page"
         return expect(greeting in trial.page(), expected=expected, found="it is not", hint=hint)
 
-    return eventually(is_shown, START_S / 3)
+    # The first new Pod may show it. Only the end of the rollout proves that none will.
+    if verdict := eventually(is_shown, START_S / 6):
+        return verdict
+    trial.wait_for_rollout("web")
+    return eventually(is_shown, START_S / 6)
 
 
 @file_requirement("The value `image` sets the image of web", only="poll")

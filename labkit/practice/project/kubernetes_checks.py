@@ -172,7 +172,8 @@ def is_store_isolated(trial: KubeTrial) -> Iterator[Verdict]:
         for pod in trial.pods(store):
             port = 6379 if trial.app.is_poll else trial.container_port(store, pod)
             sources = other_sources(trial.world, pod, port, allowed=_clients(trial))
-            ping = REDIS_PING.format(host=pod["status"].get("podIP"), port=port)
+            # It only confirms the policies, and always takes this long if they hold.
+            ping = REDIS_PING.format(host=pod["status"].get("podIP"), port=port, wait_s=1)
             if not sources and trial.app.is_poll and trial.visit(ping).stdout:
                 sources = ["the check's own Pod got an answer"]
             yield expect(

@@ -22,7 +22,7 @@ from labkit.practice.project.traffic import expect_no_loss, measure
 from labkit.practice.project.trial import START_S, Trial
 from labkit.practice.project.writes import expect_survival, ledger_of
 
-REDIS_PING = r"(printf 'PING\r\nQUIT\r\n'; sleep 1) | timeout 3 nc {host} {port}"
+REDIS_PING = r"(printf 'PING\r\nQUIT\r\n'; sleep 0.3) | timeout {wait_s} nc {host} {port}"
 _HEALTH_TIMEOUT_S = 30.0
 
 
@@ -180,7 +180,8 @@ def is_store_private(trial: ComposeTrial) -> Verdict | bool:
     for container in trial.world.containers(all=False):
         for bindings in (container.details["NetworkSettings"].get("Ports") or {}).values():
             ports.update(binding["HostPort"] for binding in bindings or ())
-    probes = [f"{REDIS_PING.format(host='127.0.0.1', port=p)} | sed 's/^/{p} /' &" for p in ports]
+    pings = {port: REDIS_PING.format(host="127.0.0.1", port=port, wait_s=3) for port in ports}
+    probes = [f"{ping} | sed 's/^/{port} /' &" for port, ping in pings.items()]
     replies = [line.split() for line in trial.visit(f"{' '.join(probes)} wait").stdout.splitlines()]
     exposed = sorted({words[0] for words in replies if words[1:2] in (["+PONG"], ["-NOAUTH"])})
     return _expect_private(trial, [f"Redis answers on the host's port {p}" for p in exposed])
