@@ -626,7 +626,7 @@ step = chapter.step(
         Wait(
             "the last manager to notice",
             "lab raft",
-            until=r"^manager-\d +\S*candidate ",
+            until=r"^manager-\d +(pre-\w+|candidate) ",
             timeout_s=30,
         ).before_line("--short"),
     ],
