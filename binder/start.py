@@ -65,7 +65,9 @@ def main(args):
     if origin := os.environ.get("LABKIT_TRUSTED_COURSE"):
         copy += [f"--from={origin}", "--trust"]
     if subprocess.call(copy, stdout=subprocess.DEVNULL):
-        return "labkit: check LABKIT_FOLDER and LABKIT_TRUSTED_COURSE in the .env beside compose.yaml"
+        return (
+            "labkit: check LABKIT_FOLDER and LABKIT_TRUSTED_COURSE in the .env beside compose.yaml"
+        )
     os.chdir(COURSE)
     try:
         start_lab(LabPaths.from_environment(), COURSE)
