@@ -24,7 +24,7 @@ from labkit.base.polling import wait_until
 from labkit.grading.sandbox.temporary_lab import temporary_lab
 from labkit.instructor.authoring.course.walkthrough import Walkthrough
 from labkit.lessons.outline.lesson import read_lesson
-from labkit.lessons.progress.store import chosen_route, parts_done, steps_done
+from labkit.lessons.progress.store import chosen_route, milestones_done, parts_done, steps_done
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import course_files
@@ -509,6 +509,53 @@ def test_the_grades_and_decisions_of_every_release_open_whole(version, tmp_path)
     assert not list(Path("grades").glob("**/*.new.*"))
     assert "changed" not in labkit(grading).replace("have not changed", "")
     assert scores() == before
+
+
+@pytest.mark.timeout(900)
+def test_a_class_in_mid_term_keeps_its_progress_and_its_decided_marks(
+    released, tmp_path, monkeypatch
+):
+    course, copy, name = tmp_path / "cs340", tmp_path / "copy", "02-running-containers"
+    labkit("course new cs340", released)
+    (course / "course.toml").write_text(COURSE)
+    labkit("course publish ../published", released, course)
+    labkit("course copy copy --from published --trust", released)
+    progress = stop_in_chapter(released, copy, "02")
+    for line in ("project start", "project catch-up 2", "project check 1"):
+        labkit(line, released, copy)
+    project = contents(*copy.glob("project/**/*"))
+
+    original = released.parents[2] / "exercises" / name
+    solved, blank = ((original / f"{stem}.ipynb").read_text() for stem in ("solution", name))
+    uploads = {"ada_1": solved, "bo_LATE_2": solved, "cy_3": blank, "dee_4": "{"}
+    Path("canvas").mkdir()
+    for student, text in uploads.items():
+        Path(f"canvas/{student}_900_{name}.ipynb").write_text(text)
+    policy, grades = tmp_path / "policy.toml", tmp_path / "grades"
+    policy.write_text('[days_late]\n"bo_2" = 1\n[late]\npercent_per_day = 10\n')
+    grading = f"grade {name} --submissions ../canvas --out {grades}"
+    labkit(grading, released, course)
+    labkit(f"gradebook policy {grades} {policy}", released)
+    for decision in ("ada_1", "cy_3 3.5", "dee_4 0"):
+        labkit(f"gradebook mark {grades} {decision}", released)
+    before = scores(grades)
+    assert float(before["ada_1"]) > float(before["bo_2"]) > float(before["cy_3"]) == 3.5
+
+    labkit("down")
+    labkit("course publish ../published", cwd=course)
+    labkit("course copy copy")
+    labkit(grading, cwd=course)
+    assert scores(grades) == {**before, "bo_2": ""}
+    assert "deducted_by" in (grades / "needs-review.csv").read_text("utf-8-sig")
+    policy.write_text(f'{policy.read_text()}deducted_by = "labkit"\n')
+    labkit(f"gradebook policy {grades} {policy}")
+    assert scores(grades) == before
+
+    monkeypatch.chdir(copy)
+    assert_work_is_kept(copy, "02", progress)
+    assert contents(*project) == project
+    assert milestones_done() == {1}
+    labkit("project check 1")
 
 
 def parts_on_route(folder, name):
