@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.lab.lab_files import HOME
+from labkit.base.lab.paths import LabPaths
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
 from labkit.instructor.authoring.course import last_publication
@@ -98,6 +100,13 @@ def test_publish_says_whether_this_version_was_validated(room):
     correct(room)
     assert publish(room) == 0
     assert f"{tiny.NAME} has changed since it was validated" in room.out
+
+
+def test_a_reset_knows_the_record_of_a_validation_as_its_own(room):
+    assert room.labkit("exercise", "validate", room.exercise) == 0
+    home = LabPaths.from_environment().home
+    [record] = home.glob("validations/*")
+    assert record in HOME.owned(home)
 
 
 def test_publish_refuses_an_exercise_whose_solution_failed(room):
