@@ -34,7 +34,7 @@ from tests.unit.instructor.authoring.test_own_course import (
 pytestmark = pytest.mark.long
 
 HANDOUT, SOLUTION = f"{EXERCISE}/30-first.ipynb", f"{EXERCISE}/solution.ipynb"
-MANUAL = Path(__file__).resolve().parents[4] / "docs/courses.md"
+MANUAL = Path(__file__).resolve().parents[4] / "docs"
 COMMIT = "git init -q; git add -A; git -c user.name=a -c user.email=a@a.test commit -qm a"
 needs_git = pytest.mark.skipif(not shutil.which("git"), reason="needs git")
 
@@ -204,8 +204,8 @@ def test_a_missing_prerequisite_holds_up_only_its_own_week():
         course("publish ../out --until all")
 
 
-def manual_block(containing):
-    blocks = re.findall(r"(?ms)^```\w+\n(.*?)^```", MANUAL.read_text())
+def manual_block(containing, page="courses.md"):
+    blocks = re.findall(r"(?ms)^ *```\w+\n(.*?)^ *```", (MANUAL / page).read_text())
     return next(block for block in blocks if containing in block)
 
 
@@ -216,7 +216,7 @@ def test_the_course_file_of_the_manual_has_no_error():
 
 @needs_git
 def test_the_commands_of_the_manual_never_commit_the_private_course():
-    script = manual_block("remote add").replace("labkit course publish", "false")
+    script = manual_block("remote add", "teaching.md").replace("labkit course publish", "false")
     subprocess.run(script, shell=True, check=False)
     assert not Path(".git").exists()
 

@@ -438,7 +438,7 @@ def test_a_run_writes_the_class_report(classroom):
 
 def test_the_gradescope_recipe_writes_its_results_when_the_grader_cannot_run(tmp_path):
     manual = (Path(__file__).parents[4] / "docs/grading.md").read_text()
-    script = manual.partition("\n## Gradescope")[2].split("```")[1].removeprefix("sh")
+    script = manual.partition("\n## With Gradescope")[2].split("```")[1].removeprefix("sh")
     script = script.replace("/tmp/", "./").replace("/autograder/", "./")
     for name in ("results", "submission"):
         (tmp_path / name).mkdir()
