@@ -107,10 +107,12 @@ def see_the_first_view(student):
     student.run("view namespaces sleeper")
     view = student.page.locator(".lkn")
     view.locator(".lkn-sees text").first.wait_for()
-    # The open log leaves no room for the whole view, so the verdict and its evidence come first.
+    # The open log leaves no room for the whole view, so the verdict, its evidence and its
+    # explanation come first.
     verdict = student.page.locator(".lk-outcome", has_text="only its own").last
     expect(verdict).to_be_in_viewport(timeout=30_000)
-    expect(view.get_by_text("What sleep in sleeper sees").first).to_be_in_viewport()
+    expect(view.locator(".lkn-sees").get_by_text("1 in all").first).to_be_in_viewport()
+    expect(student.page.get_by_text("Compare its two lists").last).to_be_in_viewport()
 
 
 def hand_in_an_exercise(student):
