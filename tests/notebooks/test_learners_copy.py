@@ -46,6 +46,7 @@ def test_a_learner_works_through_one_part(lab, folder):
 
 
 @pytest.mark.online
+@pytest.mark.timeout(900)
 @pytest.mark.parametrize("path", with_tiers(CHAPTERS), ids=lambda path: path.stem)
 def test_a_learner_works_through_a_chapter(lab, folder, path):
     need_images(lab, path)
