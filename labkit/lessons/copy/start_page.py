@@ -39,9 +39,10 @@ _EXPLORE = (
     "Then try anything in the [playground](playground.ipynb), with the "
     f"[cheat sheet](cheat-sheet.md) and the [glossary]({GLOSSARY})."
 )
+_DOCKER_TEST = "25-containerizing"
 _KNOWS_DOCKER = (
     "**Do you know Docker already?** Test that with "
-    "[exercise 25](exercises/25-containerizing/25-containerizing.ipynb), which asks for a "
+    f"[exercise 25](exercises/{_DOCKER_TEST}/{_DOCKER_TEST}.ipynb), which asks for a "
     "Dockerfile, a Compose file and a repair. In a cell, type `%docker` for `docker`. If **Check** "
     "gives you all points, choose the route *Docker and Kubernetes*, and begin with "
     "[chapter 15](notebooks/15-pods.ipynb). If not, begin that route with "
@@ -182,7 +183,7 @@ def start_page(course: Path, copy: Path | None = None, notice: str = "") -> str:
     lines += ["### Learn", "", *_continue_lines(navigation, contents)]
     lines += _route_choice(navigation, contents)
     is_builtin = course == builtin_course()  # any other course has its instructor already
-    if is_builtin:
+    if is_builtin and _DOCKER_TEST in config.exercises:  # a clone's own lesson 25 can replace it
         lines += [_KNOWS_DOCKER, ""]
     lines += ["### Explore", "", _EXPLORE, ""]
     if is_builtin:
