@@ -3,7 +3,7 @@
 import pytest
 from playwright.sync_api import expect
 
-from tests.browser.explorer import BUTTON_IS_IN_SIGHT, Explorer
+from tests.browser.explorer import BUTTON_IS_IN_SIGHT, PANEL, Explorer
 from tests.browser.explorer import workshop as running_workshop
 from tests.browser.views import wait_for_action
 
@@ -108,5 +108,19 @@ def test_a_click_in_a_cells_view_or_card_keeps_the_learners_place(learner, begin
     page.locator(".jp-Cell section.lkv").get_by_role("button", name="More", exact=True).click()
     page.locator(".jp-Cell section.lkv .lkv-title").click()
     assert walk.position["index"] == place
+    page.keyboard.press("Shift+Enter")
+    assert walk.position["index"] == place + 1
+
+
+def test_the_dock_keeps_the_keyboard_while_the_selected_cell_is_not_drawn(learner, begin):
+    walk, page = begin("11.4", "view raft"), learner.page
+    more = page.locator(".lk-dock").get_by_role("button", name="More", exact=True)
+    learner.select("The leader of three")
+    place = walk.position["index"]
+    more.click()
+    page.evaluate(f"{PANEL}.content.activeCell.node.style.display = 'none'")
+    more.evaluate("button => button.remove()")
+    expect(page.locator(".lk-dock")).to_be_focused()
+    page.evaluate(f"{PANEL}.content.activeCell.node.style.display = ''")
     page.keyboard.press("Shift+Enter")
     assert walk.position["index"] == place + 1

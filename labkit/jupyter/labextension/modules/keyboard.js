@@ -31,6 +31,8 @@ class Keyboard {
   #isCellDue = false;
   /** @type {KeyboardEvent | null} The number that was pressed after the Shift+Enter which is waiting. */
   #number = null;
+  /** @type {HTMLElement | null} The dock, view or card that had the focus last. */
+  #lastArea = null;
 
   constructor(NotebookActions, notebook) {
     this.notebookActions = NotebookActions;
@@ -53,13 +55,17 @@ class Keyboard {
     const observer = new ResizeObserver(recoverSoon);
     const onFocus = ({ target }) => {
       observer.disconnect();
-      if (target.closest(BESIDE)) observer.observe(target);
+      this.#lastArea = target.closest(".lk-dock") ?? target.closest(BESIDE);
+      if (this.#lastArea) observer.observe(target);
     };
     node.addEventListener("focusin", onFocus, true);
   }
 
   recoverFocus() {
-    if (hasNoTarget() && this.notebook.isVisible) this.#focusCell();
+    if (!this.notebook.isVisible) return;
+    if (hasNoTarget()) this.#focusCell();
+    // JupyterLab does not draw a cell that is far out of sight, so it cannot take the focus.
+    if (hasNoTarget()) this.#lastArea?.focus({ preventScroll: true });
   }
 
   onKey(event) {
