@@ -21,8 +21,11 @@ NOTEBOOKS = "tests/notebooks/"
 INDEPENDENT = (
     NOTEBOOKS,
     "tests/browser/test_every_chapter.py",
+    "tests/faults/test_courses.py",
+    "tests/faults/test_engine.py",
     "tests/real_tools/",
     "tests/wire/test_drills_across_a_stop.py",
+    "tests/wire/test_lost_write_matrix.py",
     "tests/wire/test_pod.py::test_a_chapter_runs",
 )
 """Where each test is a unit."""

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shlex
 import subprocess
 import sys
@@ -14,7 +15,7 @@ from typing import get_args, get_type_hints
 import pytest
 import yaml
 
-from tests.plugins.scheduling import read_journal
+from tests.plugins.scheduling import read_journal, unit_of
 from tests.tools import run_parts
 from tests.tools.parts import PARTS, RELEASE, Part
 from tests.tools.run_parts import ROOT, Result, journal_of
@@ -37,11 +38,15 @@ def files_run_whole(parts):
         if not part.is_pytest or "--tier" in words or "-k" in words:
             continue
         arguments = words[words.index("pytest") + 1 :]
-        named = [word for word in arguments if word.startswith("tests/")]
-        ignored = [word.partition("=")[2] for word in arguments if word.startswith("--ignore=")]
         markers = arguments[arguments.index("-m") + 1] if "-m" in arguments else ""
-        by_markers[markers] |= files_in(named) - files_in(ignored)
+        by_markers[markers] |= files_selected_by(arguments)
     return by_markers[""] | (by_markers["online"] & by_markers["not online"])
+
+
+def files_selected_by(arguments):
+    named = [word for word in arguments if word.startswith("tests/")]
+    ignored = [word.partition("=")[2] for word in arguments if word.startswith("--ignore=")]
+    return files_in(named) - files_in(ignored)
 
 
 def files_in(paths):
@@ -80,6 +85,22 @@ def test_the_release_workflow_runs_every_variant_and_every_recorded_answer():
         "tests/notebooks/test_exercise_answers.py",
         "tests/notebooks/test_task_answers.py",
     }
+
+
+def test_no_part_has_more_shards_than_its_tests_can_fill():
+    """pytest fails in an empty shard. A file that is one unit goes to one shard whole."""
+    overdivided = set()
+    for part in PARTS:
+        words = shlex.split(part.command)
+        if part.is_pytest and "--shard" in words:
+            count = int(words[words.index("--shard") + 1].partition("/")[2])
+            units = set()
+            for file in files_selected_by(words):
+                names = re.findall(r"(?m)^def (test_\w+)", (ROOT / file).read_text())
+                units |= {unit_of(f"{file}::{name}[{case}]") for name in names for case in "abcde"}
+            if len(units) < count:
+                overdivided.add(part.name)
+    assert not overdivided
 
 
 def test_a_release_runs_everything_behind_the_mock_hub_and_on_stand_ins():
