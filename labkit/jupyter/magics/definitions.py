@@ -28,10 +28,10 @@ _TEXT = """
 %explain [NAME or URL], or docker run …: find a fault, or draw a container's start
     %explain web db:5432
     %explain docker run --rm busybox true
-%check [--add] [--stage N] [EXERCISE]: is the task, exercise or drill solved?
+%check [--add] [--level N] [--stage N] [EXERCISE]: is the task, exercise or drill solved?
     %check
     report = %check 07
-%hint [--stage N] [EXERCISE] [CHECK]: the next hint, one at a time
+%hint [--level N] [--stage N] [EXERCISE] [CHECK]: the next hint, one at a time
     %hint
     %hint --stage 2
 %handin [EXERCISE]: pack your work into one file, and show the mark that it gets

@@ -1,4 +1,4 @@
-"""The text of `%rehearse`, as "Rehearsing" in docs/grading.md describes it."""
+"""The text of `%rehearse`, which compares a replay with what the student saw."""
 
 import pytest
 

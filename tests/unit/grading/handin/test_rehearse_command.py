@@ -1,4 +1,4 @@
-"""`labkit rehearse`, as docs/grading.md describes it under "Rehearsing"."""
+"""`labkit rehearse` grades a saved notebook as the instructor will."""
 
 import json
 
