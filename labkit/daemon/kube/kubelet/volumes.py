@@ -123,13 +123,22 @@ class Volumes:
             await ensure_tmpfs(self._host, self.source(pod, volume), size=amount(str(limit)))
 
     def make_empty(self, pod: Json, volume: Json) -> None:
-        """Create an emptyDir. An existing one keeps its files."""
+        """Create an emptyDir. One that is set up keeps its files, its mode and its group.
+
+        This runs again while the pod's containers do, and PostgreSQL stops if its directory's mode
+        is widened. The directory alone proves no finished set-up, which may fail or be killed.
+        """
+        source = self.source(pod, volume)
+        marker = f"{os.path.dirname(source)}/.{volume['name']}.ready"
+        if self.exists(pod, volume) and self._files.mode(marker):
+            return
         group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
-        with self._files.directory(self.source(pod, volume)) as directory:
+        with self._files.directory(source) as directory:
             # With the setgid bit, new files belong to the fsGroup too.
             os.fchmod(directory, 0o2777 if group is not None else 0o777)
             if group is not None:
                 _set_group(directory, int(group))
+        self._files.open_file(marker, write=True).close()
 
     def exists(self, pod: Json, volume: Json) -> bool:
         """Return whether a volume has been set up."""

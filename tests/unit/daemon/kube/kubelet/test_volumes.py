@@ -54,6 +54,23 @@ def test_an_empty_dir_is_writable_outlives_containers_and_ends_with_its_pod(node
     assert not directory.exists()
 
 
+@pytest.mark.parametrize("settings", [{}, {"medium": "Memory", "sizeLimit": "1Mi"}])
+def test_an_empty_dir_keeps_the_mode_that_its_container_gave_it(node, settings):
+    directory = node.apply(with_volume({"emptyDir": settings})).file("/v")
+    directory.chmod(0o700)  # as PostgreSQL's entry point does
+    node.apply(with_volume({"emptyDir": settings}, metadata={"labels": {"stage": "two"}}))
+    assert permissions(node.run(100).exit(1).file("/v")) == 0o700
+
+
+def test_an_empty_dir_whose_set_up_failed_is_set_up_again(node, monkeypatch):
+    def refuse(*_):
+        raise OSError(errno.EINVAL, "Invalid argument")
+
+    monkeypatch.setattr(volumes, "set_owner", refuse)
+    node.apply(with_volume({"emptyDir": {}}, securityContext={"fsGroup": 7})).run(100)
+    assert mount_failure(node).startswith("cannot apply fsGroup 7")
+
+
 def test_an_empty_dir_in_memory_is_a_tmpfs_of_its_size_limit(node, monkeypatch):
     async def unmount(_host, path):
         del node.mounts[path]
