@@ -11,13 +11,14 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.kubeapi.programs import tools_directory
 from labkit.base.packages.uml_installation import is_confined
 from labkit.lessons.copy.learner_copy import copy_course
 from tests.online.control import is_behind_mock
 from tests.plugins.skips import is_listed
 from tests.rootless.course import SKIPPED_CELL, assert_no_stand_ins
-from tests.support.kustomize import need_kustomize
 from tests.support.seed import with_copy_seed
+from tests.tools.run_parts import PROGRAMS
 from tests.tools.settings import SETTINGS, VARIABLE, lessons_in
 
 from .conftest import ROOT, remove_everything, temporary_lab
@@ -56,6 +57,15 @@ def copy(home, tmp_path):
     remove_everything(home)
 
 
+@pytest.fixture(autouse=True)
+def kustomize(name, tmp_path, monkeypatch):
+    """The result of `labkit tools install kubectl`, for the lessons that ask for that step."""
+    if SETTING.client == "labkit" and name.startswith(("23-", "26-", "27-")):
+        monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path / "data"))
+        tools_directory().mkdir(parents=True)
+        (tools_directory() / "kubectl").symlink_to(PROGRAMS / "clients/bin/kubectl")
+
+
 def assert_listed(item, skips):
     """Steps may say that the kernel lacks a feature, or that an ordinary user lacks cgroups."""
     if SETTING.user == "root":
@@ -65,8 +75,6 @@ def assert_listed(item, skips):
 
 @pytest.mark.parametrize("name", lessons("notebooks"))
 def test_a_chapter_accepts_the_model_answers(name, home, copy):
-    if name.startswith(("23-", "26-", "27-")):
-        need_kustomize()
     kind, log = TerminalLearner if SETTING.typing == "terminal" else Learner, []
     learner = kind(home, copy / "notebooks", name[:2], plain=True, thorough=False, log=log.append)
     learner.only_model_answers = True
@@ -79,8 +87,6 @@ def test_a_chapter_accepts_the_model_answers(name, home, copy):
 
 @pytest.mark.parametrize("name", lessons("exercises"))
 def test_an_exercise_gets_all_points_from_check_and_from_hand_in(name, home, copy):
-    if name.startswith(("23-", "26-")):
-        need_kustomize()
     path = copy / "exercises" / name / f"{name}.ipynb"
     with closing(TerminalStudent(path, is_real=SETTING.client == "real")) as student:
         report = student.solve(in_cells=SETTING.typing == "cells")
