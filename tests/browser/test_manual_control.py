@@ -116,6 +116,7 @@ def test_the_learner_makes_each_move_in_the_view(browser):
         assert learner.covers_nothing()
         learner.view.get_by_text("Exact reason").click()
         learner.expect("TaintToleration rejects kube-2")
+        assert learner.view.locator(".lkv-timeline").is_hidden()
         learner.drag_pod("kube-1")
         learner.expect("1 ready", "Pods never move")
 
