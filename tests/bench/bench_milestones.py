@@ -20,13 +20,17 @@ MILESTONES = (1, 2, 3, 4, 5, 7, 8, 10, 11, 12)
 class Installation:
     def __init__(self, python, folder):
         self.python, self.project = python, folder / "project"
+        self.folder = folder  # in the clone, a passed milestone would become the clone's progress
+        folder.mkdir()
         directories = {"LABKIT_HOME": str(folder / "home"), "LABKIT_RUN": str(folder / "run")}
         self.environment = os.environ | directories
         self.environment.pop("PYTHONDONTWRITEBYTECODE", None)  # only the clone would lack bytecode
 
     def run(self, *args):
         command = [self.python, "-P", "-m", "labkit.cli", *map(str, args)]
-        return subprocess.run(command, env=self.environment, capture_output=True, check=False)
+        return subprocess.run(
+            command, cwd=self.folder, env=self.environment, capture_output=True, check=False
+        )
 
     def check(self, number, project=None):
         """Return the seconds and the exit status of a check."""
